@@ -92,12 +92,12 @@ test('a lock that is granted after its caller has gone is released', async () =>
 
 test('a lock warns once about a ttl that looks like milliseconds', async () => {
   const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue()
-  const [bucket, node] = await atomicBucket(done(201, 7))
-  for (const ttl of [30, '30000ms', '1h']) await bucket.lock('k', { ttl })
+  const [bucket, node] = await atomicBucket(({ method }) => done(method === 'DELETE' ? 204 : 201, 7))
+  for (const ttl of [30, '30000ms', '1h']) await (await bucket.lock('k', { ttl })).release()
   expect(warnings).not.toHaveBeenCalled()
-  for (const ttl of ['30000', 30_000]) await bucket.lock('k', { ttl })
+  for (const ttl of ['30000', 30_000]) await (await bucket.lock('k', { ttl })).release()
   expect(warnings.mock.calls).toEqual([
     [expect.stringMatching(/30000 means seconds.*8 hours.*"30000ms"/), expect.anything()],
   ])
-  expect(node.received.at(-1)?.headers['quorate-ttl']).toBe('30000')
+  expect(node.received.at(-2)?.headers['quorate-ttl']).toBe('30000')
 })

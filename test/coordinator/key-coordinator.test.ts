@@ -11,6 +11,7 @@ import { mergeKeyStates } from '../../src/core/causality/key-state.ts'
 import { epochBoundsIn } from '../../src/core/membership/actor-epochs.ts'
 import { DotAllocator } from '../../src/coordinator/dot-allocator.ts'
 import { idempotencyTokenOf } from '../../src/coordinator/idempotency.ts'
+import { FullReplicas } from '../../src/coordinator/full-replicas.ts'
 import { KeyCoordinator } from '../../src/coordinator/key-coordinator.ts'
 import type { PutOptions, PutOutcome } from '../../src/coordinator/operations.ts'
 import { planFor } from '../../src/coordinator/plan.ts'
@@ -55,7 +56,11 @@ async function putWhile(
   const primaries = await memoryPrimaries(['x', 'y', 'z'])
   const { clusterView } = primaries[0]!
   let asked = 0
-  const replicas: Pick<Replicas, 'write' | 'reachable' | 'onChange'> = {
+  const replicas: Pick<Replicas, 'write' | 'reachable' | 'onChange' | 'full'> = {
+    full: new FullReplicas(
+      () => 'x',
+      () => false,
+    ),
     reachable: () => true,
     onChange: () => () => {},
     write: (member, _write, _hintFor, _deadlineAt, done) => {
@@ -170,7 +175,11 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
   const retry = (first: Version) => {
     const plan = planFor(laterView, PUT, 0)
     invariant('w' in plan, 'the plan has a valid quorum')
-    const replicas: Pick<Replicas, 'write' | 'reachable' | 'onChange'> = {
+    const replicas: Pick<Replicas, 'write' | 'reachable' | 'onChange' | 'full'> = {
+      full: new FullReplicas(
+        () => 'x',
+        () => false,
+      ),
       reachable: () => true,
       onChange: () => () => {},
       write: (member, { keyState }, _hintFor, _deadlineAt, done) =>

@@ -4,6 +4,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { FullReplicas } from '../../src/coordinator/full-replicas.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { formatDot } from '../../src/core/causality/dot.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../src/core/causality/key-state.ts'
@@ -120,7 +121,11 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
       const asked = new Map<string, string | null>()
       const kept: string[] = []
       let finalized: boolean | null = null
-      const replicas: Pick<Replicas, 'write' | 'reachable'> = {
+      const replicas: Pick<Replicas, 'write' | 'reachable' | 'full'> = {
+        full: new FullReplicas(
+          () => 'x',
+          () => false,
+        ),
         reachable: (member) => members.of(member).reachable,
         write: (member, _write, hintFor, _deadlineAt, done) => {
           expect(asked.has(member)).toBe(false)

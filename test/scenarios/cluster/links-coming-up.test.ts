@@ -47,6 +47,8 @@ test.for([2, 1])('a PUT with `latest` waits for R primary replicas regardless of
   const { r0, cluster } = scenario
   await scenario.write(r0, 'v', { w: 3 })
   await scenario.cutOff(r0)
+  // Both ends close the old links, so that none seems to work for a moment after the heal.
+  await cluster.time.runFor(10_000)
   cluster.network.healAll()
   expect(await scenario.put(r0, 'w', { context: 'latest', w })).toMatchObject({ type: 'stored', created: false })
 })
