@@ -108,7 +108,8 @@ export class Wiretap {
     if (frame.type === 'request') {
       const { request, id } = frame
       const description = describeRequest(request)
-      const about = 'key' in request ? `${request.bucket}/${request.key}` : request.type
+      const keys = 'key' in request ? [request.key] : 'keys' in request ? request.keys : null
+      const about = keys && 'bucket' in request ? `${request.bucket}/${keys.join()}` : request.type
       this.#asked.set(`${from}>${to} ${id}`, { kind: description.kind, about })
       return description
     }
