@@ -43,7 +43,7 @@ export const PER_CPU_SECOND = { read: 6919, write: 2998, coalesced: 9868, cached
 /** The replicas that those reads and writes reached. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
 
-/** Of a measured request's CPU time, the coordinator has all that its replicas do not. */
+/** The coordinator's CPU time is that of a measured request, less the replicas' part. */
 function cpuOf(request: 'read' | 'write', copy: Cost): RequestCost {
   return { once: { each: 1 / PER_CPU_SECOND[request] - MEASURED_COPIES[request] * copy.each, perByte: 0 }, copy }
 }

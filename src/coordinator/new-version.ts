@@ -41,7 +41,7 @@ export interface WrittenVersion extends WriteResult {
   readonly attempt: Attempt
   readonly context: CausalContext
   /**
-   * The write is not strict, whoever acknowledged it: it may have lost to an earlier strict write, or may not replace all
+   * The write is not strict, whichever replicas acknowledged it: it may have lost to an earlier strict write, or may not replace all
    * that it should.
    */
   readonly isUnproven: boolean

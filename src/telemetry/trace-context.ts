@@ -30,7 +30,7 @@ function validState(header: string): string {
     .map((member) => member.trim())
     .filter((member) => member !== '')
   if (members.length > MEMBERS_MAX || !members.every((member) => MEMBER.test(member))) return ''
-  // Of two members with one key, the first is the newer.
+  // If two members have the same key, the first is the newer.
   const keys = members.map((member) => member.split('=')[0])
   const kept = members.filter((_, index) => keys.indexOf(keys[index]) === index)
   // Without a long member the index is -1, which removes the last.

@@ -14,7 +14,7 @@ const EXACT = `
   MSET a 1 b 2; MGET a missing b; EXISTS a b missing; DBSIZE; KEYS a*; SCAN 0 MATCH b COUNT 999 TYPE string; DEL a missing; UNLINK b
   MULTI; INCR t; EXPIRE t 3600; EXEC; MULTI; SET t 1; SET u 1; EXEC; MULTI; DISCARD; EXEC
   GET; SET a 1 EX 0; SET a 1 NOSUCHOPTION; NOSUCHCOMMAND; SELECT 9999; CONFIG GET databases; FLUSHALL; DBSIZE`
-/** Of the replies to these, only the type is the same in every run. */
+/** The replies to these commands vary between runs, so only their type is recorded. */
 const VARYING = 'CLIENT ID; CLIENT INFO; COMMAND COUNT; COMMAND LIST; COMMAND INFO get; INFO; HELLO 2; HELLO 3; QUIT'
 
 const commandsIn = (script: string): string[] => script.trim().split(/\s*[;\n]\s*/)
