@@ -128,7 +128,7 @@ test('a client that has deleted a bucket itself can use it with the default sett
   expect(await db.bucket('own').set('k', 1)).toMatchObject({ created: true })
 })
 
-test.for(releases())('the client and an adapter work with a node of release %s', async (commit, { skip }) => {
+test.for(releases())('the client and an adapter work with a node of release $version', async ({ commit }, { skip }) => {
   const why = whyUnavailable(commit)
   if (why !== null) skip(why)
   using release = checkOut(commit)

@@ -73,7 +73,7 @@ test('the reads of a hot key go to all nodes, and the cluster reports the key', 
 })
 
 test('nodes of the first release are discovered, and get single requests', async ({ skip }) => {
-  const [commit = ''] = releases()
+  const { commit } = releases()[0]!
   const why = whyUnavailable(commit)
   if (why !== null) skip(why)
   using release = checkOut(commit)
