@@ -20,8 +20,11 @@ export interface HeldUpDeps extends ReadingDeps {
   readonly clockBoundMs: number
 }
 
-/** Up to here a write may create a key, so that the brief stalls of a busy machine do not refuse first writes. */
-const NEW_KEY_HELD_MS_MAX = 1000
+/**
+ * A busy machine stalls its processes briefly all the time. A write that was paused for less than this is refused only if
+ * its key shows that it may have forgotten a retry, and not for lack of proof, so that such a node stays writable.
+ */
+const BRIEF_PAUSE_MS_MAX = 1000
 
 type Write = RetryOptions & Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>
 
@@ -47,8 +50,18 @@ export function heldSince(pauses: Pauses, { idempotencyKey, arrivedAt, delayedSi
   return delayedSince === undefined ? since : Math.min(delayedSince, since ?? Infinity)
 }
 
-/** Null if the read fails, or could miss a retry. */
-export async function reread(deps: HeldUpDeps, reach: QuorumReachability, plan: Plan): Promise<Reread | null> {
+function isBrief(pauses: Pauses, { arrivedAt = Infinity, delayedSince }: RetryOptions): boolean {
+  return delayedSince === undefined && pauses.pausedMs(arrivedAt) < BRIEF_PAUSE_MS_MAX
+}
+
+/** Null if the read fails, or could miss a retry. It waits for links unless all of the writes can do without it. */
+export async function reread(
+  deps: HeldUpDeps,
+  reach: QuorumReachability,
+  plan: Plan,
+  writes: readonly RetryOptions[],
+): Promise<Reread | null> {
+  const isOptional = writes.every((write) => isBrief(deps.pauses, write))
   // While the only primary replica is paused, a retry goes to a fallback.
   const isAlone = plan.n === 1 && plan.primaries.includes(plan.self)
   if (isAlone && plan.sloppy && plan.fallbacks.length > 0 && plan.settings.conflict !== 'counter') return null
@@ -58,9 +71,9 @@ export async function reread(deps: HeldUpDeps, reach: QuorumReachability, plan: 
     isBinding: false,
   })
   // The first read may only find out that the peers have closed their links.
-  for (let left = 2; left > 0; left--) {
+  for (let left = isOptional ? 1 : 2; left > 0; left--) {
     const beganAt = deps.clock.monotonic()
-    const { found } = await readUnderCurrentSettings(deps, reach, plan, question, null, null)
+    const { found } = await readUnderCurrentSettings(deps, isOptional ? null : reach, plan, question, null, null)
     if (found.type === 'read') return { found, beganAt }
   }
   return null
@@ -80,7 +93,9 @@ export function mayRepeat(
   const since = heldSince(pauses, write)
   if (since === null) return false
   const ageMs = clock.monotonic() - since + (write.retryAgeMs ?? 0) + clockBoundMs
-  if (fresh === null || pauses.endedSince(fresh.beganAt) || ageMs >= IDEMPOTENCY_WINDOW_MS) return true
+  const needsProof = !isBrief(pauses, write)
+  if (fresh === null) return needsProof
+  if ((needsProof && pauses.endedSince(fresh.beganAt)) || ageMs >= IDEMPOTENCY_WINDOW_MS) return true
   const sentMs = clock.now() - ageMs
   const { keyState, evictedUpTo } = fresh.found
   const { timesMs, lengthMax, endsWithValue } = windowOf()
@@ -94,8 +109,7 @@ export function mayRepeat(
     isLive(version, sentMs) ? version.expiresAtMs !== null : msFromHybrid(version.timestamp) >= sentMs
   if (hasTtl || keyState.versions.some(mayHideRetry)) return true
   // A key that has no version from before the write may have expired, and been purged or created again.
-  const isNew = keyState.versions.every(({ timestamp }) => msFromHybrid(timestamp) >= sentMs)
-  return isNew && clock.monotonic() - since >= NEW_KEY_HELD_MS_MAX
+  return needsProof && keyState.versions.every(({ timestamp }) => msFromHybrid(timestamp) >= sentMs)
 }
 
 /** Clients take this for a node that is not ready, and send the write again as a new attempt. */

@@ -19,6 +19,7 @@ const PAUSES_MAX = 16
 /** In monotonic time. */
 interface Pause {
   readonly beganAt: number
+  lengthMs: number
   drainedAt: number
 }
 
@@ -61,6 +62,12 @@ export class Pauses {
     return pause === undefined ? null : Math.min(arrivedAt, pause.beganAt)
   }
 
+  /** The total length of the pauses that may have held up a request that arrived at `arrivedAt`. */
+  pausedMs(arrivedAt: number): number {
+    this.#catchUp()
+    return this.#pauses.reduce((sum, { drainedAt, lengthMs }) => sum + (drainedAt >= arrivedAt ? lengthMs : 0), 0)
+  }
+
   /** After a pause, requests may be read before the timer runs. */
   #catchUp(): void {
     const now = this.#clock.monotonic()
@@ -79,10 +86,11 @@ export class Pauses {
     for (const pause of pauses) if (pause.drainedAt > beganAt) pause.drainedAt += gapMs - PAUSE_MS_MIN
     if (wasBusy) return
     this.#endedAt = now
-    pauses.push({ beganAt, drainedAt: now + Math.min(gapMs, DRAIN_MS_MAX) })
+    pauses.push({ beganAt, lengthMs: gapMs, drainedAt: now + Math.min(gapMs, DRAIN_MS_MAX) })
     if (pauses.length <= PAUSES_MAX) return
     const [first, second] = pauses as [Pause, Pause]
     first.drainedAt = Math.max(first.drainedAt, second.drainedAt)
+    first.lengthMs += second.lengthMs
     pauses.splice(1, 1)
   }
 }

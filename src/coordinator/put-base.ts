@@ -56,12 +56,11 @@ export async function readBase(
   const base = await findBase(deps, started, request, reach, expiries)
   if (idempotencyToken === null || 'type' in base || base.attempt || heldSince(deps.pauses, retry) === null) return base
   const { plan } = base.started
-  const fresh = await reread(deps, reach, plan)
-  if (fresh === null) return heldUpRefusal(plan)
-  const { keyState } = fresh.found
+  const fresh = await reread(deps, reach, plan, [retry])
+  const keyState = fresh?.found.keyState ?? EMPTY_KEY_STATE
   const made = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
-  if (made === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
-  if (made)
+  if (fresh && made === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
+  if (made && made !== 'mismatch')
     return baseForRetry(base.started, keyState, made, typeof request.given === 'object' ? request.given : EMPTY_CONTEXT)
   const timesMs = keyState.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp))
   const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, endsWithValue: false }

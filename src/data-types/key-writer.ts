@@ -148,8 +148,10 @@ export class KeyWriter<State> {
     const explanation = lead.options.explain ? new Explanation(clock) : null
     const { found } = await this.#read(lead, explanation)
     if (found.type !== 'read' && needsRead(lead)) return jobs.forEach((job) => job.end(found))
-    const isHeldUp = jobs.some(({ edit, options }) => edit.windowOf && heldSince(this.#deps.pauses, options) !== null)
-    const fresh = isHeldUp ? await reread(this.#deps, this.#reach, lead.plan) : null
+    const heldUp = jobs.flatMap(({ edit, options }) =>
+      edit.windowOf && heldSince(this.#deps.pauses, options) !== null ? [options] : [],
+    )
+    const fresh = heldUp.length > 0 ? await reread(this.#deps, this.#reach, lead.plan, heldUp) : null
     const plan = this.#planOf(lead)
     let known = found.type === 'read' ? found.keyState : EMPTY_KEY_STATE
     if (fresh) known = mergeKeyStates(known, fresh.found.keyState, 'siblings')

@@ -103,6 +103,17 @@ test.each(['purged', 'created again'])(
   },
 )
 
+test.each([
+  [300, 'stored'],
+  [1500, 'not-serving'],
+])('without a majority of primary replicas, a write that was paused for %i ms ends as %s', async (pauseMs, type) => {
+  const scenario = await begin('siblings')
+  const { r0, f } = scenario
+  await scenario.cutOff(r0, f)
+  const put = () => scenario.beginPut(r0, 'a', { idempotencyKey: 'k' })
+  expect(await afterPause(scenario, r0, pauseMs, put)).toMatchObject({ type })
+})
+
 test('an increment that waited during a pause is not forwarded to a member of feature level 1', async () => {
   const scenario = await begin('counter')
   const { r0, r1, r2, f } = scenario
