@@ -604,14 +604,14 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'data-types/increments.ts',
         'if (mayApply) break',
-        'if (mayApply && options.idempotencyKey === undefined) break',
+        'if (mayApply && options.idempotencyKey !== undefined) continue\nif (mayApply) break',
       ),
     ],
   },
   {
     name: 'held-up-write-ignores-window',
     guarantee: 'G20',
-    edits: [edit('coordinator/held-up.ts', 'later >= lengthMax ||', 'later < -lengthMax ||')],
+    edits: [edit('coordinator/held-up.ts', 'if (later >= lengthMax ||', 'if (later >= lengthMax) return false\nif (')],
   },
   {
     name: 'counter-bases-are-summed',
