@@ -635,7 +635,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'deletion-markers-are-ignored',
     guarantee: 'G20',
     edits: [
-      edit('core/data-types/data-type.ts', 'isLive(version, nowMs) || isMarker(version)', 'isLive(version, nowMs)'),
+      edit(
+        'core/data-types/data-type.ts',
+        'isForeign(version)) continue',
+        'isForeign(version) || isMarker(version)) continue',
+      ),
     ],
   },
   {
