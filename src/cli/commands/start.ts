@@ -12,7 +12,6 @@ import { styled, type CommandIo } from '../command-io.ts'
 import type { ComposedNode } from '../compose-node.ts'
 import { tuneEngine } from '../engine-flags.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { collectGarbageWhenIdle } from '../idle-gc.ts'
 import { onNpmGone } from '../npm-parent.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
 import { packageVersion } from '../version.ts'
@@ -40,12 +39,10 @@ export function register(command: Command, io: CommandIo): void {
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const { stdout, stderr } = standardOutputs()
       io.stderr.on('error', () => {})
-      const collection = collectGarbageWhenIdle()
       try {
         const node = await explained(composeNode(configuration, packageVersion(), stderr))
         await runNode(node, configuration, io, { stdout, stderr }, flags.withParent ?? false)
       } finally {
-        collection.stop()
         await Promise.all([stdout.flush(FLUSH_MS), stderr.flush(FLUSH_MS)])
         // A hung operation, such as a write to an unresponsive disk, must not keep the process alive.
         if (process.connected) process.disconnect()
