@@ -603,8 +603,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'data-types/increments.ts',
-        'if (mayApply) break',
-        'if (mayApply && options.idempotencyKey !== undefined) continue\nif (mayApply) break',
+        "effect: 'not-idempotent',",
+        "effect: options.idempotencyKey === undefined ? 'not-idempotent' : 'idempotent',",
       ),
     ],
   },

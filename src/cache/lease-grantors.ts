@@ -1,6 +1,7 @@
 // Sends a request about a lease to the key's grantor: its first primary replica that this node can reach. Nodes on different
 // sides of a partition choose different grantors, so each side may have a holder.
 
+import { Forwarder } from '../coordinator/forwarding.ts'
 import type { Plan } from '../coordinator/plan.ts'
 import type { Peers } from '../link/peers.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -27,19 +28,25 @@ export async function askGrantor(
 ): Promise<GrantorAnswer> {
   const request = { type: 'lease', ...name, ...question } as const
   const deadlineAt = clock.monotonic() + withinMs
-  for (const member of primaries) {
-    const budgetMs = deadlineAt - clock.monotonic()
-    if (budgetMs < 1) break
-    if (member === self) return table.handle(request) ? 'taken' : 'free'
-    if (!peers.reachable(member)) continue
-    const answer = await new Promise<GrantorAnswer | 'gone'>((resolve) => {
-      peers.ask(member, request, { budgetMs, trace: options.trace ?? null }, (answered) => {
-        if (answered instanceof Error) resolve(answered.code === 'timeout' ? 'unknown' : 'gone')
-        else if (answered.reply.type === 'refused') resolve('gone')
-        else resolve(answered.reply.isTaken ? 'taken' : 'free')
+  const replyOf = (isTaken: boolean): { type: GrantorAnswer } => ({ type: isTaken ? 'taken' : 'free' })
+  // A grantor answers at once, so these requests need no limit.
+  const { reply } = await new Forwarder(clock, Infinity).run<{ type: GrantorAnswer }>({
+    self,
+    deadlineAt,
+    effect: 'none',
+    startPass: () => primaries,
+    canAsk: (member) => deadlineAt - clock.monotonic() >= 1 && (member === self || peers.reachable(member)),
+    ask: (member, budgetMs) => {
+      if (member === self) return replyOf(table.handle(request))
+      return new Promise((resolve) => {
+        peers.ask(member, request, { budgetMs, trace: options.trace ?? null }, (answer) => {
+          if (answer instanceof Error) resolve({ type: answer.code === 'timeout' ? 'unknown' : 'failed' })
+          else resolve(answer.reply.type === 'refused' ? answer.reply : replyOf(answer.reply.isTaken))
+        })
       })
-    })
-    if (answer !== 'gone') return answer
-  }
-  return 'unknown'
+    },
+    verdictOf: () => 'final',
+    retriesUntil: () => -Infinity,
+  })
+  return reply?.type ?? 'unknown'
 }

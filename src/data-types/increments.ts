@@ -4,15 +4,15 @@
 // Invariant: an increment goes to a second primary only if the first certainly applied nothing. An idempotency key does
 // not make it safe: the two primaries may stay apart until one of them has forgotten it.
 
+import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
 import { heldSince } from '../coordinator/held-up.ts'
 import { PAUSE_MS_MIN } from '../coordinator/pauses.ts'
-import type { Failure, IncrementOptions, IncrementOutcome } from '../coordinator/operations.ts'
+import type { IncrementOptions, IncrementOutcome } from '../coordinator/operations.ts'
 import { type Plan, planAgain, startPlan } from '../coordinator/plan.ts'
 import type { Loss } from '../coordinator/replica-answers.ts'
 import type { Actor } from '../core/causality/dot.ts'
 import { type Counter, valueOf } from '../core/data-types/counter.ts'
 import { isMarker } from '../core/data-types/data-type.ts'
-import { sleep } from '../ports/clock.ts'
 import { type IncrementReply, type IncrementRequest, VERDICTS } from '../protocol/increment-messages.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import { actorToRetire, incrementing } from './edits.ts'
@@ -23,11 +23,6 @@ export interface IncrementDeps extends KeyWriterDeps {
   readonly wantRetired: (actor: Actor) => void
 }
 
-const PAUSE_MS = 25
-/** A primary gives up this much earlier than its caller, so that the caller learns whether anything was applied. */
-const REPLY_MS_MAX = 100
-/** Well below a link's `inboundMax`: a link that stops reading would also hold back the writes that increments wait for. */
-const FORWARDED_MAX = 1024
 /** An actor is retired after four epochs, so this many shares per primary replica cannot be avoided. */
 const SHARES_PER_PRIMARY = 4
 const HELD_UP_LEVEL = 2
@@ -35,50 +30,45 @@ const HELD_UP_LEVEL = 2
 export class Increments {
   readonly #deps: IncrementDeps
   readonly #writer: KeyWriter<Counter>
-  #forwarded = 0
+  readonly #forwarder: Forwarder
 
   constructor(deps: IncrementDeps, writer: KeyWriter<Counter>) {
     this.#deps = deps
     this.#writer = writer
+    this.#forwarder = new Forwarder(deps.clock)
   }
 
   async increment(first: Plan, options: IncrementOptions): Promise<IncrementOutcome> {
     const { clock, clusterView, reachGraceMs, replicas } = this.#deps
     const startedAt = clock.monotonic()
-    const givesUpAt = Math.min(first.deadlineAt, clock.monotonic() + reachGraceMs)
-    let mayApply = false
+    const { self, deadlineAt } = first
+    let plan = first
     let attempt = options
-    for (let plan = first; ; plan = planAgain(plan, clusterView())) {
-      const { self, primaries, deadlineAt } = plan
-      const answers = new Map(primaries.map((node) => [node, 'unreachable']))
-      let failure: Failure | null = null
-      for (const member of primaries.toSorted((a, b) => Number(b === self) - Number(a === self))) {
-        if (!replicas.reachable(member) || clock.monotonic() >= deadlineAt) continue
+    const { reply, losses, mayApply } = await this.#forwarder.run<IncrementOutcome>({
+      self,
+      deadlineAt,
+      effect: 'not-idempotent',
+      startPass: () => {
+        plan = planAgain(plan, clusterView())
+        return plan.primaries.toSorted((a, b) => Number(b === self) - Number(a === self))
+      },
+      canAsk: (member) => replicas.reachable(member),
+      ask: async (member, budgetMs) => {
         const askedAt = clock.monotonic()
         if (options.retryAgeMs)
           attempt = { ...attempt, retryAgeMs: options.retryAgeMs + Math.ceil(askedAt - startedAt) }
-        const answer = await (member === self ? this.#here(plan, attempt) : this.#forward(member, plan, attempt))
-        if (answer.type === 'failed' || answer.type === 'unreachable' || answer.type === 'refused') {
-          answers.set(member, answer.type === 'refused' ? `refused:${answer.reason}` : answer.type)
-          mayApply ||= answer.type === 'failed'
-        } else if (answer.type === 'quorum-not-met' || answer.type === 'storage-full') {
-          failure = answer
-          mayApply ||= answer.outcome === 'unknown'
-        } else return answer
-        if (mayApply) break
+        const answer = await (member === self ? this.#here(plan, attempt) : this.#send(member, plan, attempt, budgetMs))
         // That primary may have been paused.
         if (clock.monotonic() - askedAt >= PAUSE_MS_MIN) attempt = { ...attempt, delayedSince: startedAt }
-      }
-      // An increment that waits for a free slot may use all of its time.
-      const endsAt = this.#forwarded >= FORWARDED_MAX ? deadlineAt : givesUpAt
-      if (mayApply || failure?.type === 'storage-full' || clock.monotonic() + PAUSE_MS >= endsAt) {
-        const asked = [...answers].map(([node, answer]) => ({ node, answer }))
-        if (failure?.type === 'quorum-not-met' || failure?.type === 'storage-full')
-          return mayApply ? { ...failure, outcome: 'unknown' } : failure
-        return unanswered(plan, asked, mayApply)
-      }
-      await sleep(clock, PAUSE_MS)
-    }
+        return answer
+      },
+      verdictOf: (answer) =>
+        answer.type === 'quorum-not-met' || answer.type === 'storage-full' ? answer.outcome : 'final',
+      retriesUntil: (failure) => (failure?.type === 'storage-full' ? -Infinity : startedAt + reachGraceMs),
+    })
+    if (reply !== null) return mayApply && 'outcome' in reply ? { ...reply, outcome: 'unknown' } : reply
+    const asked = plan.primaries.map((node) => ({ node, answer: labelOf(losses.get(node) ?? { type: 'unreachable' }) }))
+    return unanswered(plan, asked, mayApply)
   }
 
   /** Serves another member's request, or says why this node cannot. `sentAtMs` is by that member's clock. */
@@ -88,7 +78,7 @@ export class Increments {
     // The sender may have been paused before the request left it.
     const isDelayed = request.heldMs !== undefined || transitMs > clockBoundMs
     const options: IncrementOptions = {
-      ...optionsOf(request, budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10)),
+      ...optionsOf(request, primaryBudgetMs(budgetMs)),
       arrivedAt,
       ...(isDelayed && { delayedSince: arrivedAt - transitMs - (request.heldMs ?? 0) }),
     }
@@ -112,21 +102,22 @@ export class Increments {
     return { type: 'incremented', value: valueOf(state), etag, expiresAtMs, receipt, ...(explain && { explain }) }
   }
 
-  async #forward(member: string, plan: Plan, options: IncrementOptions): Promise<IncrementOutcome | Loss> {
+  async #send(
+    member: string,
+    plan: Plan,
+    options: IncrementOptions,
+    budgetMs: number,
+  ): Promise<IncrementOutcome | Loss> {
     const { clock, clusterView, replicas, pauses, membersBelow } = this.#deps
     const since = heldSince(pauses, options)
-    if (this.#forwarded >= FORWARDED_MAX || (since !== null && membersBelow(HELD_UP_LEVEL).includes(member)))
-      return { type: 'unreachable' }
+    if (since !== null && membersBelow(HELD_UP_LEVEL).includes(member)) return { type: 'unreachable' }
     const request: IncrementRequest = {
       ...requestOf(options, clusterView()?.membersDigest ?? '', plan.settingsVersion),
       ...(since !== null && { heldMs: 1 + Math.ceil(clock.monotonic() - since) }),
     }
-    const budgetMs = plan.deadlineAt - clock.monotonic()
-    this.#forwarded++
     const answer = await new Promise<IncrementReply | Loss>((resolve) => {
       replicas.call(member, request, { budgetMs, trace: options.trace ?? null }, resolve)
     })
-    this.#forwarded--
     return answer.type === 'increment' ? outcomeOf(answer, plan) : answer
   }
 }
