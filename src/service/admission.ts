@@ -23,7 +23,7 @@ export const MODEST_CALLERS = 512
 /** Waiting and running together. */
 export const OPERATIONS_MAX = 16_384
 /** The bytes are half of what a link queues. The last operation to enter a pool may exceed them. */
-export const SHARED_POOL: Usage = { operations: 512, bytes: 16 * 1024 * 1024 }
+export const SHARED_POOL: Usage = { operations: 2048, bytes: 16 * 1024 * 1024 }
 export const LANE_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
 const SWEEP_MS = 100
 /** While anything waits, the clock is read at least once per `SWEEP_MS`. The rest of a longer gap was a pause. */

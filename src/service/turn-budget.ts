@@ -2,14 +2,16 @@
 // but every heartbeat and every reply of a replica waits for whole turns. So the number follows the measured length of
 // busy turns, and a slow machine has about as short turns as a fast one.
 
-export const STARTS_MAX = 128
+export const STARTS_MAX = 1024
+/** A process that has just started is slow. */
+export const STARTS_INITIAL = 128
 /** Below this, the fixed cost of a turn would take over. */
 export const STARTS_MIN = 8
 export const TURN_TARGET_MS = 40
 
 export class TurnBudget {
-  #perTurn = STARTS_MAX
-  #left = STARTS_MAX
+  #perTurn = STARTS_INITIAL
+  #left = STARTS_INITIAL
   /** When the current turn began, if operations were still waiting at its end. */
   #busySinceMs: number | null = null
   #isNextShort = false

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
-import { STARTS_MAX } from '../../src/service/turn-budget.ts'
+import { STARTS_INITIAL } from '../../src/service/turn-budget.ts'
 import { QUEUE_INTERVAL_MS } from '../../src/service/wait-queue.ts'
 import { FakeNode } from './fake-node.ts'
 import { rawClient } from './raw-client.ts'
@@ -36,7 +36,7 @@ function occupy(count: number): void {
 }
 
 function overload(): void {
-  occupy(STARTS_MAX + 2 * MODEST_CALLERS)
+  occupy(STARTS_INITIAL + 2 * MODEST_CALLERS)
   for (; nowMs < 2 * QUEUE_INTERVAL_MS; nowMs += 100) admission.refusesAll()
 }
 
@@ -96,7 +96,7 @@ test('a refusal keeps the connection usable, and does not ask for a body', async
 
 test('the operations of a batch wait for admission one by one, and are refused one by one', async () => {
   const put = vi.spyOn(node, 'put')
-  occupy(STARTS_MAX)
+  occupy(STARTS_INITIAL)
   const response = batch('k', 'k')
   await waiting(1)
   overload()
@@ -109,7 +109,7 @@ test('the operations of a batch wait for admission one by one, and are refused o
 
 test('a waiting write is not carried out once its client has gone or its deadline has passed', async () => {
   const put = vi.spyOn(node, 'put')
-  occupy(STARTS_MAX)
+  occupy(STARTS_INITIAL)
   const gone = await rawClient(
     server.port,
     'PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nv',

@@ -11,7 +11,7 @@ import {
   type Work,
 } from '../../src/service/admission.ts'
 import type { Caller } from '../../src/service/requests.ts'
-import { STARTS_MAX, STARTS_MIN, TURN_TARGET_MS } from '../../src/service/turn-budget.ts'
+import { STARTS_INITIAL, STARTS_MAX, STARTS_MIN, TURN_TARGET_MS } from '../../src/service/turn-budget.ts'
 
 const MIB = 2 ** 20
 const NOTHING_SHED = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
@@ -129,7 +129,7 @@ test('the operations of one caller count once, and the starts in a turn follow t
   model.costMs = 100
   expect(await startsInTurn(5)).toBe(STARTS_MIN)
   model.costMs = 0.01
-  expect(await startsInTurn(20)).toBe(STARTS_MAX)
+  expect(await startsInTurn(23)).toBe(STARTS_MAX)
   model.admission.shortenTurn()
   expect(await startsInTurn(0)).toBe(STARTS_MIN)
   expect(model.refused).toBe(0)
@@ -142,20 +142,20 @@ test('the number of operations has a hard limit', async () => {
 })
 
 test('an operation whose caller has gone is not started, and a half-closed caller is served', async () => {
-  void model.offerMany(STARTS_MAX)
+  void model.offerMany(STARTS_INITIAL)
   const outcomes = (['gone', 'half-closed'] as const).map((presence) =>
     model.offer({ caller: { presence, operations: 0 } }),
   )
   await model.drain()
   expect(await Promise.all(outcomes)).toEqual([OVERLOADED, 'done'])
-  expect(model.started).toBe(STARTS_MAX + 1)
+  expect(model.started).toBe(STARTS_INITIAL + 1)
 })
 
 test('an overloaded queue drops half-closed callers', async () => {
   const caller = { presence: 'connected' as Caller['presence'], operations: 0 }
   const fromMs = model.nowMs
   while (model.refused === 0 && model.nowMs - fromMs < 10_000) {
-    void model.offerMany(3 * STARTS_MAX)
+    void model.offerMany(3 * STARTS_INITIAL)
     void model.offer({ caller })
     await model.turn()
   }
@@ -167,10 +167,10 @@ test('an overloaded queue drops half-closed callers', async () => {
 test('operations that wait for a slow replica are bounded, and do not hold up other lanes', async () => {
   model.costMs = 0
   const replica = stalled()
-  const stuck = model.offerMany(2000, { lane: () => 'slow' }, replica.promise)
+  const stuck = model.offerMany(4000, { lane: () => 'slow' }, replica.promise)
   await model.openLoop(1000, 3000, { lane: () => 'healthy' })
   const running = SHARED_POOL.operations + LANE_RESERVE.operations
-  expect(model.admission.stats()).toMatchObject({ running, waiting: 2000 - running, shed: NOTHING_SHED })
+  expect(model.admission.stats()).toMatchObject({ running, waiting: 4000 - running, shed: NOTHING_SHED })
   expect(model.longestWaitMs).toBeLessThan(50)
 
   await model.openLoop(100, 1500, { lane: () => 'slow' })
