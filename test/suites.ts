@@ -5,7 +5,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/integration/**/*.test.ts',
   'test/release/**/*.test.ts',
   'test/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
-  'test/bench/peers.test.ts',
+  'test/bench/requests.test.ts',
   'test/examples.test.ts',
   'test/resp/{clients,cluster,differential,first-use,security}.test.ts',
   'test/deploy/image.test.ts',

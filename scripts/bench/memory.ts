@@ -44,10 +44,10 @@ await inSession(async (session) => {
   for (const keys of counts) {
     const params = { keys, ttlSeconds, printStatus: (line: string) => printStatus(`${whole(keys)} keys, ${line}`) }
     const redis = await RedisServer.start(session)
-    const ofRedis = await measureGrowth(redis, redis.dialect(), params)
+    const ofRedis = await measureGrowth(redis, params)
     await redis.stop()
-    const node = await QuorateServer.start(session, { place: flags.durable ? flags.dir : null })
-    const ofQuorate = await measureGrowth(node, node.dialect('latest'), params)
+    const node = await QuorateServer.start(session, flags.durable ? flags.dir : null)
+    const ofQuorate = await measureGrowth(node, params)
     await node.stop()
     pairs.push({ keys, quorate: ofQuorate, redis: ofRedis })
   }

@@ -3,7 +3,7 @@
 
 import { tmpdir } from 'node:os'
 import { readArguments, wholeNumber } from '../command-line.ts'
-import { checked, Driver } from './parts/driver.ts'
+import { checked, drive } from './parts/driver.ts'
 import { diskUsage } from './parts/disk.ts'
 import { KEY_BYTES, VALUE_BYTES } from './parts/key-space.ts'
 import { machineLine, megabytes, printStatus, tableOf, verdict, whole } from './parts/report.ts'
@@ -45,14 +45,13 @@ interface Recovery {
 }
 
 await inSession(async (session) => {
-  const node = await QuorateServer.start(session, { place: flags.dir })
-  const driver = new Driver(node.port, node.dialect('latest'), node.pace)
-  const { perSecond } = checked('load', await driver.run(loading(0, keys, null)))
+  const node = await QuorateServer.start(session, flags.dir)
+  const callers = node.callers()
+  const perSecond = keys / checked('load', await drive(callers, loading(0, keys, null))).seconds
   printStatus(`${whole(keys)} keys loaded, ${whole(perSecond)}/s`)
   const recoveries: Recovery[] = []
   for (let round = 0; round < rounds; round++) {
     for (const ending of ENDINGS) {
-      driver.close()
       await (ending === 'killed' ? node.kill() : node.stop())
       const diskBytes = diskUsage(node.dataDir)
       const readySeconds = (await node.start()) / 1000
@@ -60,20 +59,25 @@ await inSession(async (session) => {
       const [found, reportedSeconds] = [stats('recovery.keys'), stats('recovery.elapsedMs') / 1000]
       if (found !== keys || stats('storage.keys') !== keys)
         throw new Error(`${ending}: the node found ${found} keys, not ${keys}`)
-      checked(`reads after it was ${ending}`, await driver.run(spotChecks(SPOT_CHECKS, keys, () => 1)))
+      checked(
+        `reads after it was ${ending}`,
+        await drive(
+          callers,
+          spotChecks(SPOT_CHECKS, keys, () => 1),
+        ),
+      )
       printStatus(
         `${ending}: ready after ${readySeconds.toFixed(2)} s, by its own report ${reportedSeconds.toFixed(2)} s`,
       )
       recoveries.push({ ending, readySeconds, reportedSeconds, diskBytes })
     }
   }
-  driver.close()
   const emptyReady = await readySecondsOfNone()
   report(recoveries, perSecond, emptyReady)
 
   /** Measures the restart time of a node that has nothing to recover. */
   async function readySecondsOfNone(): Promise<number> {
-    const empty = await QuorateServer.start(session, { place: flags.dir })
+    const empty = await QuorateServer.start(session, flags.dir)
     await empty.stop()
     const ready = (await empty.start()) / 1000
     await empty.stop()

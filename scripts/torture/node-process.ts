@@ -193,6 +193,17 @@ export class NodeProcess {
       throw new Error(`${this.name} exited before it was ready; its log ends:\n${this.logTail()}`)
   }
 
+  /** Sends a message over the IPC channel, for a module that `runtimeFlags` preloaded, and returns its reply. */
+  async ask(message: object): Promise<unknown> {
+    const child = this.#run?.child
+    const gone = (): Error => new Error(`${this.name} is not running; its log ends:\n${this.logTail()}`)
+    if (!child?.connected) throw gone()
+    child.send(message)
+    const replies: unknown[] | null = await Promise.race([once(child, 'message'), this.exited.then(() => null)])
+    if (replies === null) throw gone()
+    return replies[0]
+  }
+
   signal(signal: NodeJS.Signals): void {
     if (!this.running) return
     this.#newIncarnation()

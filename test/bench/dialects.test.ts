@@ -1,8 +1,7 @@
 // Checks how the benchmark dialects encode tasks, and that they accept only correct responses.
 
 import { expect, test } from 'vitest'
-import { KeptContexts } from '../../scripts/bench/parts/contexts.ts'
-import { ABSENT, type Dialect, QuorateDialect, RedisDialect, type Task } from '../../scripts/bench/parts/dialects.ts'
+import { ABSENT, type Dialect, HttpDialect, RedisDialect, type Task } from '../../scripts/bench/parts/dialects.ts'
 import { keyOf, valueOf } from '../../scripts/bench/parts/key-space.ts'
 import { RESP } from '../../scripts/bench/parts/wire.ts'
 
@@ -23,41 +22,36 @@ function isRight(dialect: Dialect, task: Task, status: number, head: string, bod
 const HEAD = 'HTTP/1.1 204 No Content\r\nquorate-context: abc_-1\r\nquorate-siblings: 1\r\n\r\n'
 
 test('encodes requests with their TTL and context headers', () => {
-  const dialect = new QuorateDialect(80, 'b', 'latest')
-  const start = `PUT /v1/kv/b/${key} HTTP/1.1\r\nHost: 127.0.0.1:80\r\nContent-Length: 100\r\n`
+  const dialect = new HttpDialect({ context: 'latest' })
+  const target = `/v1/kv/bench/${key} HTTP/1.1\r\nHost: 127.0.0.1\r\n`
+  const start = `PUT ${target}Content-Type: application/octet-stream\r\nContent-Length: 100\r\n`
   expect(encoded(dialect, PUT)).toBe(`${start}Quorate-Context: latest\r\n\r\n${value}`)
   expect(encoded(dialect, { ...PUT, creates: true })).toBe(`${start}\r\n${value}`)
   expect(encoded(dialect, { ...PUT, creates: true, ttlSeconds: 60 })).toBe(`${start}Quorate-TTL: 60\r\n\r\n${value}`)
-  expect(encoded(new QuorateDialect(80, 'b', 'blindly'), PUT)).toBe(`${start}\r\n${value}`)
-  expect(encoded(dialect, GET)).toBe(`GET /v1/kv/b/${key} HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n`)
-  expect(encoded(dialect, { ...PUT, kind: 'delete' })).toBe(
-    `DELETE /v1/kv/b/${key} HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n`,
-  )
+  expect(encoded(new HttpDialect({ context: 'none' }), PUT)).toBe(`${start}\r\n${value}`)
+  expect(encoded(dialect, GET)).toBe(`GET ${target}\r\n`)
+  expect(encoded(dialect, { ...PUT, kind: 'delete' })).toBe(`DELETE ${target}\r\n`)
 })
 
 test("sends the context from the key's last response", () => {
-  const dialect = new QuorateDialect(80, 'b', new KeptContexts(10))
-  expect(encoded(dialect, PUT)).toContain('\r\nQuorate-Context: latest\r\n\r\n')
+  const dialect = new HttpDialect({ context: 'carried' })
   expect(isRight(dialect, PUT, 204, HEAD, '')).toBe(true)
   expect(encoded(dialect, PUT)).toContain(`\r\nQuorate-Context: abc_-1\r\n\r\n${value}`)
   expect(encoded(dialect, { ...PUT, index: 6 })).toContain('\r\nQuorate-Context: latest\r\n\r\n')
-  // A context that is too long to store is dropped.
-  expect(isRight(dialect, PUT, 204, HEAD.replace('abc_-1', 'x'.repeat(200)), '')).toBe(true)
-  expect(encoded(dialect, PUT)).toContain('\r\nQuorate-Context: latest\r\n\r\n')
 })
 
-test('accepts a put only with the expected status and a single sibling', () => {
-  const dialect = new QuorateDialect(80, 'b', 'latest')
-  expect(isRight(dialect, PUT, 204, HEAD, '')).toBe(true)
-  expect(isRight(dialect, PUT, 201, HEAD, '')).toBe(false)
-  expect(isRight(dialect, { ...PUT, creates: true }, 201, HEAD, '')).toBe(true)
-  expect(isRight(dialect, PUT, 204, HEAD.replace('siblings: 1', 'siblings: 2'), '')).toBe(false)
-  expect(isRight(dialect, PUT, 204, HEAD.replace('siblings: 1', 'siblings: 12'), '')).toBe(false)
-  expect(isRight(dialect, PUT, 503, HEAD, '')).toBe(false)
+test('accepts a put only if it succeeded with a single sibling and the expected guarantee', () => {
+  const dialect = new HttpDialect({ context: 'latest', guarantee: 'strict' })
+  const head = HEAD.replace('\r\n', '\r\nquorate-receipt: guarantee="strict"\r\n')
+  expect(isRight(dialect, PUT, 204, head, '')).toBe(true)
+  expect(isRight(dialect, PUT, 204, head.replace('strict', 'sloppy'), '')).toBe(false)
+  expect(isRight(dialect, PUT, 204, head.replace('siblings: 1', 'siblings: 2'), '')).toBe(false)
+  expect(isRight(dialect, PUT, 204, head.replace('siblings: 1', 'siblings: 12'), '')).toBe(false)
+  for (const status of [300, 429, 503]) expect(isRight(dialect, PUT, status, head, '')).toBe(false)
 })
 
 test('accepts a read only with the expected value, or 404 for an absent key', () => {
-  const dialect = new QuorateDialect(80, 'b', 'latest')
+  const dialect = new HttpDialect({ context: 'latest' })
   expect(isRight(dialect, GET, 200, HEAD, value)).toBe(true)
   expect(isRight(dialect, GET, 200, HEAD, valueOf(5, 1).toString('latin1'))).toBe(false)
   expect(isRight(dialect, GET, 300, HEAD, value)).toBe(false)

@@ -2,8 +2,8 @@
 // Redis. The measurement fails if the server gives wrong responses or does not purge deleted and expired keys.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { ABSENT, type Dialect, type Task } from '../parts/dialects.ts'
-import { checked, Driver } from '../parts/driver.ts'
+import { ABSENT, type Task } from '../parts/dialects.ts'
+import { checked, drive } from '../parts/driver.ts'
 import { atRest, type Rest } from '../parts/proc.ts'
 import type { Server } from '../parts/servers.ts'
 import { each, fateOf, loading, reading, spotChecks, versionAfterChurn } from '../parts/tasks.ts'
@@ -40,55 +40,53 @@ export interface Params {
   readonly printStatus: (line: string) => void
 }
 
-export async function measureGrowth(server: Server, dialect: Dialect, params: Params): Promise<Measured> {
+export async function measureGrowth(server: Server, params: Params): Promise<Measured> {
   const { keys, ttlSeconds } = params
   const printStatus = (line: string): void => params.printStatus(`${server.name}: ${line}`)
-  const driver = new Driver(server.port, dialect, server.pace)
-  const run = async (what: string, next: () => Task | null): Promise<number> =>
-    checked(`${server.name}, ${what}`, await driver.run(next)).perSecond
+  const callers = server.callers()
+  const run = async (what: string, next: () => Task | null): Promise<number> => {
+    const { operations, seconds } = checked(`${server.name}, ${what}`, await drive(callers, next))
+    return operations / seconds
+  }
   const growth = async (live: number, empty: Rest): Promise<Growth> => {
     const rest = await atRest(server.pid, REST_SECONDS_MAX)
     const bytesPerKey = (rest.rss - empty.rss) / live
     printStatus(`${bytesPerKey.toFixed(1)} bytes per key for ${live} keys${rest.isQuiet ? '' : ' (not idle)'}`)
     return { ...rest, live, bytesPerKey, anonymousPerKey: (rest.anonymous - empty.anonymous) / live }
   }
-  try {
-    await warmUp(run, keys)
-    await untilKeys(server, 0)
-    const empty = await atRest(server.pid, REST_SECONDS_MAX)
-    printStatus(`empty, ${(empty.rss / 1e6).toFixed(1)} MB after ${empty.waitedSeconds.toFixed(0)} s`)
+  await warmUp(run, keys)
+  await untilKeys(server, 0)
+  const empty = await atRest(server.pid, REST_SECONDS_MAX)
+  printStatus(`empty, ${(empty.rss / 1e6).toFixed(1)} MB after ${empty.waitedSeconds.toFixed(0)} s`)
 
-    const loadedPerSecond = await run('load', loading(0, keys, ttlSeconds))
-    printStatus(`loaded, ${loadedPerSecond.toFixed(0)}/s`)
-    await mustHold(server, keys)
-    const loaded = await growth(keys, empty)
-    await run(
-      'reads after the load',
-      spotChecks(SPOT_CHECKS, keys, () => 1),
-    )
+  const loadedPerSecond = await run('load', loading(0, keys, ttlSeconds))
+  printStatus(`loaded, ${loadedPerSecond.toFixed(0)}/s`)
+  await mustHold(server, keys)
+  const loaded = await growth(keys, empty)
+  await run(
+    'reads after the load',
+    spotChecks(SPOT_CHECKS, keys, () => 1),
+  )
 
-    const churnedPerSecond = await run(
-      'churn',
-      each(keys, (index) => churn(index, ttlSeconds)),
-    )
-    printStatus(`churned, ${churnedPerSecond.toFixed(0)}/s`)
-    const from = performance.now()
-    // Wait for the last TTL, plus a second for clock differences.
-    await delay((EXPIRY_SECONDS + 1) * 1000)
-    // Redis removes most expired keys only when they are read, so read all of them, on both servers.
-    await run(
-      'reads of expired keys',
-      each(keys, (index) => (fateOf(index) === 'expired' ? reading(index, ABSENT) : null)),
-    )
-    const live = liveAfterChurn(keys)
-    await untilKeys(server, live)
-    const goneSeconds = (performance.now() - from) / 1000
-    const churned = await growth(live, empty)
-    await run('reads after the churn', spotChecks(SPOT_CHECKS, keys, versionAfterChurn))
-    return { empty, loaded, churned, loadedPerSecond, churnedPerSecond, goneSeconds }
-  } finally {
-    driver.close()
-  }
+  const churnedPerSecond = await run(
+    'churn',
+    each(keys, (index) => churn(index, ttlSeconds)),
+  )
+  printStatus(`churned, ${churnedPerSecond.toFixed(0)}/s`)
+  const from = performance.now()
+  // Wait for the last TTL, plus a second for clock differences.
+  await delay((EXPIRY_SECONDS + 1) * 1000)
+  // Redis removes most expired keys only when they are read, so read all of them, on both servers.
+  await run(
+    'reads of expired keys',
+    each(keys, (index) => (fateOf(index) === 'expired' ? reading(index, ABSENT) : null)),
+  )
+  const live = liveAfterChurn(keys)
+  await untilKeys(server, live)
+  const goneSeconds = (performance.now() - from) / 1000
+  const churned = await growth(live, empty)
+  await run('reads after the churn', spotChecks(SPOT_CHECKS, keys, versionAfterChurn))
+  return { empty, loaded, churned, loadedPerSecond, churnedPerSecond, goneSeconds }
 }
 
 /** Uses keys numbered after the measured ones. */

@@ -1,11 +1,15 @@
-// A task is one operation on a numbered key. A dialect encodes tasks for one kind of server (Quorate or Redis) and
-// checks the status and value of each response.
+// A task is one operation on a numbered key. A dialect encodes tasks in one protocol (Quorate's HTTP API or Redis's RESP)
+// and checks the status and value of each response.
 
-import { KEY_BYTES, VALUE_BYTES, isValueOf, writeKey, writeValue } from './key-space.ts'
+import { randomUUID } from 'node:crypto'
+import { KEY_BYTES, VALUE_BYTES, isValueOf, keyOf, writeKey, writeValue } from './key-space.ts'
 import { type AnswerReader, HttpReader, type OnAnswer, RESP, RespReader } from './wire.ts'
 
+export const BUCKET = 'bench'
+
 export interface Task {
-  readonly kind: 'put' | 'get' | 'delete'
+  /** Only HTTP has `increment`, and `list`, which expects an empty bucket. */
+  readonly kind: 'put' | 'get' | 'delete' | 'increment' | 'list'
   readonly index: number
   /** The version that a put writes or a get expects. `ABSENT` means that the key must not exist. */
   readonly version: number
@@ -26,86 +30,72 @@ export interface Dialect {
   isRight(task: Task, status: number, bytes: Buffer, from: number, to: number, headAt: number): boolean
 }
 
-/** A client's store of the last context for each key, which it sends with the next write. */
-export interface Contexts {
-  /** Copies the key's context to offset `at` and returns the end offset, which is `at` if there is no context. */
-  write(target: Buffer, at: number, index: number): number
-  /** Stores the context found between `from` and `to` in a response. */
-  note(index: number, bytes: Buffer, from: number, to: number): void
+export interface HttpStyle {
+  /** What an overwrite sends as `Quorate-Context`: the context from the key's last PUT, `latest`, or nothing. */
+  readonly context: 'carried' | 'latest' | 'none'
+  /** What every receipt must report; by default, anything. */
+  readonly guarantee?: string
+  /** Complete header lines for every request. */
+  readonly headers?: string
+  readonly hasIdempotencyKeys?: boolean
+  readonly valueBytes?: number
 }
 
-/** How a put overwrites without creating siblings: with `latest`, without a context, or with a stored context. */
-export type Replacing = 'latest' | 'blindly' | Contexts
+const METHODS = { put: 'PUT', get: 'GET', delete: 'DELETE', increment: 'POST', list: 'GET' } as const
+const CONTEXT = /\r\nquorate-context: *([\w-]+)/i
+const SIBLINGS = /\r\nquorate-siblings: *(\d+)/i
+const HEAD_BYTES_MAX = 2048
 
-const CONTEXT = Buffer.from('\r\nquorate-context: ')
-const LATEST = 'Quorate-Context: latest\r\n'
-const ONE_SIBLING = Buffer.from('\r\nquorate-siblings: 1\r\n')
-const CONTEXT_BYTES_MAX = 512
-
-export class QuorateDialect implements Dialect {
+export class HttpDialect implements Dialect {
   readonly bytesMax: number
-  readonly #replacing: Replacing
-  readonly #target: string
-  readonly #host: string
-  /** Encoded request fragments, cached by their text. */
-  readonly #heads = new Map<string, Buffer>()
+  readonly #style: HttpStyle
+  readonly #valueBytes: number
+  readonly #contexts = new Map<number, string | undefined>()
 
-  /** Use `blindly` only with LWW buckets. */
-  constructor(port: number, bucket: string, replacing: Replacing) {
-    this.#target = `/v1/kv/${bucket}/`
-    this.#host = ` HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\n`
-    this.#replacing = replacing
-    this.bytesMax = 512 + this.#target.length + VALUE_BYTES + CONTEXT_BYTES_MAX
+  constructor(style: HttpStyle) {
+    this.#style = style
+    this.#valueBytes = style.valueBytes ?? VALUE_BYTES
+    this.bytesMax = HEAD_BYTES_MAX + this.#valueBytes
   }
 
-  write(target: Buffer, at: number, task: Task): number {
-    const { kind, index } = task
-    const verb = kind === 'put' ? 'PUT ' : kind === 'get' ? 'GET ' : 'DELETE '
-    let end = at + this.#head(verb + this.#target).copy(target, at)
-    writeKey(target, end, index)
-    end += KEY_BYTES
-    if (kind !== 'put') return end + this.#head(`${this.#host}\r\n`).copy(target, end)
-    const { ttlSeconds, creates } = task
-    const ttl = ttlSeconds === null ? '' : `Quorate-TTL: ${ttlSeconds}\r\n`
-    const latest = !creates && this.#replacing === 'latest' ? LATEST : ''
-    const head = `${this.#host}Content-Length: ${VALUE_BYTES}\r\n${ttl}${latest}`
-    if (creates || typeof this.#replacing === 'string') end += this.#head(`${head}\r\n`).copy(target, end)
-    else {
-      end += this.#head(`${head}Quorate-Context: `).copy(target, end)
-      const context = end
-      end = this.#replacing.write(target, end, index)
-      if (end === context) end += this.#head('latest').copy(target, end)
-      end += this.#head('\r\n\r\n').copy(target, end)
-    }
-    writeValue(target, end, index, task.version)
-    return end + VALUE_BYTES
+  write(target: Buffer, at: number, { kind, index, version, ttlSeconds, creates }: Task): number {
+    const { context, headers = '', hasIdempotencyKeys } = this.#style
+    const path = kind === 'list' ? '' : `/${keyOf(index)}${kind === 'increment' ? '/increment' : ''}`
+    let head = `${METHODS[kind]} /v1/kv/${BUCKET}${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}`
+    if (hasIdempotencyKeys) head += `Idempotency-Key: ${randomUUID()}\r\n`
+    if (kind === 'increment') head += 'Content-Length: 0\r\n'
+    if (kind !== 'put') return at + target.write(`${head}\r\n`, at, 'latin1')
+    head += `Content-Type: application/octet-stream\r\nContent-Length: ${this.#valueBytes}\r\n`
+    if (ttlSeconds !== null) head += `Quorate-TTL: ${ttlSeconds}\r\n`
+    if (!creates && context !== 'none') head += `Quorate-Context: ${this.#contexts.get(index) ?? 'latest'}\r\n`
+    const end = at + target.write(`${head}\r\n`, at, 'latin1')
+    writeValue(target, end, index, version)
+    target.fill('.', end + VALUE_BYTES, end + this.#valueBytes)
+    return end + this.#valueBytes
   }
 
   reader(onAnswer: OnAnswer): AnswerReader {
     return new HttpReader(onAnswer)
   }
 
-  isRight(task: Task, status: number, bytes: Buffer, from: number, to: number, headAt: number): boolean {
-    const { kind, index, version, creates } = task
-    if (kind === 'delete') return status === 204
-    if (kind === 'get') {
-      return version === ABSENT ? status === 404 : status === 200 && isValueOf(bytes, from, to, index, version)
-    }
-    if (status !== (creates ? 201 : 204)) return false
-    const head = bytes.subarray(headAt, from)
-    if (typeof this.#replacing !== 'string') {
-      const at = head.indexOf(CONTEXT)
-      if (at < 0) return false
-      const value = headAt + at + CONTEXT.length
-      this.#replacing.note(index, bytes, value, bytes.indexOf(0x0d, value))
-    }
-    return head.includes(ONE_SIBLING)
-  }
-
-  #head(text: string): Buffer {
-    let bytes = this.#heads.get(text)
-    if (bytes === undefined) this.#heads.set(text, (bytes = Buffer.from(text, 'latin1')))
-    return bytes
+  isRight(
+    { kind, index, version }: Task,
+    status: number,
+    bytes: Buffer,
+    from: number,
+    to: number,
+    at: number,
+  ): boolean {
+    const { context, guarantee } = this.#style
+    if (kind === 'list') return status === 200 && bytes.toString('latin1', from, to).includes('"keys":[]')
+    const head = bytes.toString('latin1', at, from)
+    if (kind === 'put' && context === 'carried') this.#contexts.set(index, CONTEXT.exec(head)?.[1])
+    if (guarantee !== undefined && !head.includes(`guarantee="${guarantee}"`)) return false
+    if (kind !== 'get') return status < 300 && (kind !== 'put' || (SIBLINGS.exec(head)?.[1] ?? '1') === '1')
+    if (version === ABSENT) return status === 404
+    return (
+      status === 200 && to - from === this.#valueBytes && isValueOf(bytes, from, from + VALUE_BYTES, index, version)
+    )
   }
 }
 

@@ -49,14 +49,15 @@ export function writeValue(target: Buffer, at: number, index: number, version: n
   }
 }
 
+const key = Buffer.alloc(KEY_BYTES)
+
 export function keyOf(index: number): string {
-  const bytes = Buffer.alloc(KEY_BYTES)
-  writeKey(bytes, 0, index)
-  return bytes.toString('latin1')
+  writeKey(key, 0, index)
+  return key.toString('latin1')
 }
 
 export function valueOf(index: number, version: number): Buffer {
-  const bytes = Buffer.alloc(VALUE_BYTES)
+  const bytes = Buffer.allocUnsafe(VALUE_BYTES)
   writeValue(bytes, 0, index, version)
   return bytes
 }

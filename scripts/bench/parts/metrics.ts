@@ -1,4 +1,4 @@
-// Statistics for the benchmarks: medians, windows and percentiles of cumulative histograms, and linear fits.
+// Statistics for the benchmarks: medians, and windows and percentiles of cumulative histograms.
 
 import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
 
@@ -33,36 +33,4 @@ export function percentileOf({ bounds, counts, count }: LatencyHistogram, percen
     if (seen >= rank) return bounds[index] ?? Number.POSITIVE_INFINITY
   }
   return Number.POSITIVE_INFINITY
-}
-
-export interface Line {
-  readonly slope: number
-  readonly offset: number
-  /** The largest distance of a point from the line, as a fraction of the largest y. */
-  readonly deviation: number
-}
-
-/** Fits a line by least squares. */
-export function lineThrough(points: readonly (readonly [number, number])[]): Line {
-  const { length } = points
-  const meanX = points.reduce((sum, [x]) => sum + x, 0) / length
-  const meanY = points.reduce((sum, [, y]) => sum + y, 0) / length
-  let [over, under] = [0, 0]
-  for (const [x, y] of points) {
-    over += (x - meanX) * (y - meanY)
-    under += (x - meanX) ** 2
-  }
-  const slope = over / under
-  const offset = meanY - slope * meanX
-  const greatest = Math.max(...points.map(([, y]) => Math.abs(y)))
-  const farthest = Math.max(...points.map(([x, y]) => Math.abs(y - (offset + slope * x))))
-  return { slope, offset, deviation: farthest / greatest }
-}
-
-/** Extracts the event-loop delay histogram from a `/v1/stats` response. */
-export function delaysOf(stats: unknown): LatencyHistogram {
-  const { process } = (stats ?? {}) as { readonly process?: { readonly eventLoopDelaySeconds?: LatencyHistogram } }
-  const delays = process?.eventLoopDelaySeconds
-  if (delays === undefined) throw new Error('/v1/stats has no process.eventLoopDelaySeconds')
-  return delays
 }

@@ -19,6 +19,11 @@ export function tableOf(head: readonly string[], rows: readonly (readonly string
   return table.toString()
 }
 
+export function markdown(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`
+  return [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n')
+}
+
 export function whole(value: number): string {
   return Number.isFinite(value) ? Math.round(value).toLocaleString('en') : String(value)
 }

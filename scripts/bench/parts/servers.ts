@@ -4,26 +4,22 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { TOOLS_ENV } from '../../../test/resp/tools.ts'
 import { NodeProcess } from '../../torture/node-process.ts'
 import { freePorts } from '../../torture/ports.ts'
 import { until } from '../../torture/waiting.ts'
-import { type Dialect, QuorateDialect, RedisDialect, type Replacing } from './dialects.ts'
-import { delaysOf } from './metrics.ts'
-import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
-import type { Pace } from './driver.ts'
+import { BUCKET, HttpDialect, RedisDialect } from './dialects.ts'
+import type { Caller } from './driver.ts'
 import type { Session } from './session.ts'
-
-export const BUCKET = 'bench'
+import { socketCallers } from './socket-caller.ts'
 
 export interface Server {
   readonly name: string
   readonly pid: number
-  readonly port: number
-  readonly pace: Pace
+  /** New callers, at the pace that gives the highest throughput. */
+  callers(): Caller[]
   /** The number of keys that the server reports, including deleted and expired ones that it has not purged yet. */
   keys(): Promise<number>
   stop(): Promise<void>
@@ -31,14 +27,6 @@ export interface Server {
 
 const STOP_MS = 30_000
 const READY_MS = 300_000
-
-export interface NodeSettings {
-  /** Where to create the data directory, or null to run in memory. */
-  readonly place: string | null
-  readonly conflict?: 'siblings' | 'lww'
-  /** Extra `quorate start` arguments. */
-  readonly args?: readonly string[]
-}
 
 export class QuorateServer implements Server {
   readonly name = 'Quorate'
@@ -55,11 +43,9 @@ export class QuorateServer implements Server {
     this.port = node.plan.clientPort
   }
 
-  static async start(
-    session: Session,
-    { place, conflict = 'siblings', args = [] }: NodeSettings,
-  ): Promise<QuorateServer> {
-    const folder = session.folder(place ?? tmpdir())
+  /** `place` is where to create the data directory, or null to run in memory. */
+  static async start(session: Session, place: string | null): Promise<QuorateServer> {
+    const folder = session.folder(place ?? undefined)
     const [ports] = await freePorts(1)
     if (ports === undefined) throw new Error('no ports')
     const dir = join(folder, 'data')
@@ -67,12 +53,12 @@ export class QuorateServer implements Server {
     const storage = place === null ? ['--memory'] : ['--data', dir]
     const node = new NodeProcess({
       ...{ name: 'bench', clientPort: ports.client, peerPort: ports.peer, dir, logFile: join(folder, 'log') },
-      args: ['--name', 'bench', ...addresses, '--peer-port', String(ports.peer), ...storage, ...args],
+      args: ['--name', 'bench', ...addresses, '--peer-port', String(ports.peer), ...storage],
     })
     const server = new QuorateServer(node, place !== null)
     session.onEnd(() => server.#node.kill())
     await server.start()
-    const settings = { n: 1, r: 1, w: 1, conflict, durability: place === null ? 'memory' : 'durable' }
+    const settings = { n: 1, r: 1, w: 1, durability: place === null ? 'memory' : 'durable' }
     await server.#ask('PUT', `/v1/buckets/${BUCKET}`, settings)
     return server
   }
@@ -82,15 +68,12 @@ export class QuorateServer implements Server {
   }
 
   /**
-   * The pace that gives the highest throughput. A node serves a connection's requests in order, so durable writes need
-   * many connections. In-memory requests are cheapest when deeply pipelined.
+   * A node serves a connection's requests in order, so durable writes need many connections. In-memory requests are
+   * cheapest when deeply pipelined.
    */
-  get pace(): Pace {
-    return this.#isDurable ? { connections: 128, depth: 2 } : { connections: 4, depth: 64 }
-  }
-
-  dialect(replacing: Replacing): Dialect {
-    return new QuorateDialect(this.port, BUCKET, replacing)
+  callers(): Caller[] {
+    const pace = this.#isDurable ? { connections: 128, depth: 2 } : { connections: 8, depth: 32 }
+    return socketCallers([this.port], new HttpDialect({ context: 'latest' }), pace)
   }
 
   /** Starts the node and returns the milliseconds until it printed its ready line and `/readyz` succeeded. */
@@ -111,15 +94,6 @@ export class QuorateServer implements Server {
         value = typeof value === 'object' && value !== null ? Reflect.get(value, name) : null
       return typeof value === 'number' ? value : Number.NaN
     }
-  }
-
-  get isRunning(): boolean {
-    return this.#node.running
-  }
-
-  /** The node's event-loop delay histogram since it started. */
-  async delays(): Promise<LatencyHistogram> {
-    return delaysOf(await this.#ask('GET', '/v1/stats'))
   }
 
   async keys(): Promise<number> {
@@ -172,7 +146,7 @@ export class RedisServer implements Server {
   ): Promise<RedisServer> {
     const [ports] = await freePorts(1)
     if (ports === undefined) throw new Error('no ports')
-    const dir = session.folder(tmpdir())
+    const dir = session.folder()
     const settings = ['--port', String(ports.client), '--bind', '127.0.0.1', '--dir', dir, '--daemonize', 'no']
     const child = spawn('redis-server', [...settings, ...args], { stdio: 'ignore', env: redisEnvironment() })
     const server = new RedisServer(child, ports.client)
@@ -198,12 +172,8 @@ export class RedisServer implements Server {
     return this.#child.pid ?? 0
   }
 
-  get pace(): Pace {
-    return { connections: 4, depth: 64 }
-  }
-
-  dialect(): Dialect {
-    return new RedisDialect()
+  callers(): Caller[] {
+    return socketCallers([this.port], new RedisDialect(), { connections: 8, depth: 32 })
   }
 
   async keys(): Promise<number> {

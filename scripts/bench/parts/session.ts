@@ -2,18 +2,23 @@
 // interrupted.
 
 import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+
+type Stop = () => Promise<unknown> | void
 
 export interface Session {
   /** Registers a cleanup, which must tolerate an already released resource. Cleanups run in reverse order. */
-  onEnd(stop: () => Promise<unknown> | void): void
-  /** Creates a directory in `place` that is removed when the benchmark ends. */
-  folder(place: string): string
+  onEnd(stop: Stop): void
+  /** Creates a directory in `place`, by default the temporary one, that is removed when the benchmark ends. */
+  folder(place?: string): string
+  /** Runs `work` in a session of its own, whose cleanups run as soon as it ends. */
+  scoped<T>(work: (session: Session) => Promise<T>): Promise<T>
 }
 
-/** Runs `main` and sets the exit status to 1 if it throws. A missed target is not a failure. */
+/** Runs `main` and sets the exit status to 1 if it throws. */
 export async function inSession(main: (session: Session) => Promise<void>): Promise<void> {
-  const stops: (() => Promise<unknown> | void)[] = []
+  const stops: Stop[] = []
   let ending: Promise<void> | null = null
   const end = (): Promise<void> => (ending ??= endAll(stops))
   let interrupted = false
@@ -24,16 +29,8 @@ export async function inSession(main: (session: Session) => Promise<void>): Prom
       void end().then(() => process.exit(signal === 'SIGINT' ? 130 : 143))
     })
   }
-  const session: Session = {
-    onEnd: (stop) => void stops.push(stop),
-    folder(place) {
-      const made = mkdtempSync(join(place, 'quorate-bench-'))
-      stops.push(() => rmSync(made, { recursive: true, force: true }))
-      return made
-    },
-  }
   try {
-    await main(session)
+    await main(sessionOf(stops))
   } catch (error) {
     if (!interrupted) {
       process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
@@ -43,7 +40,23 @@ export async function inSession(main: (session: Session) => Promise<void>): Prom
   await end()
 }
 
-async function endAll(stops: (() => Promise<unknown> | void)[]): Promise<void> {
+function sessionOf(stops: Stop[]): Session {
+  return {
+    onEnd: (stop) => void stops.push(stop),
+    folder(place = tmpdir()) {
+      const made = mkdtempSync(join(place, 'quorate-bench-'))
+      stops.push(() => rmSync(made, { recursive: true, force: true }))
+      return made
+    },
+    scoped(work) {
+      const own: Stop[] = []
+      stops.push(() => endAll(own))
+      return work(sessionOf(own)).finally(() => endAll(own))
+    },
+  }
+}
+
+async function endAll(stops: Stop[]): Promise<void> {
   // Pop one at a time, so that cleanups registered in the meantime run too.
   for (let stop = stops.pop(); stop !== undefined; stop = stops.pop()) {
     try {

@@ -5,15 +5,19 @@ import { totalmem } from 'node:os'
 import { lossOfOne, type Span } from '../../../src/capacity/loss.ts'
 import type { CostModel } from '../../../src/capacity/measured.ts'
 import { planFor, type CapacityQuery } from '../../../src/capacity/plan.ts'
-import { Cluster } from '../../torture/cluster.ts'
+import type { Cluster } from '../../torture/cluster.ts'
 import type { NodeProcess } from '../../torture/node-process.ts'
 import { until } from '../../torture/waiting.ts'
+import { configure, startCluster } from '../parts/cluster.ts'
+import { HttpDialect, type Task } from '../parts/dialects.ts'
+import { type Caller, checked, drive } from '../parts/driver.ts'
+import { KEY_BYTES, VALUE_BYTES } from '../parts/key-space.ts'
+import { cpuSeconds } from '../parts/proc.ts'
 import type { Session } from '../parts/session.ts'
-import type { LoadPlan } from '../quorum/load-plan.ts'
-import { checked } from '../quorum/measure.ts'
-import { cpuSeconds, type Load } from '../quorum/processes.ts'
+import { socketCallers } from '../parts/socket-caller.ts'
+import { loading } from '../parts/tasks.ts'
+import { Versions } from '../parts/versions.ts'
 import type { Total } from './costs.ts'
-import { LONG_TIMEOUT_ARGS, setCopies } from './requests.ts'
 
 export interface Records {
   readonly keys: number
@@ -32,38 +36,33 @@ export interface Rebuild {
 /** With three nodes, each holds a replica of every key. */
 const NODES = 3
 /** A baseline with a few records per partition, to subtract the fixed cost of comparing partitions. */
-const FEW: Records = { keys: 5000, valueBytes: 1 }
+const FEW: Records = { keys: 5000, valueBytes: VALUE_BYTES }
 const WRITES_PER_SECOND = 100
 const FULL_WITHIN_MS = 1_800_000
 const POLL_MS = 200
 
-export async function rebuildOf(session: Session, load: Load, sizes: readonly Records[]): Promise<Rebuild> {
-  const cluster = await Cluster.start({ nodes: NODES, args: LONG_TIMEOUT_ARGS })
-  session.onEnd(() => cluster.stop())
+export async function rebuildOf(session: Session, sizes: readonly Records[]): Promise<Rebuild> {
+  const cluster = await startCluster(session, { nodes: NODES })
+  await configure(cluster, { sloppy: false })
   const [emptied, ...others] = cluster.nodes as [NodeProcess, ...NodeProcess[]]
+  const ports = others.map((node) => node.plan.clientPort)
+  const callersFor = (valueBytes: number): Caller[] =>
+    socketCallers(ports, new HttpDialect({ context: 'latest', valueBytes }), { connections: 64, depth: 1 })
   const totals: Total[] = []
-  let cpuBefore = 0
-  let writes: LoadPlan | null = null
+  let [loaded, cpuBefore] = [0, 0]
   for (const { keys, valueBytes } of [FEW, ...sizes]) {
-    const bucket = `values-${valueBytes}`
-    await setCopies(cluster, bucket, NODES)
-    writes = {
-      ...{ operation: 'put', bucket, ports: others.map((node) => node.plan.clientPort), connections: 64, keys },
-      ...{ valueBytes, headers: {}, until: 'each-key-once', ratePerSecond: null, contexts: true, strict: false },
-    }
-    checked(writes, await load.run(writes))
+    checked('loading the keys', await drive(callersFor(valueBytes), loading(loaded, loaded + keys, null)))
+    loaded += keys
     const { cpu } = await rebuilt(cluster, emptied)
-    totals.push({ records: keys, bytes: keys * (`key-${keys}`.length + valueBytes), total: cpu - cpuBefore })
+    totals.push({ records: keys, bytes: keys * (KEY_BYTES + valueBytes), total: cpu - cpuBefore })
     cpuBefore = cpu
   }
   let isFull = false
-  const writing = (async () => {
-    const plan = { ...(writes as LoadPlan), until: { seconds: 1 }, ratePerSecond: WRITES_PER_SECOND }
-    while (!isFull) checked(plan, await load.run(plan))
-  })()
-  const { seconds } = await rebuilt(cluster, emptied)
-  isFull = true
-  await writing
+  const versions = new Versions(FEW.keys, null)
+  const next = (): Task | null => (isFull ? null : versions.take('put'))
+  const writing = drive(callersFor(FEW.valueBytes), next, { ratePerSecond: WRITES_PER_SECOND, onJudged: versions.done })
+  const { seconds } = await rebuilt(cluster, emptied).finally(() => (isFull = true))
+  checked('writes during the rebuild', await writing)
   const bytes = totals.reduce((sum, total) => sum + total.bytes, 0)
   return { totals: totals.slice(1), bytes, seconds, writesPerSecond: WRITES_PER_SECOND }
 }

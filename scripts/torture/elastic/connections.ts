@@ -1,7 +1,7 @@
 // A pool of keep-alive connections to a changing set of nodes. Connections open on demand and carry one request at a
 // time. A connection that breaks or times out is never reused.
 
-import { type Answer, HttpConnection } from '../../bench/quorum/http-connection.ts'
+import { type Answer, HttpConnection } from '../http-connection.ts'
 
 export class Connections {
   readonly #idle = new Map<number, HttpConnection[]>()

@@ -6,7 +6,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import type { Answer } from '../../bench/quorum/http-connection.ts'
+import type { Answer } from '../http-connection.ts'
 import type { NodeProcess } from '../node-process.ts'
 import type { Verdict } from '../verdict.ts'
 import { Connections, NoAnswer } from './connections.ts'

@@ -2,8 +2,8 @@
 // that each have one request in flight. Every write has a key of its own, so a listing shows which were applied.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Answer, HttpConnection } from '../../bench/quorum/http-connection.ts'
-import { openLoop } from '../../bench/quorum/open-loop.ts'
+import { type Answer, HttpConnection } from '../http-connection.ts'
+import { openLoop } from '../open-loop.ts'
 
 export const WRITTEN_BUCKET = 'written'
 export const READ_BUCKET = 'read'

@@ -4,12 +4,15 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { type ClientHttp2Session, connect } from 'node:http2'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../torture/ports.ts'
 import { until } from '../../torture/waiting.ts'
+import type { Task } from '../parts/dialects.ts'
+import type { Caller } from '../parts/driver.ts'
+import { keyOf, valueOf } from '../parts/key-space.ts'
 import type { Session } from '../parts/session.ts'
-import type { Caller, Store } from './workload.ts'
+import type { Scenario } from './rows.ts'
+import { loadedStore, type Store } from './store.ts'
 
 const READY_MS = 60_000
 /** A busy machine must not cause elections. */
@@ -18,11 +21,11 @@ const ELECTION_MS = 5000
 /** The version line, or null if etcd is not on the PATH. */
 export function etcdVersion(): string | null {
   const { stdout, status } = spawnSync('etcd', ['--version'], { encoding: 'utf8' })
-  return status === 0 ? (stdout.split('\n')[0] ?? '') : null
+  return status === 0 ? (stdout.split('\n')[0] ?? '').replace(' Version:', '') : null
 }
 
-export async function startEtcd(session: Session, callers: number): Promise<Store> {
-  const folder = session.folder(tmpdir())
+export async function startEtcd(session: Session, scenario: Scenario): Promise<Store> {
+  const folder = session.folder()
   const members = (await freePorts(3)).map(({ client, peer }, at) => ({
     name: `etcd-${at}`,
     clientUrl: `http://127.0.0.1:${client}`,
@@ -55,22 +58,21 @@ export async function startEtcd(session: Session, callers: number): Promise<Stor
   // Like etcd's own client, all callers of a member share one connection. Its errors reach them through their streams.
   const connections = members.map(({ clientUrl }) => connect(clientUrl).on('error', () => {}))
   session.onEnd(() => connections.forEach((connection) => connection.destroy()))
-  return {
-    pids,
-    depth: 1,
-    callers: Array.from({ length: callers }, (_, at) => callerOf(connections[at % 3] as ClientHttp2Session)),
-  }
+  const callers = Array.from({ length: scenario.callers }, (_, at) =>
+    callerOf(connections[at % 3] as ClientHttp2Session),
+  )
+  return loadedStore(pids, callers, scenario)
 }
 
 function callerOf(connection: ClientHttp2Session): Caller {
-  return (operation, [{ key, value }]) => {
-    const keyField = field(1, Buffer.from(key))
-    const fields = operation === 'put' ? [keyField, field(2, value)] : [keyField]
-    return async () => {
-      const response = await call(connection, operation === 'put' ? 'Put' : 'Range', fields)
-      if (operation === 'get' && !response.includes(value)) throw new Error(`${key} has a wrong value`)
-    }
+  const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
+    const [key, value] = [field(1, Buffer.from(keyOf(index))), valueOf(index, version)]
+    const response = await (kind === 'put'
+      ? call(connection, 'Put', [key, field(2, value)])
+      : call(connection, 'Range', [key]))
+    return kind === 'put' || response.includes(value) ? null : 'the value is wrong'
   }
+  return { depth: 1, call: (tasks) => Promise.all(tasks.map(failureOf)) }
 }
 
 /** A length-delimited Protocol Buffers field. Its length must fit in one byte of a varint. */

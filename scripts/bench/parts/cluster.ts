@@ -1,0 +1,34 @@
+// Starts a cluster of three durable nodes for a benchmark, and configures its bucket.
+
+import { Cluster, type ClusterOptions } from '../../torture/cluster.ts'
+import { until } from '../../torture/waiting.ts'
+import { BUCKET } from './dialects.ts'
+import type { Session } from './session.ts'
+
+const CONFIGURED_WITHIN_MS = 60_000
+/** A busy machine must not cause failovers. */
+const ARGS = ['--failure-timeout-ms', '60000', '--resp-databases', `0=${BUCKET}`]
+
+/** With `opensResp`, the nodes serve the bucket as database 0 of the Redis protocol too. */
+export async function startCluster(session: Session, options: ClusterOptions, opensResp = false): Promise<Cluster> {
+  const cluster = await Cluster.prepare({ nodes: 3, ...options, args: [...ARGS, ...(options.args ?? [])] })
+  session.onEnd(() => cluster.stop())
+  await Promise.all(
+    cluster.nodes.map((node) => cluster.startNodes([node], ...(opensResp ? ['--resp-port', `${node.respPort}`] : []))),
+  )
+  return cluster
+}
+
+/** Each node is told, so that none gets a request before it knows the bucket. */
+export async function configure(cluster: Cluster, settings: object, headers: object = {}): Promise<void> {
+  const request = { headers: { 'content-type': 'application/json', ...headers }, body: JSON.stringify(settings) }
+  for (const { url } of cluster.nodes) {
+    let refusal = ''
+    const isConfigured = async (): Promise<boolean> => {
+      const { status, body } = await cluster.http.call(url, 'PUT', `/v1/buckets/${BUCKET}`, request)
+      refusal = body.toString()
+      return status < 300
+    }
+    await until(() => `the bucket is configured: ${refusal}`, isConfigured, CONFIGURED_WITHIN_MS, 200)
+  }
+}

@@ -1,0 +1,78 @@
+// A caller with one TCP connection. Like `redis-benchmark -P`, it sends the requests of a call in one write, and checks
+// the responses in order. It connects on demand, because servers close idle connections.
+
+import { connect, type Socket } from 'node:net'
+import type { Dialect, Task } from './dialects.ts'
+import type { Caller } from './driver.ts'
+
+/** How much of a wrong response is reported. */
+const SAMPLE_BYTES = 600
+
+export interface Pace {
+  readonly connections: number
+  /** The pipeline depth of a connection. */
+  readonly depth: number
+}
+
+/** Spreads the connections evenly over the ports. */
+export function socketCallers(ports: readonly number[], dialect: Dialect, { connections, depth }: Pace): Caller[] {
+  const portAt = (at: number): number => ports[at % ports.length] as number
+  return Array.from({ length: connections }, (_, at) => new SocketCaller(portAt(at), dialect, depth))
+}
+
+class SocketCaller implements Caller {
+  readonly depth: number
+  bytes = 0
+  readonly #port: number
+  readonly #dialect: Dialect
+  /** Reused by every call, since the server has read all of it by the time that it has answered. */
+  readonly #request: Buffer
+  #socket: Socket | null = null
+  #tasks: readonly Task[] = []
+  #failures: (string | null)[] = []
+  #outcome: PromiseWithResolvers<(string | null)[]> | null = null
+
+  constructor(port: number, dialect: Dialect, depth: number) {
+    this.depth = depth
+    this.#port = port
+    this.#dialect = dialect
+    this.#request = Buffer.alloc(dialect.bytesMax * depth)
+  }
+
+  call(tasks: readonly Task[]): Promise<(string | null)[]> {
+    let end = 0
+    for (const task of tasks) end = this.#dialect.write(this.#request, end, task)
+    this.#tasks = tasks
+    this.#failures = []
+    this.#outcome = Promise.withResolvers()
+    this.bytes += end
+    this.#socket ??= this.#connect()
+    this.#socket.write(this.#request.subarray(0, end))
+    return this.#outcome.promise
+  }
+
+  #connect(): Socket {
+    const socket = connect({ host: '127.0.0.1', port: this.#port, noDelay: true })
+    const reader = this.#dialect.reader((status, bytes, from, to, headAt) => {
+      const task = this.#tasks[this.#failures.length]
+      if (task === undefined) throw new Error('the server sent a response without a request')
+      const isRight = this.#dialect.isRight(task, status, bytes, from, to, headAt)
+      this.#failures.push(isRight ? null : bytes.toString('latin1', headAt, Math.min(to, headAt + SAMPLE_BYTES)))
+    })
+    socket.on('data', (chunk: Buffer) => {
+      this.bytes += chunk.length
+      try {
+        reader.take(chunk)
+        if (this.#failures.length === this.#tasks.length) this.#outcome?.resolve(this.#failures)
+      } catch (error) {
+        socket.destroy(error instanceof Error ? error : new Error(String(error)))
+      }
+    })
+    // 'close' follows, and reports the error.
+    socket.on('error', () => {})
+    return socket.on('close', () => {
+      this.#socket = null
+      this.#outcome?.reject(socket.errored ?? new Error('the server closed the connection'))
+    })
+  }
+}

@@ -1,0 +1,106 @@
+// Three Quorate nodes of one source tree as a store under test. The tree's own client, command line and V8 flags are used
+// with its nodes, so that a release is measured as it was shipped.
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { formatAuthFile, hashToken, newToken } from '../../../src/cli/auth-file.ts'
+import type * as Runtime from '../../../src/cli/runtime.ts'
+import type * as Client from '../../../src/client/index.ts'
+import type { Cluster } from '../../torture/cluster.ts'
+import { configure, startCluster } from '../parts/cluster.ts'
+import { runCommand, writeRecords } from '../parts/command.ts'
+import { BUCKET, HttpDialect, RedisDialect, type Task } from '../parts/dialects.ts'
+import type { Caller } from '../parts/driver.ts'
+import { keyOf, VALUE_BYTES, valueOf } from '../parts/key-space.ts'
+import type { Session } from '../parts/session.ts'
+import { socketCallers } from '../parts/socket-caller.ts'
+import type { Scenario } from './rows.ts'
+import { loadedStore, type Store } from './store.ts'
+
+const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
+/** An import cannot be stopped on time, so a run has this many records for each of its seconds. */
+const IMPORTED_PER_SECOND = 20_000
+
+export async function startQuorate(session: Session, scenario: Scenario, root: string): Promise<Store> {
+  const { serverFlags } = await importFrom<typeof Runtime>(root, 'src/cli/runtime.ts')
+  const token = scenario.hasToken ? newToken() : null
+  const args = [...(scenario.args ?? []), ...(token === null ? [] : ['--auth-file', authFileOf(session, token)])]
+  const options = { args, main: join(root, 'src/main.ts'), runtimeFlags: () => [...serverFlags({}), PROBE] }
+  const cluster = await startCluster(session, options, scenario.via === 'resp')
+  const headers = token === null ? {} : { authorization: `Bearer ${token}` }
+  await configure(cluster, scenario.bucket, headers)
+  const callers =
+    scenario.via === 'client'
+      ? await clientCallers(session, cluster, scenario, root)
+      : callersOf(cluster, scenario, token)
+  const pids = cluster.nodes.map(({ pid }) => pid ?? 0)
+  const store = { ...(await loadedStore(pids, callers, scenario)), nodes: cluster.nodes }
+  if (scenario.operations.includes('import')) return { ...store, run: importer(cluster), clientBytes: () => Number.NaN }
+  return { ...store, peerBytes: () => peerBytesOf(cluster, headers) }
+}
+
+function importFrom<Module>(root: string, path: string): Promise<Module> {
+  return import(pathToFileURL(join(root, path)).href) as Promise<Module>
+}
+
+function authFileOf(session: Session, token: string): string {
+  const file = join(session.folder(), 'auth.json')
+  writeFileSync(file, formatAuthFile([{ name: 'bench', hash: hashToken(token), scopes: ['admin'], createdAt: null }]))
+  return file
+}
+
+function callersOf(cluster: Cluster, scenario: Scenario, token: string | null): Caller[] {
+  const { via, bucket, isSpread, hasIdempotencyKeys = false, valueBytes = VALUE_BYTES } = scenario
+  const nodes = isSpread ? cluster.nodes : [cluster.node(0)]
+  const ports = nodes.map((node) => (via === 'resp' ? node.respPort : node.plan.clientPort))
+  const http = new HttpDialect({
+    context: bucket.conflict === 'siblings' ? 'carried' : 'none',
+    // A read at R=1 is not strict.
+    ...(bucket['r'] === undefined && { guarantee: bucket.conflict === 'atomic' ? 'linearizable' : 'strict' }),
+    headers: token === null ? '' : `Authorization: Bearer ${token}\r\n`,
+    hasIdempotencyKeys,
+    valueBytes,
+  })
+  const pace = { connections: scenario.callers, depth: scenario.depth }
+  return socketCallers(ports, via === 'resp' ? new RedisDialect() : http, pace)
+}
+
+/** All callers share one client, which batches their calls. */
+async function clientCallers(session: Session, cluster: Cluster, scenario: Scenario, root: string): Promise<Caller[]> {
+  const { connect } = await importFrom<typeof Client>(root, 'src/client/index.ts')
+  const urls = cluster.nodes.map(({ url }) => url)
+  const db = await connect(urls, { timeout: '30s' })
+  session.onEnd(() => db.close())
+  const bucket = db.bucket(BUCKET, { codec: 'bytes' })
+  const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
+    const [key, value] = [keyOf(index), valueOf(index, version)]
+    if (kind === 'put') return (await bucket.set(key, value)).siblings === 1 ? null : 'the key has siblings'
+    return value.equals((await bucket.get(key)) ?? Buffer.alloc(0)) ? null : 'the value is wrong'
+  }
+  return Array<Caller>(scenario.callers).fill({ depth: 1, call: (tasks) => Promise.all(tasks.map(failureOf)) })
+}
+
+function importer(cluster: Cluster): Store['run'] {
+  const file = join(cluster.folder, 'records')
+  let imported = 0
+  return async (_operation, seconds) => {
+    const count = seconds * IMPORTED_PER_SECOND
+    writeRecords(file, imported, count)
+    imported += count
+    const { summary } = await runCommand(cluster.node(0), 'import', file, '--bucket', BUCKET)
+    const { created: operations = 0, seconds: taken = Number.NaN } = summary
+    const firstFailure = operations === count ? null : JSON.stringify(summary)
+    return { operations, failed: count - operations, firstFailure, seconds: taken, p99Ms: Number.NaN }
+  }
+}
+
+async function peerBytesOf(cluster: Cluster, headers: Readonly<Record<string, string>>): Promise<number> {
+  let sum = 0
+  for (const { url } of cluster.nodes) {
+    const { body } = await cluster.http.call(url, 'GET', '/v1/stats', { headers })
+    const { traffic } = JSON.parse(body.toString()) as { traffic: { sent: Record<string, { bytes: number }> } }
+    for (const { bytes } of Object.values(traffic.sent)) sum += bytes
+  }
+  return sum
+}
