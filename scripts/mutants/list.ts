@@ -125,8 +125,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/reading.ts',
-        '    let holding = agreeing\n',
-        '    let holding = needed\n    resolve({ holding, refused: [] })\n',
+        '  return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)',
+        '  void repairUntil(deps, plan, keyState, members, [], () => false)\n  return { holding: needed, refused: [], hasMovedOn: false }',
       ),
     ],
   },
@@ -314,7 +314,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'coordinator/read-round.ts',
         "    if (answer.type !== 'answered') {\n",
-        "    if (answer.type === 'failed') answer = { type: 'answered', keyState: null, same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
+        "    if (answer.type === 'failed') answer = { type: 'answered', keyState: null, same: false, missing: NOTHING_MISSING, bootstrapping: false, predatesMove: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
       ),
     ],
   },
@@ -347,8 +347,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/read-round.ts',
-        'this.#missing = params.mustInclude ?? DotSet.empty()',
-        'this.#missing = DotSet.empty()',
+        'this.#missing = params.mustInclude ?? NOTHING_MISSING',
+        'this.#missing = NOTHING_MISSING',
       ),
     ],
   },

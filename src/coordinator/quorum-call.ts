@@ -1,10 +1,10 @@
-// Asks replicas until their answers suffice. It knows nothing about the question: the caller sends it, and says when the
-// answers are enough.
+// The simplest round (`fan-out.ts`): asks replicas until their answers suffice. It knows nothing about the question: the
+// caller sends it, and says when the answers are enough.
 //
-// Invariant: the call ends exactly once, and later answers are dropped. It has no deadline of its own, so every `ask` must
-// be answered within its budget.
+// Invariant: the call ends exactly once, and later answers are dropped.
 
-import type { Clock, Timer } from '../ports/clock.ts'
+import type { Clock } from '../ports/clock.ts'
+import { FanOut, Round } from './fan-out.ts'
 
 export interface QuorumCall<Answer> {
   readonly clock: Clock
@@ -12,53 +12,75 @@ export interface QuorumCall<Answer> {
   /** Asked when `first` has not sufficed, or has taken `hedgeMs`. */
   readonly reserve?: readonly string[]
   readonly hedgeMs: number
+  /** In monotonic time. Without it, every `ask` must be answered within its own budget. */
+  readonly deadlineAt?: number
   /** `done` runs once, possibly synchronously. */
   readonly ask: (member: string, done: (answer: Answer) => void) => void
   /**
-   * Judges the answers so far. After `doubtful`, a new call has better chances than a long wait, so the remaining
-   * replicas get only `hedgeMs` more.
+   * Judges the answers so far. After `doubtful` a long wait is not worth it, so the remaining replicas get only `hedgeMs`
+   * more. Without a judge, the call waits for all.
    */
-  readonly judge: (answers: ReadonlyMap<string, Answer>) => 'enough' | 'doubtful' | 'open'
+  readonly judge?: (answers: ReadonlyMap<string, Answer>) => 'enough' | 'doubtful' | 'open'
 }
 
 /** Resolves with the answers by member, whether or not they suffice. */
 export function quorumCall<Answer>(call: QuorumCall<Answer>): Promise<ReadonlyMap<string, Answer>> {
-  const { clock, first, hedgeMs, ask, judge } = call
-  return new Promise((resolve) => {
-    const answers = new Map<string, Answer>()
-    let reserve = call.reserve ?? NOBODY
-    let open = 0
-    let isOver = false
-    let hedge: Timer | undefined
-    let patience: Timer | undefined
-    const end = (): void => {
-      isOver = true
-      hedge?.cancel()
-      patience?.cancel()
-      resolve(answers)
-    }
-    const askReserve = (): void => {
-      const members = reserve
-      reserve = NOBODY
-      askAll(members)
-    }
-    const take = (member: string, answer: Answer): void => {
-      if (isOver) return
-      answers.set(member, answer)
-      open--
-      const verdict = judge(answers)
-      if (verdict === 'enough' || (open === 0 && reserve.length === 0)) return end()
-      if (verdict === 'doubtful') patience ??= clock.after(hedgeMs, end)
-      if (open === 0) askReserve()
-    }
-    const askAll = (members: readonly string[]): void => {
-      open += members.length
-      for (const member of members) ask(member, (answer) => take(member, answer))
-    }
-    if (first.length === 0) return end()
-    if (reserve.length > 0) hedge = clock.after(hedgeMs, askReserve)
-    askAll(first)
-  })
+  const { clock, deadlineAt = Infinity, hedgeMs, reserve } = call
+  const fanOut = new FanOut(clock, deadlineAt, reserve?.length ? hedgeMs : Infinity)
+  return new Promise((resolve) => fanOut.run(new QuorumRound(call, resolve)))
 }
 
 const NOBODY: readonly string[] = []
+
+class QuorumRound<Answer> extends Round<Answer> {
+  readonly #call: QuorumCall<Answer>
+  readonly #resolve: (answers: ReadonlyMap<string, Answer>) => void
+  readonly #answers = new Map<string, Answer>()
+  #reserve: readonly string[]
+  #isDoubtful = false
+  #isExpired = false
+
+  constructor(call: QuorumCall<Answer>, resolve: (answers: ReadonlyMap<string, Answer>) => void) {
+    super()
+    this.#call = call
+    this.#resolve = resolve
+    this.#reserve = call.reserve ?? NOBODY
+  }
+
+  protected start(): void {
+    for (const member of this.#call.first) this.ask(member)
+  }
+
+  protected send(member: string, _role: void, done: (answer: Answer) => void): void {
+    this.#call.ask(member, done)
+  }
+
+  protected take(member: string, _role: void, answer: Answer): void {
+    if (!this.isOver) this.#answers.set(member, answer)
+  }
+
+  protected hedge(): void {
+    const members = this.#reserve
+    this.#reserve = NOBODY
+    for (const member of members) this.ask(member)
+  }
+
+  protected expire(): void {
+    this.#isExpired = true
+  }
+
+  protected judge(): void {
+    const verdict = this.#answers.size > 0 ? this.#call.judge?.(this.#answers) : 'open'
+    if (verdict === 'enough' || this.#isExpired || (this.open === 0 && this.#reserve.length === 0)) {
+      this.end()
+      return this.#resolve(this.#answers)
+    }
+    if (verdict === 'doubtful' && !this.#isDoubtful) {
+      this.#isDoubtful = true
+      this.after(this.#call.hedgeMs, () => this.expire())
+    }
+    if (this.open > 0) return
+    this.hedge()
+    this.judge()
+  }
+}

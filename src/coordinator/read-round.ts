@@ -5,7 +5,7 @@
 // ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted a
 // later one.
 
-import { DotSet } from '../core/causality/dot-set.ts'
+import type { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { type Conflict, EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
 import { greatestTimestamp } from '../core/causality/version.ts'
@@ -18,11 +18,11 @@ import {
   repliesMissing,
   tallyRead,
 } from '../core/quorum/read-tally.ts'
-import type { Clock, Timer } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { Explanation } from './explanation.ts'
-import { expectation, type ReadAnswer, type ReplicaRead } from './replica-answers.ts'
+import { Round } from './fan-out.ts'
+import { expectation, NOTHING_MISSING, type ReadAnswer, type ReplicaRead } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
 export interface ReadRoundParams {
@@ -42,10 +42,6 @@ export interface ReadRoundParams {
   readonly trace: string | null
   /** Whether a key state has a live version. */
   readonly isLive: (keyState: KeyState) => boolean
-  /** The deadline, in monotonic time. */
-  readonly deadlineAt: number
-  /** The delay after which the remaining replicas are asked too. */
-  readonly hedgeMs: number
 }
 
 export type Answered = Extract<ReadAnswer, { type: 'answered' }>
@@ -57,7 +53,7 @@ export interface PrimaryAnswer {
 }
 
 /** Receives a primary's answer that arrived after the round ended, and the round's final key state. */
-type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
+export type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
 
 export interface ReadRoundResult {
   readonly verdict: Exclude<ReadVerdict<RefusalReason>, { state: 'pending' }>
@@ -77,18 +73,11 @@ export interface ReadRoundResult {
   readonly tally: ReadTally<RefusalReason>
 }
 
-export function readRound(
-  deps: { readonly replicas: Replicas; readonly clock: Clock },
-  params: ReadRoundParams,
-  explanation: Explanation | null,
-  onLate: OnLate,
-): Promise<ReadRoundResult> {
-  return new Promise((resolve) => new ReadRound(deps, params, explanation, onLate, resolve).run())
-}
+const DEADLINE = { type: 'deadline' } as const
 
-class ReadRound {
+/** A request's role is whether its member is asked as a fallback. */
+export class ReadRound extends Round<ReadAnswer, boolean> {
   readonly #replicas: Replicas
-  readonly #clock: Clock
   readonly #params: ReadRoundParams
   readonly #explanation: Explanation | null
   readonly #onLate: OnLate
@@ -108,68 +97,68 @@ class ReadRound {
    */
   #first: { readonly keyState: KeyState | null } | null = null
   #expect: ReplicaRead['expect'] = null
-  #inProgress = 0
   #fallbackAnswered = false
   #resyncing = 0
   #hasHedged = false
-  #timer: Timer | null = null
-  /** Null once the round has ended. */
-  #end: ((result: ReadRoundResult) => void) | null
+  /** The local copy is read first: it is cheap, and its digest saves the others from sending the same value. */
+  #awaitsOwn: boolean
+  readonly #resolve: (result: ReadRoundResult) => void
 
   constructor(
-    deps: { readonly replicas: Replicas; readonly clock: Clock },
+    replicas: Replicas,
     params: ReadRoundParams,
     explanation: Explanation | null,
     onLate: OnLate,
-    end: (result: ReadRoundResult) => void,
+    resolve: (result: ReadRoundResult) => void,
   ) {
-    this.#replicas = deps.replicas
-    this.#clock = deps.clock
+    super()
+    this.#replicas = replicas
     this.#params = params
     this.#explanation = explanation
     this.#onLate = onLate
-    this.#end = end
-    this.#missing = params.mustInclude ?? DotSet.empty()
-    this.#isPrimary = params.primaries.includes(params.self)
+    this.#resolve = resolve
+    this.#missing = params.mustInclude ?? NOTHING_MISSING
+    this.#awaitsOwn = this.#isPrimary = params.primaries.includes(params.self)
     this.#tally = beginRead(params)
   }
 
-  run(): void {
-    const { self, hedgeMs, deadlineAt } = this.#params
-    const leftMs = Math.max(0, deadlineAt - this.#clock.monotonic())
-    // Hedge by half time at the latest, so that a stalled primary leaves time to ask the others.
-    this.#timer = this.#clock.after(Math.min(hedgeMs, leftMs / 2), () => this.#hedge())
-    // Read the local copy first: it is cheap, and its digest saves the others from sending the same value. The hedge
-    // timer is already running in case the local disk is slow.
-    if (this.#isPrimary) this.#askOne(self, false, () => this.#askFirst())
-    else this.#askFirst()
+  protected start(): void {
+    if (this.#isPrimary) this.ask(this.#params.self, false)
   }
 
-  #hedge(): void {
-    const leftMs = Math.max(0, this.#params.deadlineAt - this.#clock.monotonic())
-    this.#timer = this.#clock.after(leftMs, () => this.#giveUp())
+  protected hedge(): void {
     this.#hasHedged = true
-    this.#askEveryone()
+    this.#awaitsOwn = false
+    this.#askEveryPrimary()
+    if (this.open === 0) return
+    // A primary is slow or down, so ask one fallback for each primary that has not answered.
+    for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
+      const fallback = this.#nextFallback()
+      if (fallback === undefined) break
+      this.#ask(fallback, true)
+    }
   }
 
-  #giveUp(): void {
-    this.#note({ type: 'deadline' })
-    this.#conclude()
+  protected expire(): void {
+    this.#note(DEADLINE)
   }
 
-  #askFirst(): void {
-    if (this.#params.askAll) this.#askEveryPrimary()
-    this.#askMore()
+  protected judge(): void {
+    if (this.#awaitsOwn) return
+    if (!this.#tally.closed) {
+      if (this.#params.askAll) this.#askEveryPrimary()
+      this.#askMore()
+    }
     this.#conclude()
   }
 
   /** Keeps as many requests in flight as the quorum still needs. */
   #askMore(): void {
-    while (Math.max(this.#wanted(), this.#overlapMissing()) > this.#inProgress) {
+    while (Math.max(this.#wanted(), this.#overlapMissing()) > this.open) {
       const primary = this.#nextPrimary()
       if (primary !== undefined) this.#ask(primary, false)
       else {
-        const fallback = this.#wanted() > this.#inProgress ? this.#nextFallback() : undefined
+        const fallback = this.#wanted() > this.open ? this.#nextFallback() : undefined
         if (fallback === undefined) return
         this.#ask(fallback, true)
       }
@@ -204,45 +193,25 @@ class ReadRound {
       this.#ask(primary, false)
   }
 
-  #askEveryone(): void {
-    this.#askEveryPrimary()
-    if (this.#inProgress > 0) {
-      // A primary is slow or down, so ask one fallback for each primary that has not answered.
-      for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
-        const fallback = this.#nextFallback()
-        if (fallback === undefined) break
-        this.#ask(fallback, true)
-      }
-    }
-    this.#conclude()
-  }
-
   #ask(member: string, fallback: boolean): void {
     if (!this.#replicas.reachable(member)) {
-      this.#explanation?.note(member, fallback ? 'home' : null, 'unreachable', this.#clock.monotonic())
+      this.#explanation?.note(member, fallback ? 'home' : null, 'unreachable', this.fanOut.clock.monotonic())
       this.#note({ type: 'unreachable', replica: member })
-      return
-    }
-    this.#askOne(member, fallback, () => {
-      this.#askMore()
-      this.#conclude()
-    })
+    } else this.ask(member, fallback)
   }
 
-  /** `resume` runs after the answer is processed, unless the round has ended. */
-  #askOne(member: string, fallback: boolean, resume: () => void): void {
+  protected send(member: string, fallback: boolean, done: (answer: ReadAnswer) => void): void {
     const explanation = this.#explanation
-    const startedAt = explanation === null ? 0 : this.#clock.monotonic()
-    this.#inProgress++
     this.#note({ type: 'sent', replica: member })
-    const { name, mustInclude, deadlineAt, trace } = this.#params
+    const { name, mustInclude, trace } = this.#params
+    const { clock, deadlineAt } = this.fanOut
     const question = { name, fallback, expect: fallback ? null : this.#expected(), mustInclude, trace }
+    if (explanation === null) return this.#replicas.read(member, question, deadlineAt, done)
+    const startedAt = clock.monotonic()
     this.#replicas.read(member, question, deadlineAt, (answer) => {
       const keyState = answer.type === 'answered' ? answer.keyState : null
-      explanation?.note(member, fallback ? 'home' : null, explain(answer), startedAt, keyState)
-      this.#take(member, fallback, answer)
-      this.#inProgress--
-      if (this.#end) resume()
+      explanation.note(member, fallback ? 'home' : null, explain(answer), startedAt, keyState)
+      done(answer)
     })
   }
 
@@ -250,7 +219,8 @@ class ReadRound {
     return this.#first === null ? null : (this.#expect ??= expectation(this.#first.keyState))
   }
 
-  #take(member: string, fallback: boolean, answer: ReadAnswer): void {
+  protected take(member: string, fallback: boolean, answer: ReadAnswer): void {
+    this.#awaitsOwn = false
     if (answer.type !== 'answered') {
       this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
       return
@@ -287,16 +257,15 @@ class ReadRound {
   }
 
   #conclude(): void {
-    if (!this.#end) return
     const live = this.#isLive()
     // While enough primaries are being asked, the verdict is pending.
     const missing = repliesMissing(this.#tally, live)
-    if (missing > 0 && missing <= this.#inProgress && this.#fallbacksAsked === 0 && !this.#tally.closed) return
+    if (missing > 0 && missing <= this.open && this.#fallbacksAsked === 0 && !this.#tally.closed) return
     let verdict = readVerdict(this.#tally, live)
-    const exhausted = this.#inProgress === 0
+    const exhausted = this.open === 0
     const reached = this.#missing.isEmpty
     if (verdict.state === 'pending' && exhausted) {
-      this.#note({ type: 'deadline' })
+      this.#note(DEADLINE)
       verdict = readVerdict(this.#tally, live)
     }
     if (verdict.state === 'pending') return
@@ -304,16 +273,15 @@ class ReadRound {
     const wantsMore = !reached || (mayMissWrites && !this.#hasHedged)
     if (verdict.state === 'met' && wantsMore && !exhausted && !this.#tally.closed) return
     // Close the tally, so that further answers are treated as late.
-    this.#note({ type: 'deadline' })
-    const end = this.#end
-    this.#end = null
-    this.#timer?.cancel()
-    let [knownTime, latestTime] = [this.#primaries[0]?.answer.time ?? 0, 0]
+    this.#note(DEADLINE)
+    this.end()
+    let knownTime = this.#primaries[0]?.answer.time ?? 0
+    let latestTime = 0
     for (const { answer } of this.#primaries) {
       knownTime = Math.min(knownTime, answer.time)
       latestTime = Math.max(latestTime, answer.time)
     }
-    end({
+    this.#resolve({
       verdict,
       keyState: this.#keyState,
       evictedUpTo: this.#evictedUpTo,

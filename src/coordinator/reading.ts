@@ -22,10 +22,12 @@ import {
 import { readVerdict } from '../core/quorum/read-tally.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Explanation } from './explanation.ts'
+import { FanOut } from './fan-out.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { type OtherPrimaries, type Plan, planAgain, receiptOf } from './plan.ts'
-import { type Answered, readRound, type ReadRoundResult } from './read-round.ts'
+import { type Answered, type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult } from './read-round.ts'
 import { asksAll, readOrder, type ReadTargetDeps } from './read-targets.ts'
+import { quorumCall } from './quorum-call.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
 
@@ -65,7 +67,10 @@ export async function read(
   for (let round = 1; ; round++) {
     const digest = deps.clusterView()?.membersDigest
     const startedAt = deps.clock.monotonic()
-    const result = await oneRound(deps, plan, mustInclude, explanation, round > 1)
+    const result = await new Promise<ReadRoundResult>((resolve) => {
+      const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, startedAt)
+      fanOut.run(readRoundOf(deps, plan, mustInclude, explanation, round > 1, resolve))
+    })
     const failure = failureOf(plan, result, explanation)
     if (failure) return failure
     const isLast = (): boolean => round === ROUNDS_MAX || deps.clock.monotonic() >= plan.deadlineAt
@@ -166,34 +171,30 @@ export async function readUnderCurrentSettings(
   }
 }
 
-function oneRound(
+export function readRoundOf(
   deps: ReadingDeps,
   plan: Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
   again: boolean,
-): Promise<ReadRoundResult> {
-  return readRound(
-    deps,
-    {
-      self: plan.self,
-      name: plan.name,
-      conflict: policyOf(plan.settings).rule,
-      primaries: readOrder(deps, plan),
-      fallbacks: plan.fallbacks,
-      required: plan.r,
-      sloppy: plan.sloppy,
-      overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
-      askAll: again || asksAll(deps, plan),
-      mustInclude,
-      trace: plan.options.trace ?? null,
-      isLive: (keyState) => shows(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
-      deadlineAt: plan.deadlineAt,
-      hedgeMs: deps.hedgeMs,
-    },
-    explanation,
-    (member, late, keyState) => repairIfBehind(deps, plan, member, late, keyState),
-  )
+  resolve: (result: ReadRoundResult) => void,
+): ReadRound {
+  const params: ReadRoundParams = {
+    self: plan.self,
+    name: plan.name,
+    conflict: policyOf(plan.settings).rule,
+    primaries: readOrder(deps, plan),
+    fallbacks: plan.fallbacks,
+    required: plan.r,
+    sloppy: plan.sloppy,
+    overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
+    askAll: again || asksAll(deps, plan),
+    mustInclude,
+    trace: plan.options.trace ?? null,
+    isLive: (keyState) => shows(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
+  }
+  const onLate: OnLate = (member, late, keyState) => repairIfBehind(deps, plan, member, late, keyState)
+  return new ReadRound(deps.replicas, params, explanation, onLate, resolve)
 }
 
 /** Read repair for a primary that answered after the read had its result, `keyState`. */
@@ -275,48 +276,33 @@ function writeBack(
   // A version known only from a hint may have been superseded long ago. A primary's stripped record no longer shows
   // that, but the primary will refuse the write-back.
   const doubtful = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
-  if ((!wanted && !doubtful) || (agreeing >= needed && differing.length === 0)) {
+  if ((!wanted && !doubtful) || agreeing >= needed) {
     if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
     return { holding: agreeing, refused: [], hasMovedOn: false }
   }
   // Too few primaries answered for a strict result. Additional replicas are not contacted just to upgrade the
   // guarantee.
   if (agreeing + differing.length < needed && !doubtful) return { holding: agreeing, refused: [], hasMovedOn: false }
-  if (agreeing >= needed) {
-    if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
-    return { holding: agreeing, refused: [], hasMovedOn: false }
-  }
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   const isOver = (dot: Version['dot']): boolean =>
     !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
-  return new Promise((resolve) => {
-    let holding = agreeing
-    let open = differing.length
-    const refused: Version['dot'][] = []
-    let hasMovedOn = false
-    const end = (): void => {
-      timer.cancel()
-      resolve({ holding, refused, hasMovedOn })
-    }
-    // A replica whose disk is full does not reply until it has space again, so the wait needs a limit.
-    const timer = deps.clock.after(Math.max(0, plan.writeBackUntil - deps.clock.monotonic()), end)
+  const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack => {
+    const back = { holding: agreeing, refused: [] as Version['dot'][], hasMovedOn: false }
     for (const { member, answer: reply } of differing) {
-      repair(deps, plan, member, keyState, (answer) => {
-        open--
-        if (answer.type === 'written') {
-          // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the
-          // result.
-          const isPurged = !answer.heldLive && answer.refused.every((dot) => isOver(dot))
-          const gone = isPurged ? [] : answer.refused
-          refused.push(...gone)
-          hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))
-          if (gone.length === 0) holding++
-        }
-        // If a primary has a newer version, stop waiting and let the caller read again.
-        if (holding >= needed || open === 0 || hasMovedOn) end()
-      })
+      const answer = answers.get(member)
+      if (answer?.type !== 'written') continue
+      // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the result.
+      const gone = !answer.heldLive && answer.refused.every(isOver) ? [] : answer.refused
+      back.refused.push(...gone)
+      back.hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))
+      if (gone.length === 0) back.holding++
     }
-  })
+    return back
+  }
+  // If a primary has a newer version, stop waiting and let the caller read again.
+  const isEnough = ({ holding, hasMovedOn }: WrittenBack): boolean => holding >= needed || hasMovedOn
+  const members = differing.map(({ member }) => member)
+  return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)
 }
 
 /**
@@ -343,38 +329,33 @@ function writeBackTo(
   const hasExpired = keyState.versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs <= nowMs)
   if (!hasExpired && result.primaries.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
     for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
-  let holding = primaries.filter((primary) => agreeing.has(primary)).length
-  if (holding >= needed || keyState.versions.length === 0) return Promise.resolve(true)
-  const { clock, hedgeMs } = deps
+  const missing = needed - primaries.filter((primary) => agreeing.has(primary)).length
+  if (missing <= 0 || keyState.versions.length === 0) return Promise.resolve(true)
   const left = primaries
     .filter((primary) => !agreeing.has(primary))
     .sort((a, b) => Number(b === plan.self) - Number(a === plan.self))
-  return new Promise((resolve) => {
-    let open = 0
-    const leftMs = (): number => Math.max(0, plan.writeBackUntil - clock.monotonic())
-    const end = (): void => {
-      left.length = 0
-      timer.cancel()
-      resolve(holding >= needed)
-    }
-    const ask = (count: number): void => {
-      const next = left.splice(0, count)
-      // Count all requests before sending any, because a callback may run synchronously.
-      open += next.length
-      for (const primary of next) {
-        repair(deps, plan, primary, keyState, (answer) => {
-          open--
-          if (answer.type === 'written' && answer.refused.length === 0) holding++
-          else ask(1)
-          if (holding >= needed || open === 0) end()
-        })
-      }
-    }
-    let timer = clock.after(Math.min(hedgeMs, leftMs() / 2), () => {
-      timer = clock.after(leftMs(), end)
-      ask(left.length)
-    })
-    ask(needed - holding)
+  const isEnough = (answers: ReadonlyMap<string, WriteAnswer>): boolean =>
+    [...answers.values()].filter((answer) => answer.type === 'written' && answer.refused.length === 0).length >= missing
+  return repairUntil(deps, plan, keyState, left.slice(0, missing), left.slice(missing), isEnough).then(isEnough)
+}
+
+/** A replica whose disk is full does not reply until it has space again, so the wait needs a limit. */
+function repairUntil(
+  deps: ReadingDeps,
+  plan: Plan,
+  keyState: KeyState,
+  first: readonly string[],
+  reserve: readonly string[],
+  isEnough: (answers: ReadonlyMap<string, WriteAnswer>) => boolean,
+): Promise<ReadonlyMap<string, WriteAnswer>> {
+  return quorumCall<WriteAnswer>({
+    clock: deps.clock,
+    hedgeMs: deps.hedgeMs,
+    deadlineAt: plan.writeBackUntil,
+    first,
+    reserve,
+    ask: (member, done) => repair(deps, plan, member, keyState, done),
+    judge: (answers) => (isEnough(answers) ? 'enough' : 'open'),
   })
 }
 

@@ -111,7 +111,7 @@ export function isStale(answer: WriteAnswer | ReadAnswer): boolean {
 }
 
 // Shared between answers, which are never mutated.
-const NOTHING_MISSING: DotSet = DotSet.empty()
+export const NOTHING_MISSING: DotSet = DotSet.empty()
 const NO_DOTS: readonly Dot[] = []
 
 /** Keeps only the dots of versions that were sent, and ignores any others that the peer names. */

@@ -4,13 +4,20 @@
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
 import type { Plan } from './plan.ts'
+import { type QuorumCall, quorumCall } from './quorum-call.ts'
+import type { Answered } from './read-round.ts'
 import type { ReadingDeps } from './reading.ts'
+import type { ReadAnswer } from './replica-answers.ts'
 
-export interface Survey {
+/** What some replicas know of a key. */
+export interface Known {
   /** The union of the records, whatever the marks say. */
   readonly keyState: KeyState
   /** The greatest eviction mark among the primaries that lack the key, or 0. */
   readonly evictedUpTo: HybridTime
+}
+
+export interface Survey extends Known {
   /** The number of complete primaries that answered. */
   readonly replied: number
   /** Those that are not resyncing overlap the quorum of every strict write. */
@@ -21,54 +28,45 @@ export interface Survey {
 export type SurveyDeps = Pick<ReadingDeps, 'replicas' | 'clock' | 'hedgeMs'>
 
 /** Takes at most half of the remaining time. Once the survey is conclusive, the others get one hedge delay. */
-export function survey({ replicas, clock, hedgeMs }: SurveyDeps, plan: Plan): Promise<Survey> {
-  const enough = plan.n - plan.bucketW + 1
-  const deadlineAt = (clock.monotonic() + plan.deadlineAt) / 2
-  const leftMs = (): number => Math.max(0, deadlineAt - clock.monotonic())
-  const question = {
-    name: plan.name,
-    fallback: false,
-    expect: null,
-    mustInclude: null,
-    trace: plan.options.trace ?? null,
+export async function survey(deps: SurveyDeps, plan: Plan): Promise<Survey> {
+  const isConclusive = (answers: ReadonlyMap<string, ReadAnswer>): boolean =>
+    [...answers.values()].filter((answer) => isComplete(answer) && !answer.resyncing).length > plan.n - plan.bucketW
+  const answers = await readEach(deps, plan, plan.primaries, (all) => (isConclusive(all) ? 'doubtful' : 'open'))
+  const complete = [...answers.values()].filter(isComplete)
+  return {
+    ...knownTo(complete),
+    replied: complete.length,
+    isConclusive: isConclusive(answers),
+    answers: plan.primaries.map((node) => ({ node, answer: describe(answers.get(node)) })),
   }
-  const states = new Map(plan.primaries.map((node) => [node, 'in-flight']))
+}
+
+/** Reads the key from each of `members`, within half of the remaining time. */
+export function readEach(
+  { replicas, clock, hedgeMs }: SurveyDeps,
+  { name, options, deadlineAt: endsAt }: Plan,
+  members: readonly string[],
+  judge: QuorumCall<ReadAnswer>['judge'] = () => 'open',
+): Promise<ReadonlyMap<string, ReadAnswer>> {
+  const deadlineAt = (clock.monotonic() + endsAt) / 2
+  const question = { name, fallback: false, expect: null, mustInclude: null, trace: options.trace ?? null }
+  const ask: QuorumCall<ReadAnswer>['ask'] = (member, done) =>
+    replicas.reachable(member) ? replicas.read(member, question, deadlineAt, done) : done({ type: 'unreachable' })
+  return quorumCall({ clock, hedgeMs, deadlineAt, first: members, ask, judge })
+}
+
+export function knownTo(answers: readonly Answered[]): Known {
   let keyState = EMPTY_KEY_STATE
-  let evictedUpTo = 0
-  let replied = 0
-  let witnesses = 0
-  let open = plan.primaries.length
-  return new Promise((resolve) => {
-    const end = (): void => {
-      open = 0
-      timer.cancel()
-      const answers = [...states].map(([node, answer]) => ({ node, answer }))
-      resolve({ keyState, evictedUpTo, replied, isConclusive: witnesses >= enough, answers })
-    }
-    let timer = clock.after(leftMs(), end)
-    const note = (member: string, state: string): void => {
-      states.set(member, state)
-      if (--open === 0) end()
-    }
-    for (const member of plan.primaries) {
-      if (!replicas.reachable(member)) {
-        note(member, 'unreachable')
-        continue
-      }
-      replicas.read(member, question, deadlineAt, (answer) => {
-        if (open === 0) return
-        if (answer.type === 'refused') return note(member, `refused:${answer.reason}`)
-        if (answer.type !== 'answered') return note(member, answer.type)
-        if (answer.bootstrapping) return note(member, 'filling')
-        if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
-        evictedUpTo = Math.max(evictedUpTo, answer.evictedUpTo ?? 0)
-        replied++
-        if (!answer.resyncing && ++witnesses === enough) {
-          timer.cancel()
-          timer = clock.after(Math.min(hedgeMs, leftMs()), end)
-        }
-        note(member, 'answered')
-      })
-    }
-  })
+  for (const answer of answers) if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
+  return { keyState, evictedUpTo: Math.max(0, ...answers.map(({ evictedUpTo = 0 }) => evictedUpTo)) }
+}
+
+function isComplete(answer: ReadAnswer): answer is Answered {
+  return answer.type === 'answered' && !answer.bootstrapping
+}
+
+function describe(answer: ReadAnswer | undefined): string {
+  if (answer === undefined) return 'in-flight'
+  if (answer.type === 'refused') return `refused:${answer.reason}`
+  return answer.type === 'answered' && answer.bootstrapping ? 'filling' : answer.type
 }

@@ -15,7 +15,7 @@ import type { CausalContext } from '../core/causality/context-token.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, greatestTimestamp, type Version } from '../core/causality/version.ts'
-import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState, writeKeyState } from '../core/causality/key-state.ts'
+import { EMPTY_KEY_STATE, type KeyState, writeKeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import type { Written } from '../replica/written.ts'
@@ -23,21 +23,15 @@ import type { Pauses } from './pauses.ts'
 import type { Plan } from './plan.ts'
 import { readCurrent } from './put-base.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
+import type { Answered } from './read-round.ts'
 import type { ReadingDeps } from './reading.ts'
-import type { ReadAnswer } from './replica-answers.ts'
+import { type Known, knownTo, readEach } from './survey.ts'
 import type { WriteRoundResult } from './write-round.ts'
 import { write, type WritingDeps } from './writing.ts'
 
 export interface TimestampDeps extends ReadingDeps, WritingDeps {
   readonly clockBoundMs: number
   readonly pauses: Pauses
-}
-
-/** What some replicas know of a key. */
-export interface Known {
-  readonly keyState: KeyState
-  /** The greatest eviction mark among those that lack the key, or 0. */
-  readonly evictedUpTo: HybridTime
 }
 
 const NOTHING_KNOWN: Known = { keyState: EMPTY_KEY_STATE, evictedUpTo: 0 }
@@ -134,20 +128,19 @@ export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boole
 export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: WriteRoundResult): Promise<OrderCheck> {
   const witnesses = witnessesOf(plan, written)
   const needed = witnessesNeeded(plan)
-  let keyState = EMPTY_KEY_STATE
-  let evictedUpTo = 0
-  const ask = async (member: string): Promise<void> => {
-    const answer = await readReplica(deps, plan, member)
-    if (answer.type !== 'answered') return
-    if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
-    evictedUpTo = Math.max(evictedUpTo, answer.evictedUpTo ?? 0)
-    if (knowsEarlierWrites(answer) && plan.primaries.includes(member)) witnesses.add(member)
+  const answered: Answered[] = []
+  const ask = async (members: readonly string[]): Promise<void> => {
+    for (const [member, answer] of await readEach(deps, plan, members)) {
+      if (answer.type !== 'answered') continue
+      answered.push(answer)
+      if (knowsEarlierWrites(answer) && plan.primaries.includes(member)) witnesses.add(member)
+    }
   }
-  await Promise.all(written.filter(({ refused }) => refused.length > 0).map(({ member }) => ask(member)))
+  await ask(written.filter(({ refused }) => refused.length > 0).map(({ member }) => member))
   // Replicas have different marks, and each would evict the write on arrival unless it follows theirs.
-  if (witnesses.size < needed || evictedUpTo > 0)
-    await Promise.all(plan.primaries.filter((member) => !witnesses.has(member)).map(ask))
-  return { keyState, evictedUpTo, isConclusive: witnesses.size >= needed }
+  if (witnesses.size < needed || knownTo(answered).evictedUpTo > 0)
+    await ask(plan.primaries.filter((member) => !witnesses.has(member)))
+  return { ...knownTo(answered), isConclusive: witnesses.size >= needed }
 }
 
 function knowsEarlierWrites({ bootstrapping, resyncing }: Pick<Written, 'bootstrapping' | 'resyncing'>): boolean {
@@ -168,13 +161,6 @@ function witnessesOf(plan: Plan, written: WriteRoundResult['written']): Set<stri
  */
 function witnessesNeeded({ n, w, bucketR, bucketW }: Plan): number {
   return Math.min(w, n - strictPrimariesNeeded(n, bucketR, bucketW) + 1)
-}
-
-function readReplica(deps: TimestampDeps, plan: Plan, member: string): Promise<ReadAnswer> {
-  if (!deps.replicas.reachable(member)) return Promise.resolve({ type: 'unreachable' })
-  const trace = plan.options.trace ?? null
-  const question = { name: plan.name, fallback: false, expect: null, mustInclude: null, trace }
-  return new Promise((resolve) => deps.replicas.read(member, question, halfway(deps, plan), resolve))
 }
 
 function halfway({ clock }: TimestampDeps, { deadlineAt }: Plan): number {

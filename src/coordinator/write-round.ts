@@ -17,9 +17,10 @@ import {
   type WriteVerdict,
   writeVerdict,
 } from '../core/quorum/write-tally.ts'
-import type { Clock, Timer } from '../ports/clock.ts'
+import type { Clock } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
+import { Round } from './fan-out.ts'
 import { bringsValue } from '../replica/write-limits.ts'
 import type { PriorState, Written } from '../replica/written.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
@@ -32,10 +33,6 @@ export interface WriteRoundParams {
   readonly fallbacks: readonly string[]
   readonly required: number
   readonly sloppy: boolean
-  /** The deadline, in monotonic time. */
-  readonly deadlineAt: number
-  /** How long a primary or its fallback may take to answer before another fallback is asked too. */
-  readonly hedgeMs: number
   /** Too few replicas are reachable. Nothing is sent, so that the write is certainly not applied. */
   readonly nothingToSend: boolean
 }
@@ -70,24 +67,11 @@ export interface RoundDeps {
   readonly keepHint: (write: OutgoingWrite, target: string) => void
 }
 
-/**
- * `onComplete` runs once, after all requests have ended and hints are stored. `everywhere` is true if every primary
- * acknowledged.
- */
-export function writeRound(
-  deps: RoundDeps,
-  write: OutgoingWrite,
-  params: WriteRoundParams,
-  explanation: Explanation | null,
-  onComplete: (everywhere: boolean) => void,
-): Promise<WriteRoundResult> {
-  return new Promise((resolve) => new WriteRound(deps, write, params, explanation, resolve, onComplete).run())
-}
-
 const NONE: ReadonlySet<string> = new Set()
 const NO_MEMBERS: readonly string[] = []
 
-class WriteRound {
+/** A request's role is the primary that its member is to hold a hint for, or null. The round ends when all have ended. */
+export class WriteRound extends Round<WriteAnswer, string | null> {
   readonly #deps: RoundDeps
   readonly #write: OutgoingWrite
   readonly #params: WriteRoundParams
@@ -105,18 +89,15 @@ class WriteRound {
   /** The requests that wait until a replica that was full has accepted the write; see `full-replicas.ts`. */
   #waiting: (() => void)[] | null = null
   #tally: WriteTally<RefusalReason>
-  #inProgress = 0
-  #begun = false
-  #timer: Timer | null = null
   /** Null once the verdict has been delivered. */
   #verdict: ((result: WriteRoundResult) => void) | null
-  #isComplete = false
   readonly #startedAt: number
   /** Null unless a resyncing replica has acknowledged. */
   #resyncing: string[] | null = null
-  /** Limits the wait for an acknowledgement in place of a resyncing replica's. */
-  #strictTimer: Timer | 'elapsed' | null = null
+  /** The wait for an acknowledgement in place of a resyncing replica's. */
+  #strictWait: 'running' | 'elapsed' | null = null
 
+  /** `onComplete` runs after all requests have ended and hints are stored. `everywhere`: every primary acknowledged. */
   constructor(
     deps: RoundDeps,
     write: OutgoingWrite,
@@ -125,6 +106,7 @@ class WriteRound {
     verdict: (result: WriteRoundResult) => void,
     onComplete: (everywhere: boolean) => void,
   ) {
+    super()
     this.#deps = deps
     this.#write = write
     this.#params = params
@@ -138,19 +120,9 @@ class WriteRound {
     this.#startedAt = write.durable ? 0 : deps.clock.monotonic()
   }
 
-  run(): void {
-    const { primaries, fallbacks, sloppy } = this.#params
-    const { clock } = this.#deps
-    this.#timer =
-      sloppy && fallbacks.length > 0
-        ? clock.after(this.#hedgeDelayMs(), () => this.#hedge())
-        : clock.after(this.#leftMs(), () => this.#giveUp())
+  protected start(): void {
     if (this.#needsRoom && this.#needsFullReplica()) this.#waiting = []
-    this.#inProgress++
-    for (const primary of primaries) this.#ask(primary, null)
-    this.#inProgress--
-    this.#begun = true
-    this.#conclude()
+    for (const primary of this.#params.primaries) this.#ask(primary, null)
   }
 
   #needsFullReplica(): boolean {
@@ -161,24 +133,8 @@ class WriteRound {
     return inReach.length >= required && inReach.filter((member) => !replicas.full.has(member)).length < required
   }
 
-  #leftMs(): number {
-    return Math.max(0, this.#params.deadlineAt - this.#deps.clock.monotonic())
-  }
-
-  /** At most half of the remaining time, so that a stalled replica leaves time to ask another. */
-  #hedgeDelayMs(): number {
-    return Math.min(this.#params.hedgeMs, this.#leftMs() / 2)
-  }
-
-  #giveUp(): void {
+  protected expire(): void {
     this.#note({ type: 'deadline' })
-    this.#conclude()
-  }
-
-  /** A touch that misses its value goes on with another read, so a silent replica must not use up its time. */
-  #giveUpEarly(): void {
-    this.#timer?.cancel()
-    this.#timer = this.#deps.clock.after(this.#leftMs() / 4, () => this.#giveUp())
   }
 
   #ask(member: string, hintFor: string | null): void {
@@ -193,28 +149,28 @@ class WriteRound {
       return
     }
     if (this.#waiting && !replicas.full.has(member)) return void this.#waiting.push(() => this.#ask(member, hintFor))
-    this.#inProgress++
+    this.ask(member, hintFor)
+  }
+
+  protected send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
+    const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
-    const startedAt = explanation === null ? 0 : clock.monotonic()
+    if (explanation === null && hintFor === null) return this.#send(member, hintFor, done)
+    const startedAt = this.#deps.clock.monotonic()
     const timeout =
-      hintFor === null ? null : clock.after(this.#hedgeDelayMs(), () => this.#replaceSlowFallback(member, hintFor))
+      hintFor === null ? null : this.after(this.fanOut.hedgeDelayMs(), () => this.#replaceSlowFallback(member, hintFor))
     this.#send(member, hintFor, (answer) => {
       timeout?.cancel()
       // List the write's versions only for replicas that accepted it.
-      const isTaken = answer.type === 'written' || answer.type === 'hinted'
-      explanation?.note(member, hintFor, explain(answer), startedAt, isTaken ? this.#write.keyState : null)
-      if (this.#needsRoom) replicas.full.note(member, answer)
-      if (isTaken && this.#waiting) this.#askWaiting(this.#waiting)
-      this.#inProgress--
-      this.#take(member, hintFor, answer)
-      this.#conclude()
+      explanation?.note(member, hintFor, explain(answer), startedAt, isTaken(answer) ? this.#write.keyState : null)
+      done(answer)
     })
   }
 
   /** A member that refuses the write's timestamp is sent the write's predecessor, and is then asked once more. */
   #send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const { replicas } = this.#deps
-    const { deadlineAt } = this.#params
+    const { deadlineAt } = this.fanOut
     const write = this.#write
     const { predecessor } = write
     if (predecessor === undefined) return replicas.write(member, write, hintFor, deadlineAt, done)
@@ -240,7 +196,9 @@ class WriteRound {
     this.#notAsked.add(member)
   }
 
-  #take(member: string, hintFor: string | null, answer: WriteAnswer): void {
+  protected take(member: string, hintFor: string | null, answer: WriteAnswer): void {
+    if (this.#needsRoom) this.#deps.replicas.full.note(member, answer)
+    if (this.#waiting && isTaken(answer)) this.#askWaiting(this.#waiting)
     switch (answer.type) {
       case 'written':
         this.#written.push(acknowledgementOf(member, answer))
@@ -259,7 +217,8 @@ class WriteRound {
           reason: answer.reason,
           absent: !FINAL_REFUSALS.has(answer.reason),
         })
-        if (answer.reason === 'not-live') this.#giveUpEarly()
+        // A touch that misses its value goes on with another read, so a silent replica must not use up its time.
+        if (answer.reason === 'not-live') this.after(this.fanOut.leftMs / 4, () => this.expire())
         // The primary rejected this particular write. Storing it on a fallback would bypass that rejection.
         if (hintFor === null && FINAL_REFUSALS.has(answer.reason)) return
         break
@@ -314,29 +273,23 @@ class WriteRound {
     return entry?.state === 'acknowledged' || (entry?.state === 'refused' && !entry.absent)
   }
 
-  #hedge(): void {
-    this.#timer = this.#deps.clock.after(this.#leftMs(), () => this.#giveUp())
+  protected hedge(): void {
     for (const { replica, state } of this.#tally.replicas) {
       if (state === 'in-flight' && this.#params.primaries.includes(replica)) this.#askFallbackFor(replica)
     }
-    this.#conclude()
   }
 
   #note(event: WriteEvent<RefusalReason>): void {
     this.#tally = tallyWrite(this.#tally, event)
   }
 
-  #conclude(): void {
-    // An answer may arrive synchronously. Do not judge the tally until all primaries have been asked.
-    if (!this.#begun) return
+  protected judge(): void {
     if (this.#verdict) this.#deliver(this.#verdict)
-    if (this.#inProgress === 0 && !this.#verdict && !this.#isComplete) {
-      this.#isComplete = true
-      this.#timer?.cancel()
-      const everywhere = writeCounts(this.#tally).primaries === this.#params.primaries.length
-      if (!everywhere) this.#keepHints()
-      this.#onComplete(everywhere)
-    }
+    if (this.open > 0 || this.#verdict) return
+    this.end()
+    const everywhere = writeCounts(this.#tally).primaries === this.#params.primaries.length
+    if (!everywhere) this.#keepHints()
+    this.#onComplete(everywhere)
   }
 
   #deliver(callback: (result: WriteRoundResult) => void): void {
@@ -344,14 +297,13 @@ class WriteRound {
     // The first refusals may already lose the quorum, but a 4xx promises "not applied", which only the last answer can
     // prove.
     const isOpen = verdict.state === 'pending' || (verdict.state === 'lost' && mayProveNotApplied(this.#tally))
-    if (isOpen && this.#inProgress > 0) return
+    if (isOpen && this.open > 0) return
     if (verdict.state === 'met' && this.#awaitsStrictQuorum()) return
     const tally = verdict.state === 'pending' ? tallyWrite(this.#tally, { type: 'deadline' }) : this.#tally
     const final = verdict.state === 'pending' ? writeVerdict(tally) : verdict
     if (final.state === 'pending') return
     this.#verdict = null
     const notAsked = this.#notAsked ?? NONE
-    if (this.#strictTimer !== 'elapsed') this.#strictTimer?.cancel()
     const written = this.#written.slice()
     const isSlow = !this.#write.durable && this.#deps.clock.monotonic() - this.#startedAt > VOLATILE_QUORUM_MS_MAX
     const doubted = isSlow ? written.map(({ member }) => member) : (this.#resyncing ?? NO_MEMBERS)
@@ -361,16 +313,14 @@ class WriteRound {
   /** If W was met only with a resyncing replica, the primaries that have not answered yet get one hedge delay. */
   #awaitsStrictQuorum(): boolean {
     const { required, primaries } = this.#params
-    if (this.#resyncing === null || this.#strictTimer === 'elapsed' || this.#tally.closed) return false
+    if (this.#resyncing === null || this.#strictWait === 'elapsed' || this.#tally.closed) return false
     const missing = required - (this.#written.length - this.#resyncing.length)
     const open = this.#tally.replicas.filter(
       ({ replica, state }) => state === 'in-flight' && primaries.includes(replica),
     )
     if (missing <= 0 || missing > open.length) return false
-    this.#strictTimer ??= this.#deps.clock.after(this.#hedgeDelayMs(), () => {
-      this.#strictTimer = 'elapsed'
-      this.#conclude()
-    })
+    if (this.#strictWait === null) this.after(this.fanOut.hedgeDelayMs(), () => void (this.#strictWait = 'elapsed'))
+    this.#strictWait = 'running'
     return true
   }
 
@@ -400,6 +350,10 @@ const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
   'not-live',
   'lease-lost',
 ])
+
+function isTaken({ type }: WriteAnswer): boolean {
+  return type === 'written' || type === 'hinted'
+}
 
 function isClockAhead(answer: WriteAnswer): boolean {
   return answer.type === 'refused' && answer.reason === 'clock-ahead'

@@ -11,11 +11,12 @@ import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { PriorState } from '../replica/written.ts'
 import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
+import { FanOut } from './fan-out.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import { type Plan, planAgain } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { OutgoingWrite } from './replica-answers.ts'
-import { type RoundDeps, writeRound, type WriteRoundResult } from './write-round.ts'
+import { type RoundDeps, WriteRound, type WriteRoundResult } from './write-round.ts'
 
 export interface Started {
   readonly plan: Plan
@@ -106,8 +107,6 @@ async function writeInRounds(
       fallbacks,
       required,
       sloppy,
-      deadlineAt,
-      hedgeMs,
       nothingToSend: isQuorumUnreachable,
       moving,
     }
@@ -118,7 +117,11 @@ async function writeInRounds(
       resumes()
       if (everywhere) onFullyReplicated(answeredAt === null ? 0 : clock.monotonic() - answeredAt)
     }
-    const result = await writeRound(deps, outgoing, params, explanation, onComplete)
+    const result = await new Promise<WriteRoundResult>((resolve) =>
+      new FanOut(clock, deadlineAt, hedgeMs).run(
+        new WriteRound(deps, outgoing, params, explanation, resolve, onComplete),
+      ),
+    )
     answeredAt = clock.monotonic()
     for (const { member, stored } of result.written) if (stored) newTo.push(member)
     heldLive = heldLive === true || heldLiveIn(result, newTo)

@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import { readRound } from '../../src/coordinator/read-round.ts'
+import { FanOut } from '../../src/coordinator/fan-out.ts'
+import { ReadRound, type ReadRoundResult } from '../../src/coordinator/read-round.ts'
 import type { ReadAnswer } from '../../src/coordinator/replica-answers.ts'
 import type { Replicas } from '../../src/coordinator/replicas.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
@@ -27,8 +28,9 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
       if (!hangs(member)) void Promise.resolve().then(() => done(EMPTY))
     },
   }
-  const round = readRound(
-    { replicas: replicas as Replicas, clock },
+  const { promise, resolve } = Promise.withResolvers<ReadRoundResult>()
+  const round = new ReadRound(
+    replicas as Replicas,
     {
       self: 'x',
       name: { partition: 3, bucket: 'b', key: 'k' },
@@ -41,13 +43,13 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
       mustInclude: null,
       trace: null,
       isLive: () => false,
-      deadlineAt: 1000,
-      hedgeMs: 100,
     },
     null,
     () => {},
+    resolve,
   )
-  const { verdict } = await time.runToCompletion(round, 5000)
+  new FanOut(clock, 1000, 100).run(round)
+  const { verdict } = await time.runToCompletion(promise, 5000)
   return [verdict.state, time.now]
 }
 

@@ -4,14 +4,15 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { FanOut } from '../../src/coordinator/fan-out.ts'
 import { FullReplicas } from '../../src/coordinator/full-replicas.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { formatDot } from '../../src/core/causality/dot.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../src/core/causality/key-state.ts'
-import { readRound, type ReadRoundResult } from '../../src/coordinator/read-round.ts'
+import { ReadRound, type ReadRoundResult } from '../../src/coordinator/read-round.ts'
 import type { ReadAnswer, WriteAnswer } from '../../src/coordinator/replica-answers.ts'
 import type { Replicas } from '../../src/coordinator/replicas.ts'
-import { writeRound, type WriteRoundResult } from '../../src/coordinator/write-round.ts'
+import { WriteRound, type WriteRoundResult } from '../../src/coordinator/write-round.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 import { A, B, version, write } from '../replica/memory-primary.ts'
@@ -146,23 +147,26 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
         },
       }
       let reported: { readonly result: WriteRoundResult; readonly at: number } | null = null
-      void writeRound(
-        {
-          replicas: replicas as Replicas,
-          clock: new SimulatedProcess(time, 'x').clock,
-          keepHint: (_write, target) => void kept.push(target),
-        },
+      const { clock } = new SimulatedProcess(time, 'x')
+      const round = new WriteRound(
+        { replicas: replicas as Replicas, clock, keepHint: (_write, target) => void kept.push(target) },
         { name: NAME, keyState: write(version({ actor: A, counter: 1 }, 'v')), intent: 'client', durable: true },
         {
-          ...{ primaries: members.primaries, fallbacks: members.fallbacks, required, sloppy },
-          ...{ deadlineAt: DEADLINE_MS, hedgeMs: HEDGE_MS, nothingToSend: false, moving: null },
+          primaries: members.primaries,
+          fallbacks: members.fallbacks,
+          required,
+          sloppy,
+          nothingToSend: false,
+          moving: null,
         },
         null,
+        (result) => (reported = { result, at: time.now }),
         (everywhere) => {
           expect(finalized).toBeNull()
           finalized = everywhere
         },
-      ).then((result) => (reported = { result, at: time.now }))
+      )
+      new FanOut(clock, DEADLINE_MS, HEDGE_MS).run(round)
       await time.runFor(3 * DEADLINE_MS)
       const { result, at } = reported as unknown as { result: WriteRoundResult; at: number }
       const { verdict } = result
@@ -281,16 +285,17 @@ test('a read succeeds with the R-th complete primary, and returns exactly the un
         },
       }
       let reported: { readonly result: ReadRoundResult; readonly at: number } | null = null
-      void readRound(
-        { replicas: replicas as Replicas, clock: new SimulatedProcess(time, 'x').clock },
+      const round = new ReadRound(
+        replicas as Replicas,
         {
           ...{ self: 'x', name: NAME, conflict: 'siblings', primaries: members.primaries, fallbacks: [], required },
           ...{ sloppy: false, askAll, mustInclude: null, trace: null, isLive: () => false },
-          ...{ deadlineAt: DEADLINE_MS, hedgeMs: HEDGE_MS },
         },
         null,
         (member) => void late.push(member),
-      ).then((result) => (reported = { result, at: time.now }))
+        (result) => (reported = { result, at: time.now }),
+      )
+      new FanOut(new SimulatedProcess(time, 'x').clock, DEADLINE_MS, HEDGE_MS).run(round)
       await time.runFor(3 * DEADLINE_MS)
       const { result, at } = reported as unknown as { result: ReadRoundResult; at: number }
       const counted = result.primaries.map(({ member }) => member)

@@ -1,0 +1,135 @@
+// The one way to ask replicas and wait for their answers. A round holds the decisions about one key or page: whom to ask,
+// and when the answers are enough. A fan-out runs any number of rounds under one hedge delay and one deadline, with one
+// timer. Each round ends on its own, so a slow replica delays only the rounds that need it. What the rounds send to a peer
+// in one turn of the event loop travels in one frame (`replica-batches.ts`).
+//
+// Invariant: a round is judged after each event, and never in the middle of one, although an answer may arrive while its
+// request is still being sent. An answer that arrives after the round has ended is taken, but not judged.
+
+import type { Clock, Timer } from '../ports/clock.ts'
+
+export class FanOut {
+  readonly clock: Clock
+  /** In monotonic time. */
+  readonly deadlineAt: number
+  readonly #hedgeMs: number
+  #hedgeAt: number
+  #rounds: Round<unknown, unknown>[] = []
+  #running = 0
+  #timer: Timer | null = null
+
+  /** Either time may be `Infinity`. Without a deadline, every request must be answered within a budget of its own. */
+  constructor(clock: Clock, deadlineAt: number, hedgeMs: number, now: number = clock.monotonic()) {
+    this.clock = clock
+    this.deadlineAt = deadlineAt
+    this.#hedgeMs = hedgeMs
+    this.#hedgeAt = hedgeMs === Infinity ? Infinity : now + this.hedgeDelayMs(now)
+  }
+
+  get leftMs(): number {
+    return Math.max(0, this.deadlineAt - this.clock.monotonic())
+  }
+
+  /** At most half of the remaining time, so that a stalled replica leaves time to ask another. */
+  hedgeDelayMs(now: number = this.clock.monotonic()): number {
+    return Math.min(this.#hedgeMs, Math.max(0, this.deadlineAt - now) / 2)
+  }
+
+  /** All rounds of a fan-out must be started in the same turn of the event loop. */
+  run<Answer, Role>(round: Round<Answer, Role>): void {
+    this.#rounds.push(round)
+    this.#running++
+    round.begin(this)
+    if (this.#running > 0 && this.#timer === null) this.#arm()
+  }
+
+  /** Called by a round when it ends. */
+  release(): void {
+    if (--this.#running > 0) return
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#rounds = []
+  }
+
+  #arm(): void {
+    const dueAt = Math.min(this.#hedgeAt, this.deadlineAt)
+    if (dueAt === Infinity) return
+    this.#timer = this.clock.after(Math.max(0, dueAt - this.clock.monotonic()), () => {
+      const isHedge = this.#hedgeAt < Infinity
+      this.#hedgeAt = Infinity
+      if (isHedge) this.#arm()
+      for (const round of this.#rounds) round.onTime(isHedge)
+    })
+  }
+}
+
+/** `Role` is what the round needs to know of a request besides its member, such as whom a fallback stands in for. */
+export abstract class Round<Answer, Role = void> {
+  /** The number of requests that have not been answered. */
+  protected open = 0
+  protected isOver = false
+  protected fanOut!: FanOut
+  #depth = 0
+  #timers: Timer[] | null = null
+
+  /** Asks the first replicas. */
+  protected abstract start(): void
+  /** Sends one request. `done` must run once, and may do so synchronously. */
+  protected abstract send(member: string, role: Role, done: (answer: Answer) => void): void
+  protected abstract take(member: string, role: Role, answer: Answer): void
+  /** The replicas that were asked are slow. */
+  protected abstract hedge(): void
+  /** The deadline has passed. */
+  protected abstract expire(): void
+  /** Asks further replicas, or calls `end`. */
+  protected abstract judge(): void
+
+  protected ask(member: string, role: Role): void {
+    this.open++
+    this.send(member, role, (answer) => {
+      this.#depth++
+      this.open--
+      this.take(member, role, answer)
+      this.#leave()
+    })
+  }
+
+  /** Runs `event` after a delay, unless the round has ended. */
+  protected after(delayMs: number, event: () => void): Timer {
+    const timer = this.fanOut.clock.after(delayMs, () => {
+      this.#depth++
+      event()
+      this.#leave()
+    })
+    ;(this.#timers ??= []).push(timer)
+    return timer
+  }
+
+  protected end(): void {
+    this.isOver = true
+    if (this.#timers !== null) for (const timer of this.#timers) timer.cancel()
+    this.fanOut.release()
+  }
+
+  /** Only for `FanOut`. */
+  begin(fanOut: FanOut): void {
+    this.fanOut = fanOut
+    this.#depth++
+    this.start()
+    this.#leave()
+  }
+
+  /** Only for `FanOut`. */
+  onTime(isHedge: boolean): void {
+    if (this.isOver) return
+    this.#depth++
+    if (isHedge) this.hedge()
+    else this.expire()
+    this.#leave()
+  }
+
+  #leave(): void {
+    if (this.#depth === 1 && !this.isOver) this.judge()
+    this.#depth--
+  }
+}
