@@ -20,15 +20,15 @@ import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
 import { addBodyExamples } from './body-examples.ts'
 import { BrowserGuard } from './browser-guard.ts'
-import { endUnread } from './connections.ts'
+import { endUnread, keepsAlive } from './connections.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
 import { problemOfError } from './failures.ts'
-import { awaitsContinue, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
+import { callerOf, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { MemberPorts } from './member-ports.ts'
-import { answerHalfClosed, keepsAlive } from './node-internals.ts'
+import { answerHalfClosed } from './node-internals.ts'
 import { NODE_EVENT_LOOP, overloadResponder } from './overload.ts'
 import { type BuiltFiles, builtFiles } from './pages/built-files.ts'
 import { isBrowserAtRoot, pageRoutes, redirect } from './pages/routes.ts'
@@ -128,7 +128,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     // Fastify closes the connection after a body error, but the reset could destroy the response, so the body is
     // drained instead. The header is replaced, not removed: after a removal Node would not close the connection of a
     // client that has half-closed it.
-    if (reply.hasHeader('connection')) reply.header('connection', keepsAlive(reply.raw) ? 'keep-alive' : 'close')
+    if (reply.hasHeader('connection') && !reply.raw.hasHeader('connection'))
+      reply.header('connection', keepsAlive(request.raw) ? 'keep-alive' : 'close')
     return answerProblem(request, reply, problem)
   }
   const answerProblem = (request: FastifyRequest, reply: FastifyReply, problem: Problem): FastifyReply => {
@@ -259,8 +260,12 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     if (isBrowserAtRoot(request.raw) && refusalOf(request.raw) === null) return void redirect(reply, 'console')
     const refusal = refusalOnArrival(request.raw) ?? refusalOfAccess(access, request) ?? refusalOf(request.raw)
     if (refusal !== null) return done(refusal)
-    if (isForService(request) && admission.refusesAll()) return shed(request, reply)
-    if (awaitsContinue(request.raw)) reply.raw.writeContinue()
+    const caller = callerOf(request.raw)
+    if (isForService(request)) {
+      if (caller !== undefined) caller.isForService = true
+      if (admission.refusesAll(caller?.isOverdue)) return shed(request, reply)
+    }
+    if (caller?.awaitsContinue) reply.raw.writeContinue()
     if (request.is404) answerUnmatched(request, reply)
     else done()
   })

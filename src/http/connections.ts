@@ -1,9 +1,9 @@
 // Tracks the open connections and drains them at shutdown. Until `cut`, no connection is closed with a request half
 // received or a response half sent.
 
-import type { Server } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { closeAfter, closeIdleConnections, currentResponse, latestRequest } from './node-internals.ts'
+import { connectionOf } from './connection.ts'
 
 /**
  * How often idle connections are closed. The first sweep waits as long, so that a busy client gets `Connection: close`
@@ -12,11 +12,9 @@ import { closeAfter, closeIdleConnections, currentResponse, latestRequest } from
 const SWEEP_INTERVAL_MS = 100
 
 export class Connections {
-  readonly #server: Server
   readonly #open = new Set<Socket>()
 
   constructor(server: Server) {
-    this.#server = server
     server.on('connection', (socket: Socket) => {
       this.#open.add(socket)
       socket.once('close', () => this.#open.delete(socket))
@@ -54,10 +52,25 @@ export class Connections {
   }
 
   #closeIdle(ending: ReadonlySet<Socket>): void {
-    // Node counts a connection that has never sent a byte as busy.
-    for (const socket of ending) if (socket.bytesRead === 0) socket.destroy()
-    closeIdleConnections(this.#server, this.#open)
+    // Node's `closeIdleConnections` would cut off responses that are being sent, and requests on paused connections.
+    for (const socket of this.#open)
+      if (connectionOf(socket)?.isIdle ?? (ending.has(socket) && socket.bytesRead === 0)) socket.destroy()
   }
+}
+
+/** The response that the connection is producing or sending, if any. */
+export function currentResponse(socket: Socket): ServerResponse | null {
+  return connectionOf(socket)?.responses[0] ?? null
+}
+
+/** Makes the response say `Connection: close` and end its connection. It has no effect once the headers are sent. */
+export function closeAfter(response: ServerResponse): void {
+  if (!response.headersSent) response.setHeader('Connection', 'close')
+}
+
+/** Whether the client wants the connection to stay open after the response (RFC 9112, section 9.3). */
+export function keepsAlive({ headers: { connection = '' }, httpVersion }: IncomingMessage): boolean {
+  return httpVersion === '1.1' ? !/\bclose\b/i.test(connection) : /\bkeep-alive\b/i.test(connection)
 }
 
 /** Handles a socket timeout: closes the connection unless its response is still being computed. */
@@ -70,12 +83,9 @@ export function endUnread(socket: Socket): void {
  * connection with a further request waiting stays open, because that request would never be answered.
  */
 function announceEnd(socket: Socket): void {
-  const current = currentResponse(socket)
-  if (current === null || current.req !== latestRequest(socket)) return
+  const responses = connectionOf(socket)?.responses ?? []
+  const [current, next] = responses
+  if (current === undefined || next !== undefined) return
   if (!current.headersSent) closeAfter(current)
-  else {
-    current.once('close', () => {
-      if ((latestRequest(socket) ?? current.req) === current.req) socket.destroySoon()
-    })
-  }
+  else current.once('close', () => responses.length === 0 && socket.destroySoon())
 }

@@ -19,7 +19,13 @@ export class IncomingRequest extends IncomingMessage implements Caller {
   refusal: Refusal | null = null
   /** Whether the client waits for `100 Continue`. The `onRequest` hook sends it once the request is authorized. */
   awaitsContinue = false
-  readonly arrivedAt: number = performance.now()
+  /** Whether it is subject to admission control. The `onRequest` hook sets it. */
+  isForService = false
+  /** Whether its connection waited too long to be read. */
+  isOverdue = false
+  /** How long its connection had been paused when it was read. A retry has aged by that much. */
+  pausedMs = 0
+  arrivedAt: number = performance.now()
   operations = 0
   #chunks = 0
   #isYielding = false
@@ -69,12 +75,8 @@ export function whileConnected({ socket }: IncomingMessage, response: ServerResp
   return controller.signal
 }
 
-export function callerOf(request: IncomingMessage): Caller | undefined {
+export function callerOf(request: IncomingMessage): IncomingRequest | undefined {
   return request instanceof IncomingRequest ? request : undefined
-}
-
-export function awaitsContinue(request: IncomingMessage): boolean {
-  return request instanceof IncomingRequest && request.awaitsContinue
 }
 
 export function refusalOnArrival(request: IncomingMessage): Refusal | null {

@@ -5,9 +5,10 @@
 
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { endUnread } from './connections.ts'
+import { connectionOf } from './connection.ts'
+import { closeAfter, currentResponse, endUnread } from './connections.ts'
 import type { HttpLimits } from './limits.ts'
-import { closeAfter, currentResponse, latestRequest, lingerOnClose } from './node-internals.ts'
+import { lingerOnClose } from './node-internals.ts'
 import { problemBody, PROBLEM_TYPE, PROBLEMS, type Problem } from './problems.ts'
 
 function problemOfParserError(error: Error, limits: HttpLimits): Problem {
@@ -62,7 +63,7 @@ export function answerParserError(
     endWith(current, socket)
     return null
   }
-  if (current === null && latestRequest(socket)?.complete === false) {
+  if (current === null && connectionOf(socket)?.answeredEarly?.complete === false) {
     // The request was answered before its body ended. The client would take a second response for that of its next
     // request.
     socket.destroySoon()

@@ -108,6 +108,12 @@ export function readRetryAgeMs(headers: IncomingHttpHeaders): number | undefined
   return ageMs
 }
 
+/** A retry that waits to be read, or behind other operations, may meanwhile be forgotten by its key. */
+export function ageRetry(request: { readonly key: string; retryAgeMs?: number | undefined }, waitedMs: number): void {
+  if (request.retryAgeMs)
+    request.retryAgeMs = Math.min(request.retryAgeMs + Math.ceil(waitedMs), TTL_SECONDS_MAX * 1000)
+}
+
 export const SLOPPY: Option<boolean> = {
   parameter: 'sloppy',
   header: 'quorate-sloppy',

@@ -7,20 +7,20 @@ import { TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from '../service/access-control.ts'
-import type { Admission } from '../service/admission.ts'
+import { Admission } from '../service/admission.ts'
 import type { TrafficMeter } from '../telemetry/traffic.ts'
 import { assembleHttpApp } from './app.ts'
 import { BATCH_BYTES_MAX } from './batch/limits.ts'
 import { ConnectionLimit } from './connection-limit.ts'
-import { Connections } from './connections.ts'
+import { Connection, connectionOf, type Serve } from './connection.ts'
+import { closeAfter, Connections } from './connections.ts'
 import { tlsRequired, tooManyConnections } from './failures.ts'
 import { IncomingRequest } from './incoming-request.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { listen, resolveListenAddresses } from './listeners.ts'
-import { closeAfter } from './node-internals.ts'
+import { NODE_EVENT_LOOP } from './overload.ts'
 import { Refusal } from './problems.ts'
-import { mustWait, serveInOrder } from './pipelining.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
 import { terminateTls, type TlsOptions } from './tls-termination.ts'
 import { quoted } from './wording.ts'
@@ -63,7 +63,15 @@ export interface HttpServer {
 }
 
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { node, host, port, logger, allowedHosts = [], tls = null } = options
+  const {
+    node,
+    host,
+    port,
+    logger,
+    allowedHosts = [],
+    tls = null,
+    admission = new Admission(NODE_EVENT_LOOP),
+  } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const addresses = await resolveListenAddresses(host)
   const { app, bodies, refusalOf } = await assembleHttpApp({
@@ -71,7 +79,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     logger,
     limits,
     access: options.access,
-    admission: options.admission,
+    admission,
     traffic: options.traffic,
     ownCertificate: () => tls?.certificate() ?? null,
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
@@ -86,8 +94,8 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   )
   let isDraining = false
   const accept =
-    (serve: Serve): Serve =>
-    (request, response) => {
+    (serve: Serve) =>
+    (request: IncomingMessage, response: ServerResponse): void => {
       assert(request instanceof IncomingRequest)
       if (limit.isSurplus(request.socket)) {
         closeAfter(response)
@@ -105,12 +113,11 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
       }
       // Node would discard an unread body inside the parser, where `IncomingRequest` cannot pace its chunks.
       if (request.headers['transfer-encoding'] !== undefined) response.prependListener('finish', () => request.resume())
-      if (mustWait(request, response)) serveInOrder(request, response, () => serve(request, response))
-      else serve(request, response)
+      const connection = connectionOf(request.socket) ?? new Connection(request.socket, admission)
+      connection.accept(request, response, serve)
     }
   const route: Serve = (request, response) => app.routing(request, response)
   const continueAndRoute: Serve = (request, response) => {
-    assert(request instanceof IncomingRequest)
     // A client whose body would be refused is not asked to send it. Node then closes the connection after the response.
     const length = Number(request.headers['content-length'] ?? 0)
     const target = normalTarget(request.url ?? '/')
@@ -122,7 +129,6 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     route(request, response)
   }
   const refuseExpectation: Serve = (request, response) => {
-    assert(request instanceof IncomingRequest)
     const detail = `Expect must be 100-continue (got ${quoted(request.headers.expect)})`
     request.refusal ??= new Refusal('expectation-failed', detail)
     route(request, response)
@@ -166,5 +172,3 @@ function rateLimitedWarning(logger: FastifyBaseLogger | null, message: string): 
     logger?.warn({ ...fields, total }, message)
   }
 }
-
-type Serve = (request: IncomingMessage, response: ServerResponse) => void

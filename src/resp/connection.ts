@@ -4,10 +4,12 @@
 // the parser has no input left, so a client that is ahead of the node, or does not read, waits in TCP.
 
 import type { Socket } from 'node:net'
+import { type Admission, OVERLOADED } from '../service/admission.ts'
+import type { Reader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
 import type { Shared } from './commands/command.ts'
 import type { Job } from './execution.ts'
-import { isFailure } from './failures.ts'
+import { errorOfRejected, isFailure } from './failures.ts'
 import type { Target } from './key-operation.ts'
 import { KeyQueues } from './key-queues.ts'
 import { REPLY_BYTES_MAX, WINDOW_BYTES, WINDOW_OPERATIONS } from './limits.ts'
@@ -16,6 +18,7 @@ import { encodeReply, type Protocol, type Reply, ReplyError } from './reply.ts'
 import { type Action, Session } from './session.ts'
 
 export interface ConnectionHooks {
+  readonly admission: Admission
   /** Reports a change of `heldBytes`. */
   readonly onHeld: (deltaBytes: number) => void
   /** Gets an error that no command expects, and returns the reply to that command. */
@@ -34,11 +37,15 @@ interface Slot {
 export const LINGER_MS = 1000
 /** What a write that waits in a socket costs beyond its bytes. */
 const WRITE_OVERHEAD_BYTES = 512
+/** Reading and answering a run of commands costs about as much as this many operations. */
+const RUN_WEIGHT = 2
+const REFUSED = errorOfRejected(OVERLOADED)
 const FOREIGN = Buffer.from(
   'HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nThis port speaks the Redis protocol. HTTP is served on the port given by --port.\n',
 )
 
-export class Connection implements Caller {
+export class Connection implements Caller, Reader {
+  waited: Reader['waited'] = null
   presence: Caller['presence'] = 'connected'
   operations = 0
   /** The memory that it holds in input, commands and replies, as last reported. */
@@ -52,7 +59,7 @@ export class Connection implements Caller {
   readonly #session: Session
   readonly #queues: KeyQueues
   readonly #slots: Slot[] = []
-  /** An exclusive command that waits for the earlier ones. */
+  /** A command that waits for admission control, or an exclusive one that waits for the earlier ones. */
   #waiting: Action | null = null
   #running = 0
   #isExclusive = false
@@ -64,6 +71,10 @@ export class Connection implements Caller {
   /** `finishing`: only the input that has been read is still served. `closing`: no further command starts. */
   #state: 'open' | 'finishing' | 'closing' = 'open'
   #isScheduled = false
+  /** `running`: admission control has let it start the commands that it has. */
+  #turn: 'none' | 'paused' | 'running' = 'none'
+  /** The operations that started in its last turn, which predict those of the next. */
+  #turnOperations = 0
 
   constructor(id: number, socket: Socket, shared: Shared, hooks: ConnectionHooks) {
     this.#socket = socket
@@ -102,6 +113,12 @@ export class Connection implements Caller {
     this.#report()
   }
 
+  resume(): void {
+    this.#turn = 'running'
+    this.#advance()
+    this.waited = null
+  }
+
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -117,6 +134,7 @@ export class Connection implements Caller {
     if (socket.destroyed || socket.writableEnded) return
     do this.#startCommands()
     while (this.#writeReplies())
+    if (this.#turn === 'running') this.#turn = 'none'
     const hasInput = this.#state !== 'closing' && (this.#parser.hasUnreadInput || this.#waiting !== null)
     if (hasInput) socket.pause()
     else socket.resume()
@@ -129,13 +147,14 @@ export class Connection implements Caller {
     const { client } = this.#session
     while (
       this.#state !== 'closing' &&
+      this.#turn !== 'paused' &&
       !this.#isExclusive &&
       this.#window < WINDOW_OPERATIONS &&
       this.#bytes + this.#reservedBytes < WINDOW_BYTES
     ) {
       const action = this.#waiting ?? this.#nextAction()
       if (action === null) return
-      this.#waiting = 'job' in action && action.job.isExclusive && this.#running > 0 ? action : null
+      this.#waiting = 'job' in action && this.#mustWait(action.job) ? action : null
       if (this.#waiting !== null) return
       if ('job' in action) this.#run(action.job, action.bytes, client.target, client.protocol)
       else {
@@ -143,6 +162,15 @@ export class Connection implements Caller {
         if (action.isLast) this.#state = 'closing'
       }
     }
+  }
+
+  #mustWait({ isExclusive }: Job): boolean {
+    if (isExclusive && this.#running > 0) return true
+    if (this.#turn === 'none') {
+      this.#turn = this.#hooks.admission.pauses(this, RUN_WEIGHT + this.#turnOperations) ? 'paused' : 'running'
+      this.#turnOperations = 0
+    }
+    return this.#turn === 'paused'
   }
 
   #nextAction(): Action | null {
@@ -163,6 +191,11 @@ export class Connection implements Caller {
 
   #run(job: Job, commandBytes: number, target: Target, protocol: Protocol): void {
     const slot = this.#addSlot(Math.max(1, job.operations))
+    this.#turnOperations += slot.operations
+    if (this.waited === 'too-long' && this.#hooks.admission.refusesAll(true)) {
+      this.#hooks.onServed?.(true, 0)
+      return this.#fill(slot, encodeReply(REFUSED, protocol))
+    }
     this.#running++
     this.#isExclusive = job.isExclusive
     this.#bytes += commandBytes

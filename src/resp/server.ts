@@ -79,6 +79,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
   }
   let heldBytes = 0
   const hooks: ConnectionHooks = {
+    admission,
     onServed: options.onServed,
     onHeld: (deltaBytes) => {
       heldBytes += deltaBytes

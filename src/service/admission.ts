@@ -1,11 +1,11 @@
 // Admission control: decides when each operation starts, and which are refused because the node is overloaded.
 //
-// A server that starts every request as it reads it has no queue to measure: the backlog sits in socket buffers, each
-// turn of the event loop grows with it, and heartbeats wait as long as clients do. So an operation passes two gates.
+// A server that starts every request as it arrives has no queue to measure: each turn of the event loop grows with the
+// backlog, and heartbeats wait as long as clients do. So an operation passes two gates.
 //
-// 1. The CPU. Only so many operations start in one turn of the event loop, and the others wait in a queue. Reading a
-//    request is cheap, so the backlog moves into that queue, where its age shows the event loop's delay. Everything
-//    that is not admitted here (peers' requests, heartbeats, repair, health checks) runs in every turn.
+// 1. The CPU. Only so many operations start in one turn of the event loop, and only so many connections are read
+//    (`read-queue.ts`). Operations that are read beyond that, as in a burst on idle connections, wait in a queue.
+//    Everything that is not admitted here (peers' requests, heartbeats, repair, health checks) runs in every turn.
 // 2. The replicas. The operations in progress and their bytes are bounded, so that they fit into the links' queues and
 //    finish before they time out. Operations that wait for a slow replica can fill this shared pool, so each lane (the
 //    operations that need the same replicas) has a small reserve and a queue of its own.
@@ -15,8 +15,9 @@
 // not queue age.
 
 import { SMALL_VALUE_BYTES } from './limits.ts'
+import { type Reader, ReadQueue } from './read-queue.ts'
 import { type Caller, type Rejected, rejected } from './requests.ts'
-import { TurnBudget } from './turn-budget.ts'
+import { STARTS_MIN, TurnBudget } from './turn-budget.ts'
 import { QUEUE_INTERVAL_MS, type Times, WaitQueue } from './wait-queue.ts'
 
 export const MODEST_CALLERS = 512
@@ -67,6 +68,7 @@ export interface AdmissionStats {
   readonly running: number
   readonly waiting: number
   readonly oldestWaitMs: number
+  readonly pausedConnections: number
   readonly shed: Readonly<Record<ShedReason, number>>
 }
 
@@ -96,6 +98,7 @@ interface Lane {
 export class Admission {
   readonly #loop: EventLoop
   readonly #turnQueue = new WaitQueue<Waiter>()
+  readonly #reads = new ReadQueue()
   readonly #budget = new TurnBudget()
   #isTurnScheduled = false
   readonly #shared: Usage = { operations: 0, bytes: 0 }
@@ -115,9 +118,13 @@ export class Admission {
     this.#loop = loop
   }
 
-  /** True if any operation would be refused now. A front end asks before it spends time on parsing a request. */
-  refusesAll(): boolean {
-    if (this.#operations >= OPERATIONS_MAX) this.#shed.limit++
+  /**
+   * True if any operation would be refused now. A front end asks before it spends time on parsing a request.
+   * `isOverdue`: the request's connection has waited too long to be read.
+   */
+  refusesAll(isOverdue = false): boolean {
+    if (isOverdue) this.#shed.cpu++
+    else if (this.#operations >= OPERATIONS_MAX) this.#shed.limit++
     else if (this.#turnQueue.length > 0 && this.#turnQueue.refuses(this.#now(), this.#isModest)) this.#shed.cpu++
     else return false
     return true
@@ -125,7 +132,18 @@ export class Admission {
 
   /** Call after accepting a connection. Node accepts one per turn, so long turns would lock out health checks. */
   shortenTurn(): void {
-    if (this.#isTurnScheduled) this.#budget.shortenNext()
+    if (this.#turnQueue.length + this.#reads.length > 0) this.#budget.shortenNext()
+  }
+
+  /**
+   * Call before a connection goes on to further operations, with an estimate of their number. If it returns true, the
+   * connection must not be read until `reader.resume` is called.
+   */
+  pauses(reader: Reader, weight: number): boolean {
+    this.#scheduleTurn()
+    if (this.#reads.passes(weight)) return false
+    this.#reads.push({ reader, weight, queuedAtMs: this.#now().runningMs })
+    return true
   }
 
   run<Outcome>(work: Work<Outcome>): Promise<Outcome | Rejected> {
@@ -154,6 +172,7 @@ export class Admission {
       running: this.#running,
       waiting: this.#operations - this.#running,
       oldestWaitMs: Math.max(...queues.map(({ oldest }) => runningMs - (oldest?.queuedAtMs ?? runningMs))),
+      pausedConnections: this.#reads.length,
       shed: { ...this.#shed },
     }
   }
@@ -176,11 +195,11 @@ export class Admission {
     this.#loop.nextTurn(() => {
       this.#isTurnScheduled = false
       this.#budget.turn(this.#loop.monotonic(), () => this.#startWaiting())
-      if (this.#turnQueue.length > 0) this.#scheduleTurn()
+      if (this.#turnQueue.length > 0 || this.#reads.isActive) this.#scheduleTurn()
     })
   }
 
-  /** True if operations are left in the queue. */
+  /** True if operations or connections are left waiting. */
   #startWaiting(): boolean {
     const now = this.#now()
     const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest
@@ -194,7 +213,9 @@ export class Admission {
         this.#toReplicas(waiter)
       }
     }
-    return this.#turnQueue.length > 0
+    const isModest = this.#callers + this.#reads.length <= MODEST_CALLERS
+    this.#reads.turn(Math.max(STARTS_MIN, this.#budget.left), now.runningMs, isModest)
+    return this.#turnQueue.length + this.#reads.length > 0
   }
 
   #toReplicas(waiter: Waiter): void {

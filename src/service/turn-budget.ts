@@ -12,12 +12,16 @@ export const TURN_TARGET_MS = 40
 export class TurnBudget {
   #perTurn = STARTS_INITIAL
   #left = STARTS_INITIAL
-  /** When the current turn began, if operations were still waiting at its end. */
+  /** When the current turn began, if operations or connections were still waiting at its end. */
   #busySinceMs: number | null = null
   #isNextShort = false
 
   get isSpent(): boolean {
     return this.#left <= 0
+  }
+
+  get left(): number {
+    return this.#left
   }
 
   spend(operations: number): void {
@@ -28,7 +32,7 @@ export class TurnBudget {
     this.#isNextShort = true
   }
 
-  /** `startAll` starts waiting operations until the budget is spent, and returns true if some are left. */
+  /** `startAll` starts waiting operations until the budget is spent, and returns true if work is left. */
   turn(nowMs: number, startAll: () => boolean): void {
     if (this.#busySinceMs !== null) {
       // One turn may be an outlier, such as a garbage collection.

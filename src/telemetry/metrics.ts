@@ -54,6 +54,7 @@ export interface AdmissionMetrics {
   readonly running: number
   readonly waiting: number
   readonly oldestWaitMs: number
+  readonly pausedConnections: number
   /** By reason. */
   readonly shed: Readonly<Record<string, number>>
 }
@@ -162,10 +163,12 @@ function addHttp(set: MetricSet, routes: readonly RouteLatency[], overloaded: nu
   )
 }
 
-function addAdmission(set: MetricSet, { running, waiting, oldestWaitMs, shed }: AdmissionMetrics): void {
+function addAdmission(set: MetricSet, stats: AdmissionMetrics): void {
+  const { running, waiting, oldestWaitMs, pausedConnections, shed } = stats
   set.gauge('quorate_admission_running', 'Admitted operations that have not finished.', running)
   set.gauge('quorate_admission_waiting', 'Operations that wait for admission.', waiting)
   set.gauge('quorate_admission_oldest_wait_seconds', 'Age of the oldest waiting operation.', oldestWaitMs / 1000)
+  set.gauge('quorate_admission_paused_connections', 'Client connections that wait to be read.', pausedConnections)
   set.counter(
     'quorate_admission_shed_total',
     'Requests and batch operations that admission control refused or dropped.',

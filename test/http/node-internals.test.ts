@@ -5,16 +5,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import {
-  answerHalfClosed,
-  closeAfter,
-  closeIdleConnections,
-  currentResponse,
-  keepsAlive,
-  latestRequest,
-  lingerOnClose,
-  stopReading,
-} from '../../src/http/node-internals.ts'
+import { answerHalfClosed, lingerOnClose, stopReading } from '../../src/http/node-internals.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const GET = 'GET / HTTP/1.1\r\nHost: x\r\n\r\n'
@@ -42,26 +33,6 @@ async function open(text = GET): Promise<{ client: RawClient; socket: Socket; re
   return { client, socket, response }
 }
 
-test('currentResponse is the oldest unsent response, and latestRequest the newest request', async () => {
-  const { socket, response } = await open(GET + GET)
-  await expect.poll(() => responses.length, SOON).toBe(2)
-  expect(currentResponse(socket) === response).toBe(true)
-  expect(latestRequest(socket) === responses[1]?.req).toBe(true)
-  for (const one of responses) one.end()
-  await expect.poll(() => currentResponse(socket) === null && latestRequest(socket) === null, SOON).toBe(true)
-})
-
-test('keepsAlive follows the request, and closeAfter ends the connection', async () => {
-  expect(keepsAlive((await open('GET / HTTP/1.0\r\n\r\n')).response)).toBe(false)
-  const { client, response } = await open()
-  expect(keepsAlive(response)).toBe(true)
-  closeAfter(response)
-  expect(keepsAlive(response)).toBe(false)
-  response.end()
-  await client.ended
-  expect(client.text()).toContain('\r\nConnection: close\r\n')
-})
-
 test('answerHalfClosed sends the response after the client has closed its side', async () => {
   answerHalfClosed(server)
   const { client, socket, response } = await open()
@@ -86,23 +57,11 @@ test('stopReading holds although the socket is resumed, until it is released', a
   await expect.poll(() => responses.length, SOON).toBe(4)
 })
 
-test('closeIdleConnections spares a response that is still being sent', async () => {
-  const idle = await open()
-  await once(idle.response.end(), 'close')
-  const slow = await open()
-  slow.client.socket.pause()
-  slow.response.end(Buffer.alloc(32 << 20))
-  closeIdleConnections(server, [idle.socket, slow.socket])
-  expect([idle.socket.destroyed, slow.socket.destroyed]).toEqual([true, false])
-  expect(slow.response.writableEnded).toBe(true)
-})
-
 test('lingerOnClose keeps the socket open after the last response', async () => {
   const { client, socket, response } = await open()
   client.socket.allowHalfOpen = true
   lingerOnClose(socket, 60_000)
-  closeAfter(response)
-  response.end()
+  response.setHeader('connection', 'close').end()
   await Promise.all([once(socket, 'finish'), once(client.socket, 'end')])
   expect(socket.destroyed).toBe(false)
 })

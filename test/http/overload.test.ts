@@ -4,10 +4,11 @@ import type { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
-import { STARTS_INITIAL } from '../../src/service/turn-budget.ts'
+import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
+import { STARTS_INITIAL, STARTS_MAX } from '../../src/service/turn-budget.ts'
 import { QUEUE_INTERVAL_MS } from '../../src/service/wait-queue.ts'
 import { FakeNode } from './fake-node.ts'
-import { rawClient } from './raw-client.ts'
+import { type RawClient, rawClient } from './raw-client.ts'
 
 const SOON = { timeout: 20_000 }
 
@@ -51,7 +52,9 @@ async function waiting(count: number): Promise<void> {
   await expect.poll(() => admission.stats().waiting, SOON).toBe(count)
 }
 
-const call = (path: string, init: RequestInit = {}): Promise<Response> => fetch(server.address + path, init)
+const statuses = (text: string): string[] => text.match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
+const call = (path: string, init: RequestInit = {}): Promise<Response> =>
+  fetch(server.address + path, { ...init, headers: { ...init.headers, connection: 'close' } })
 const batch = (...keys: string[]): Promise<Response> => {
   const ops = keys.map((key) => ({ op: 'put', bucket: 'b', key, text: 'v' }))
   return call('/v1/batch', { method: 'POST', body: Buffer.from(JSON.stringify({ ops })) })
@@ -86,7 +89,6 @@ test('an overloaded node refuses requests on keys unapplied, and still answers p
 test('a refusal keeps the connection usable, and does not ask for a body', async () => {
   overload()
   const head = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n'
-  const statuses = (text: string): string[] => text.match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
   const kept = await rawClient(server.port, `${head}\r\nvGET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n`, sockets)
   await expect.poll(() => statuses(kept.text()), SOON).toEqual(['429', '200'])
   const expecting = await rawClient(server.port, `${head}Expect: 100-continue\r\n\r\n`, sockets)
@@ -125,4 +127,68 @@ test('a waiting write is not carried out once its client has gone or its deadlin
   expect(await (await late).json()).toMatchObject({ code: 'deadline-passed', outcome: 'not-applied' })
   expect(admission.stats().shed.gone).toBe(1)
   expect(put).not.toHaveBeenCalled()
+})
+
+const GET = 'GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n'
+const PROBE = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n'
+const RETRY =
+  'PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nIdempotency-Key: a\r\nQuorate-Retry-Age: 5\r\nContent-Length: 1\r\n\r\nv'
+
+/** Puts connections in line, each of which takes a whole turn. */
+function crowd(count: number): void {
+  for (let queued = 0; queued < count;) if (admission.pauses({ waited: null, resume: () => {} }, STARTS_MAX)) queued++
+}
+
+/** A connection that has had one answer, and has sent `next` while it is paused. */
+async function pausedClient(next: string): Promise<RawClient> {
+  const { pausedConnections } = admission.stats()
+  const client = await rawClient(server.port, GET, sockets)
+  await expect.poll(() => admission.stats().pausedConnections, SOON).toBe(pausedConnections + 1)
+  await new Promise((written) => client.socket.write(next, written))
+  return client
+}
+
+test('a connection is not read until its turn, while probes are answered on new and kept connections', async () => {
+  const put = vi.spyOn(node, 'put')
+  crowd(3)
+  const client = await pausedClient(RETRY + GET)
+  const pausedBy = performance.now()
+  const probe = await rawClient(server.port, PROBE, sockets)
+  await expect.poll(() => statuses(probe.text()), SOON).toEqual(['200'])
+  probe.socket.write(PROBE)
+  await expect.poll(() => statuses(probe.text()), SOON).toEqual(['200', '200'])
+  expect(await (await call('/metrics')).text()).toContain('\nquorate_admission_paused_connections 4\n')
+  expect(put).not.toHaveBeenCalled()
+
+  const pausedMs = performance.now() - pausedBy
+  await expect.poll(() => drain().then(() => statuses(client.text())), SOON).toEqual(['404', '201', '200'])
+  // The write may have been in the socket all that time.
+  expect(put.mock.calls[0]?.[0].retryAgeMs).toBeGreaterThanOrEqual(5 + pausedMs)
+  expect(put.mock.calls[0]?.[0].arrivedAt).toBeLessThanOrEqual(pausedBy)
+})
+
+test('a request that has waited too long is refused, but not a later one, nor a probe', async () => {
+  const put = vi.spyOn(node, 'put')
+  crowd(MODEST_CALLERS + 20)
+  const [writer, prober, idle] = [await pausedClient(RETRY), await pausedClient(PROBE), await pausedClient('')]
+  for (; nowMs <= READ_WAIT_MS_MAX; nowMs += 100) turns.shift()?.()
+  await drain()
+  await expect.poll(() => statuses(writer.text() + prober.text()), SOON).toEqual(['404', '429', '404', '200'])
+  expect(writer.text()).toMatch(/retry-after: 1\r\n.*"not-applied"/s)
+  expect(put).not.toHaveBeenCalled()
+  expect(admission.stats().shed.cpu).toBe(1)
+  idle.socket.write(RETRY)
+  await expect.poll(() => statuses(idle.text()), SOON).toEqual(['404', '201'])
+})
+
+test('a drain answers the request that waits on a paused connection', async () => {
+  crowd(1)
+  const idle = await rawClient(server.port, PROBE, sockets)
+  await expect.poll(() => statuses(idle.text()), SOON).toEqual(['200'])
+  const client = await pausedClient(GET)
+  const finished = server.finish(60_000)
+  await idle.ended
+  await drain()
+  await client.ended
+  expect([statuses(client.text()).length, await finished]).toEqual([2, true])
 })

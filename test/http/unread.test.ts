@@ -1,12 +1,11 @@
 // A connection whose response is not read is closed after a timeout. The timeout does not apply while a response is
 // being computed.
 
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
-import { type AddressInfo, connect, type Socket } from 'node:net'
-import { promisify } from 'node:util'
-import type { FastifyInstance } from 'fastify'
+import { connect, type Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { buildHttpApp } from '../../src/http/app.ts'
+import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import type { RepairOutcome } from '../../src/node/api.ts'
 import { FakeNode } from './fake-node.ts'
 
@@ -25,24 +24,28 @@ class SlowNode extends FakeNode {
 }
 
 let node: SlowNode
-let app: FastifyInstance
+let server: HttpServer
+/** The server's ends of the connections. */
+const accepted: Socket[] = []
+const onAccept = (message: unknown): void => void accepted.push((message as { socket: Socket }).socket)
 const sockets: Socket[] = []
 beforeEach(async () => {
   node = new SlowNode()
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(LARGE_BYTES, 'x') }
   await node.put({ bucket: 'b', key: 'large', content, timeoutMs: 1000 })
-  app = await buildHttpApp({ node, logger: null, limits: { unreadMs: 100 } })
-  await app.listen({ host: '127.0.0.1', port: 0 })
+  server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits: { unreadMs: 100 } })
+  subscribe('net.server.socket', onAccept)
 })
 afterEach(async () => {
   node.gate.resolve()
   for (const socket of sockets.splice(0)) socket.destroy()
-  await app.close()
+  unsubscribe('net.server.socket', onAccept)
+  await server.close(0)
 })
 
 /** Sends a request and does not read the response. */
 async function client(sent: string): Promise<Socket> {
-  const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1')
+  const socket = connect(server.port, '127.0.0.1')
   sockets.push(socket)
   socket.on('error', () => {})
   await once(socket, 'connect')
@@ -50,7 +53,7 @@ async function client(sent: string): Promise<Socket> {
   return socket
 }
 
-const connections = (): Promise<number> => promisify(app.server.getConnections.bind(app.server))()
+const connections = async (): Promise<number> => accepted.filter(({ destroyed }) => !destroyed).length
 const LARGE = 'GET /v1/kv/b/large HTTP/1.1\r\nHost: x\r\n\r\n'
 
 test('a connection with an unread response is closed', async () => {

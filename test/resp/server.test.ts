@@ -6,15 +6,17 @@ import { NODE_EVENT_LOOP } from '../../src/http/overload.ts'
 import type { RespLimits } from '../../src/resp/limits.ts'
 import { createRespServer } from '../../src/resp/server.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
-import { Admission, OVERLOADED } from '../../src/service/admission.ts'
+import { Admission, MODEST_CALLERS, OVERLOADED } from '../../src/service/admission.ts'
+import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
+import { STARTS_MAX } from '../../src/service/turn-budget.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
 import { FakeNode } from '../http/fake-node.ts'
 import { CLOSED, RawClient } from './raw-client.ts'
 
-async function serve(limits: Partial<RespLimits> = {}) {
+async function serve(limits: Partial<RespLimits> = {}, loop = NODE_EVENT_LOOP) {
   const node = new FakeNode()
   await node.putBucket('redis-0', { conflict: 'lww' })
-  const admission = new Admission(NODE_EVENT_LOOP)
+  const admission = new Admission(loop)
   const server = await createRespServer({
     ...{ node, admission, limits, hosts: ['127.0.0.1'], port: 0, logger: SILENT_LOGGER },
     ...{ access: new AccessControl(null), databases: [], isMultiLoose: false, tls: null },
@@ -84,4 +86,25 @@ it('says whether a failed write may have taken effect', async () => {
   expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*1 of 2/)
   vi.spyOn(node, 'put').mockRejectedValueOnce(new QuorateError('closed', 'the node has stopped'))
   expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*has stopped/)
+})
+
+it.each([
+  ['runs them in their turn', 1, /^\+OK$/],
+  ['refuses them after too long a wait', MODEST_CALLERS + 20, /^-TRYAGAIN .*not carried out/],
+])('holds commands back under overload, still answers PING, and %s', async (_, ahead, expected) => {
+  let nowMs = 0
+  const turns: (() => void)[] = []
+  const loop = { monotonic: () => nowMs, after: () => {}, nextTurn: (turn: () => void) => void turns.push(turn) }
+  const { admission, connect } = await serve({}, loop)
+  while (admission.stats().pausedConnections < ahead) admission.pauses({ waited: null, resume: () => {} }, STARTS_MAX)
+  using client = await connect()
+  using probe = await connect()
+  const replies = client.pipeline('SET a 1', 'SET b 2', 'PING')
+  await expect.poll(() => admission.stats().pausedConnections).toBe(ahead + 1)
+  expect(await probe.send('PING')).toBe('+PONG')
+  for (; nowMs <= READ_WAIT_MS_MAX; nowMs += 100) turns.shift()?.()
+  const turning = setInterval(() => turns.splice(0).forEach((turn) => turn()))
+  onTestFinished(() => clearInterval(turning))
+  expect(await replies).toEqual([expect.stringMatching(expected), expect.stringMatching(expected), '+PONG'])
+  expect(await client.send('GET', 'a')).toBe(ahead === 1 ? '$1' : await probe.send('GET', 'missing'))
 })

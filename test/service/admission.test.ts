@@ -10,6 +10,7 @@ import {
   SHARED_POOL,
   type Work,
 } from '../../src/service/admission.ts'
+import { READ_WAIT_MS_MAX, type Reader, REFUSAL_SHARE } from '../../src/service/read-queue.ts'
 import type { Caller } from '../../src/service/requests.ts'
 import { STARTS_INITIAL, STARTS_MAX, STARTS_MIN, TURN_TARGET_MS } from '../../src/service/turn-budget.ts'
 
@@ -69,6 +70,33 @@ class Model {
     }
   }
 
+  /**
+   * Connections that send their next request as soon as they have an answer. A refusal costs as much as an answer.
+   * Returns the waits of the requests of the second half.
+   */
+  async closedLoop(connections: number, durationMs: number): Promise<{ served: number[]; refused: number[] }> {
+    const waits = { served: [] as number[], refused: [] as number[] }
+    const readable: (() => void)[] = []
+    for (let i = 0; i < connections; i++) {
+      let sentAtMs = 0
+      const read = (): void => {
+        const isRefused = this.admission.refusesAll(reader.waited === 'too-long')
+        if (this.nowMs > durationMs / 2) waits[isRefused ? 'refused' : 'served'].push(this.nowMs - sentAtMs)
+        if (!isRefused) return void this.offer().then(send)
+        this.nowMs += this.costMs
+        send()
+      }
+      const reader: Reader = { waited: null, resume: () => void readable.push(read) }
+      const send = (): void => {
+        sentAtMs = this.nowMs
+        if (!this.admission.pauses(reader, 1)) readable.push(read)
+      }
+      send()
+    }
+    for (; this.nowMs < durationMs; await this.turn()) for (const read of readable.splice(0)) read()
+    return waits
+  }
+
   async drain(): Promise<void> {
     do await this.turn()
     while (this.admission.stats().waiting > 0)
@@ -97,6 +125,31 @@ test('three times the capacity is shed with a short queue and full goodput, and 
   await model.drain()
   expect(model.refused).toBe(refused)
   expect(model.admission.stats()).toMatchObject({ running: 0, waiting: 0, oldestWaitMs: 0 })
+})
+
+test('many connections wait unread, and none is refused while all are served in time', async () => {
+  model.costMs = 0.1
+  const { served, refused } = await model.closedLoop(5000, 6000)
+  expect(served.length).toBeGreaterThan(0.9 * 30_000)
+  expect(refused).toEqual([])
+  expect(model.admission.stats()).toMatchObject({ waiting: 0, pausedConnections: expect.toSatisfy((n) => n > 4000) })
+})
+
+test('beyond that, refusals take a bounded share, every wait ends, and the others are served in time', async () => {
+  model.costMs = 0.25
+  const { served, refused } = await model.closedLoop(6000, 20_000)
+  expect(served.length).toBeGreaterThan((0.9 * 40_000) / (1 + REFUSAL_SHARE))
+  expect(Math.max(...served)).toBeLessThan(1000)
+  expect(refused.length).toBeGreaterThan(0)
+  expect(Math.min(...refused)).toBeGreaterThanOrEqual(READ_WAIT_MS_MAX)
+  expect(Math.max(...refused)).toBeLessThan(5000)
+})
+
+test('a modest number of connections are never refused, however long they wait to be read', async () => {
+  model.costMs = 10
+  const { served, refused } = await model.closedLoop(MODEST_CALLERS, 30_000)
+  expect(Math.min(...served)).toBeGreaterThan(READ_WAIT_MS_MAX)
+  expect(refused).toEqual([])
 })
 
 test('the backlog after a pause is not shed at 70 % of the capacity', async () => {

@@ -4,7 +4,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
-import { TTL_SECONDS_MAX } from '../../service/limits.ts'
 import { type Defaults, readDefaultConditions } from '../batch/fields.ts'
 import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../batch/limits.ts'
@@ -17,9 +16,10 @@ import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { readCommonOptions } from '../common-options.ts'
 import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain } from '../incoming-request.ts'
+import { arrivedBeforeDrain, callerOf } from '../incoming-request.ts'
 import { type Problem, Refusal } from '../problems.ts'
 import {
+  ageRetry,
   type OptionQuery,
   readIdempotencyKey,
   readLeaseMs,
@@ -100,7 +100,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       // Taken out of the map, so that the value is freed after the last read that shares it.
       const read = shared.get(index)
       shared.delete(index)
-      ageRetry(entry.operation.request, performance.now() - arrivedAt)
+      ageRetry(entry.operation.request, performance.now() - arrivedAt + (callerOf(reply.request.raw)?.pausedMs ?? 0))
       let result: Result
       try {
         result =
@@ -147,12 +147,6 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       return reply.header('cache-control', 'no-store').header('content-type', format.mediaType).send(body)
     },
   )
-}
-
-/** A retry that waits behind other operations may meanwhile be forgotten by its key. */
-function ageRetry(request: { readonly key: string; retryAgeMs?: number | undefined }, waitedMs: number): void {
-  if (request.retryAgeMs)
-    request.retryAgeMs = Math.min(request.retryAgeMs + Math.ceil(waitedMs), TTL_SECONDS_MAX * 1000)
 }
 
 /** Removes the body from the request, so that it can be freed while the operations run. */

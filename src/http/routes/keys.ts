@@ -20,7 +20,7 @@ import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { readCommonOptions } from '../common-options.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain, whileConnected } from '../incoming-request.ts'
+import { arrivedBeforeDrain, callerOf, whileConnected } from '../incoming-request.ts'
 import { readIncrementBody } from '../increment.ts'
 import {
   deleteResponse,
@@ -43,6 +43,7 @@ import {
 } from '../key-target.ts'
 import { Refusal } from '../problems.ts'
 import {
+  ageRetry,
   prefersRepresentation,
   readIdempotencyKey,
   readLeaseMs,
@@ -222,6 +223,7 @@ function parseRetriable(request: HttpKeyRequest): ParsedRequest {
   const parsed: ParsedRequest = parseWrite(request)
   parsed.idempotencyKey = readIdempotencyKey(request.raw.headers)
   parsed.retryAgeMs = readRetryAgeMs(request.raw.headers)
+  ageRetry(parsed, callerOf(request.raw)?.pausedMs ?? 0)
   return parsed
 }
 

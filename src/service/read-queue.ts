@@ -1,0 +1,77 @@
+// Decides which client connections are read in a turn of the event loop.
+//
+// A refusal costs about as much as an answer, so a node that reads every request and refuses the excess has no time
+// left to serve any. Instead, each turn has an allowance. Connections beyond it are paused and queue here, and their
+// requests wait in the kernel, where they cost nothing.
+//
+// A connection that has waited for `READ_WAIT_MS_MAX` is overdue. It leaves the line, so those behind it are still
+// served in time, and its request is read only to be refused. Refusals get a fixed share on top of the allowance, or
+// what the line leaves of it.
+
+import { WaitQueue } from './wait-queue.ts'
+
+export const READ_WAIT_MS_MAX = 750
+export const REFUSAL_SHARE = 0.25
+
+export interface Reader {
+  /** Set from `resume` until the next turn, in which time everything that waited in the socket is read. */
+  waited: 'briefly' | 'too-long' | null
+  resume(): void
+}
+
+interface Paused {
+  readonly reader: Reader
+  readonly weight: number
+  readonly queuedAtMs: number
+}
+
+export class ReadQueue {
+  readonly #line = new WaitQueue<Paused>()
+  readonly #overdue = new WaitQueue<Paused>()
+  readonly #resumed: Reader[] = []
+  #allowance = 1
+
+  get length(): number {
+    return this.#line.length + this.#overdue.length
+  }
+
+  /** Whether the next turn has something to do here. */
+  get isActive(): boolean {
+    return this.length + this.#resumed.length > 0
+  }
+
+  /** Spends the allowance on a connection that need not wait. */
+  passes(weight: number): boolean {
+    if (this.#allowance <= 0) return false
+    this.#allowance -= weight
+    return true
+  }
+
+  push(paused: Paused): void {
+    this.#line.push(paused)
+  }
+
+  /** Under a modest load no connection becomes overdue. Invariant: allowance is left only if the line is empty. */
+  turn(allowance: number, nowMs: number, isModest: boolean): void {
+    const line = this.#line
+    for (const reader of this.#resumed.splice(0)) reader.waited = null
+    if (!isModest)
+      while (nowMs - (line.oldest?.queuedAtMs ?? nowMs) >= READ_WAIT_MS_MAX) this.#overdue.push(line.shift() as Paused)
+    // A connection may weigh more than a whole allowance, so later turns pay for the excess.
+    const debt = Math.min(0, this.#allowance)
+    this.#allowance = this.#resume(line, allowance + debt, 'briefly')
+    this.#resume(this.#overdue, Math.max(REFUSAL_SHARE * allowance, this.#allowance), 'too-long')
+  }
+
+  /** Returns what is left of `allowance`. */
+  #resume(queue: WaitQueue<Paused>, allowance: number, waited: Reader['waited']): number {
+    while (allowance > 0 && queue.length > 0) {
+      const { reader, weight } = queue.shift() as Paused
+      allowance -= weight
+      reader.waited = waited
+      this.#resumed.push(reader)
+      reader.resume()
+    }
+    return allowance
+  }
+}
