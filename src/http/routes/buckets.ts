@@ -1,7 +1,6 @@
 // The routes for bucket settings. A request with an unknown setting changes nothing.
 
-import type {} from '@fastify/swagger'
-import type { FastifyInstance, FastifyReply, FastifyRequest, FastifySchema } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
 import { parseSize } from '../../config/units.ts'
 import type { Precondition } from '../../coordinator/operations.ts'
@@ -20,9 +19,10 @@ import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { refusalOfAccess } from '../authorization.ts'
 import { whyPreconditionFailed } from '../conditions.ts'
-import { COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs } from '../docs.ts'
+import { headerDocs, jsonDoc } from '../docs.ts'
 import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 import { parseDurationMs, parseLevel } from '../option-values.ts'
 import { type Problem, Refusal, sendProblem } from '../problems.ts'
 import { readFlag, readPrecondition } from '../request-headers.ts'
@@ -42,30 +42,38 @@ const CONDITIONS = Type.Object({
   'if-none-match': Type.Optional(Type.String({ description: '`*`: only if the bucket is not configured.' })),
 })
 
+/** What deleting and clearing a bucket have in common. */
+const DROPPING = {
+  permission: 'admin',
+  params: BucketPath,
+  headers: CONDITIONS,
+  problems: [
+    'bad-key',
+    'key-too-long',
+    'precondition-failed',
+    'upgrade-required',
+    'too-many-deletions',
+    'members-unreachable',
+  ],
+} as const
+
 interface BucketRoute {
   Params: { readonly bucket: string }
 }
 
 export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
-  app.get<{ Querystring: { readonly all?: string } }>(
-    '/v1/buckets',
-    {
-      config: { permission: 'authenticated' },
-      schema: {
-        tags: ['buckets'],
-        summary: 'Lists buckets',
-        operationId: 'listBuckets',
-        querystring: BucketsQuery,
-        response: {
-          200: jsonDoc(
-            'The configured buckets that the token may read. All other buckets use the cluster’s defaults.',
-            BucketsJson,
-          ),
-          ...problemDocs(...COMMON_PROBLEMS, 'bad-query', 'upgrade-required', 'members-unreachable'),
-        },
-      },
-    },
-    async ({ principal, query }, reply) => {
+  const route = jsonRoutes(app, 'buckets')
+  route<{ Querystring: { readonly all?: string } }>('GET', '/v1/buckets', {
+    permission: 'authenticated',
+    summary: 'Lists buckets',
+    operationId: 'listBuckets',
+    querystring: BucketsQuery,
+    answer: jsonDoc(
+      'The configured buckets that the token may read. All other buckets use the cluster’s defaults.',
+      BucketsJson,
+    ),
+    problems: ['upgrade-required', 'members-unreachable'],
+    handler: async ({ principal, query }, reply) => {
       throwIfRejected(service.checkReady())
       const all = readFlag('all', query.all, 'bad-query') ? await node.listAllBuckets() : null
       if (all && all.type !== 'ok') return sendProblem(reply, problemOfBucket(all))
@@ -74,77 +82,57 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         .map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
       return sendJson(reply, all ? { buckets, more: all.more } : { buckets })
     },
-  )
-  app.get<BucketRoute>(
-    '/v1/buckets/:bucket',
-    {
-      config: { permission: 'read' },
-      schema: {
-        tags: ['buckets'],
-        summary: 'Shows a bucket’s settings',
-        operationId: 'getBucket',
-        description: 'A bucket that was never configured uses the cluster’s defaults.',
-        params: BucketPath,
-        response: {
-          200: jsonDoc('The current settings.', BucketJson, headerDocs('ETag')),
-          ...problemDocs(...COMMON_PROBLEMS, 'bad-key', 'key-too-long'),
-        },
-      },
-    },
-    (request, reply) => {
+  })
+  route<BucketRoute>('GET', '/v1/buckets/:bucket', {
+    permission: 'read',
+    summary: 'Shows a bucket’s settings',
+    operationId: 'getBucket',
+    description: 'A bucket that was never configured uses the cluster’s defaults.',
+    params: BucketPath,
+    answer: jsonDoc('The current settings.', BucketJson, headerDocs('ETag')),
+    problems: ['bad-key', 'key-too-long'],
+    handler: (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
       return sendSettings(reply, node.getBucket(bucket))
     },
-  )
-  app.put<BucketRoute & { Body: BucketChangesShape }>(
-    '/v1/buckets/:bucket',
-    {
-      config: { permission: 'admin', permissionWithoutChange: 'read' },
-      schema: {
-        tags: ['buckets'],
-        summary: 'Changes a bucket’s settings',
-        operationId: 'putBucket',
-        description:
-          'Omitted properties keep their values. `n`, `conflict`, `durability` and `eviction` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive. Durations and sizes may carry a unit (`"1h"`, `"512MiB"`), and `ttlSeconds` and `maxBytes` may be `"none"`. A request that would change nothing needs only the `read` permission.',
-        params: BucketPath,
-        headers: CONDITIONS,
-        body: BucketChangesJson,
-        response: {
-          200: jsonDoc('The updated settings.', BucketJson, headerDocs('ETag')),
-          ...problemDocs(
-            ...COMMON_PROBLEMS,
-            'bad-key',
-            'key-too-long',
-            'bad-body',
-            'bad-quorum',
-            'bucket-fixed',
-            'upgrade-required',
-            'precondition-failed',
-            'unsupported-media-type',
-            'unsupported-encoding',
-            'unknown-property',
-            'members-unreachable',
-          ),
-        },
-      },
-      preValidation: (request, reply, done) => {
-        const { principal, params, headers, body } = request
-        normalizeSpellings(body)
-        if (service.access.allows(principal, 'admin')) return done()
-        // Any other token is answered here, so it never reaches the handler that makes changes.
-        throwIfRejected(service.admit(params.bucket))
-        const current = node.getBucket(params.bucket)
-        const precondition = readPrecondition(headers)
-        const fails = precondition !== undefined && !holds(precondition, current)
-        const isObject = typeof body === 'object' && body !== null && !Array.isArray(body)
-        const isHarmless = fails || (isObject && changesNothing(current, changesIn(body)))
-        const refusal = refusalOfAccess(service.access, request, isHarmless ? 'read' : 'admin')
-        if (refusal !== null) return done(refusal)
-        void (fails ? sendProblem(reply, preconditionFailed(request, current)) : sendSettings(reply, current))
-      },
+  })
+  route<BucketRoute & { Body: BucketChangesShape }>('PUT', '/v1/buckets/:bucket', {
+    permission: 'admin',
+    permissionWithoutChange: 'read',
+    summary: 'Changes a bucket’s settings',
+    operationId: 'putBucket',
+    description:
+      'Omitted properties keep their values. `n`, `conflict`, `durability` and `eviction` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive. Durations and sizes may carry a unit (`"1h"`, `"512MiB"`), and `ttlSeconds` and `maxBytes` may be `"none"`. A request that would change nothing needs only the `read` permission.',
+    params: BucketPath,
+    headers: CONDITIONS,
+    body: BucketChangesJson,
+    answer: jsonDoc('The updated settings.', BucketJson, headerDocs('ETag')),
+    problems: [
+      'bad-key',
+      'key-too-long',
+      'bad-quorum',
+      'bucket-fixed',
+      'upgrade-required',
+      'precondition-failed',
+      'members-unreachable',
+    ],
+    preValidation: (request, reply, done) => {
+      const { principal, params, headers, body } = request
+      normalizeSpellings(body)
+      if (service.access.allows(principal, 'admin')) return done()
+      // Any other token is answered here, so it never reaches the handler that makes changes.
+      throwIfRejected(service.admit(params.bucket))
+      const current = node.getBucket(params.bucket)
+      const precondition = readPrecondition(headers)
+      const fails = precondition !== undefined && !holds(precondition, current)
+      const isObject = typeof body === 'object' && body !== null && !Array.isArray(body)
+      const isHarmless = fails || (isObject && changesNothing(current, changesIn(body)))
+      const refusal = refusalOfAccess(service.access, request, isHarmless ? 'read' : 'admin')
+      if (refusal !== null) return done(refusal)
+      void (fails ? sendProblem(reply, preconditionFailed(request, current)) : sendSettings(reply, current))
     },
-    async (request, reply) => {
+    handler: async (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(checkNames(bucket))
       const changes = changesIn(request.body)
@@ -157,7 +145,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       if (outcome.type !== 'ok') return sendProblem(reply, problemOfBucket(outcome))
       return sendSettings(reply, { settings: outcome.settings, configured: true })
     },
-  )
+  })
   const dropKeys =
     (what: 'deleting' | 'clearing') =>
     async (request: FastifyRequest<BucketRoute>, reply: FastifyReply): Promise<FastifyReply> => {
@@ -172,54 +160,24 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         ? reply.code(204).header('cache-control', 'no-store').send()
         : sendProblem(reply, problemOfBucketDeletion(outcome, what))
     }
-  app.delete<BucketRoute>(
-    '/v1/buckets/:bucket',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...deletionSchema('Every member has deleted the bucket, or it did not exist.'),
-        summary: 'Deletes a bucket',
-        operationId: 'deleteBucket',
-        description:
-          'Drops the bucket’s keys and settings. Every member must be reachable. The name can be used again at once, with any settings, and contexts from before the deletion count as empty. After the first deletion, the cluster cannot be rolled back to a version without this route.',
-      },
-    },
-    dropKeys('deleting'),
-  )
-  app.post<BucketRoute>(
-    '/v1/buckets/:bucket/clear',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...deletionSchema('Every member has dropped the bucket’s keys.'),
-        summary: 'Drops all keys of a bucket',
-        operationId: 'clearBucket',
-        description:
-          'Drops the bucket’s keys and keeps its settings. Every member must be reachable. Contexts from before count as empty. It never undoes a concurrent deletion.',
-      },
-    },
-    dropKeys('clearing'),
-  )
-}
-
-function deletionSchema(description: string): FastifySchema {
-  return {
-    tags: ['buckets'],
-    params: BucketPath,
-    headers: CONDITIONS,
-    response: {
-      204: { description, type: 'null' },
-      ...problemDocs(
-        ...COMMON_PROBLEMS,
-        'bad-key',
-        'key-too-long',
-        'precondition-failed',
-        'upgrade-required',
-        'too-many-deletions',
-        'members-unreachable',
-      ),
-    },
-  }
+  route<BucketRoute>('DELETE', '/v1/buckets/:bucket', {
+    ...DROPPING,
+    answer: { description: 'Every member has deleted the bucket, or it did not exist.', type: 'null' },
+    summary: 'Deletes a bucket',
+    operationId: 'deleteBucket',
+    description:
+      'Drops the bucket’s keys and settings. Every member must be reachable. The name can be used again at once, with any settings, and contexts from before the deletion count as empty. After the first deletion, the cluster cannot be rolled back to a version without this route.',
+    handler: dropKeys('deleting'),
+  })
+  route<BucketRoute>('POST', '/v1/buckets/:bucket/clear', {
+    ...DROPPING,
+    answer: { description: 'Every member has dropped the bucket’s keys.', type: 'null' },
+    summary: 'Drops all keys of a bucket',
+    operationId: 'clearBucket',
+    description:
+      'Drops the bucket’s keys and keeps its settings. Every member must be reachable. Contexts from before count as empty. It never undoes a concurrent deletion.',
+    handler: dropKeys('clearing'),
+  })
 }
 
 function sendSettings(reply: FastifyReply, state: BucketState): FastifyReply {

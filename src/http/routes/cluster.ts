@@ -1,16 +1,15 @@
 // The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics), and
 // the one that starts a repair round.
 
-import type {} from '@fastify/swagger'
-import type { FastifyInstance, FastifySchema } from 'fastify'
+import type { FastifyInstance } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { ProcessMetrics } from '../../telemetry/process-metrics.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { throwIfRejected } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 import type { KeyParams } from '../key-target.ts'
-import type { ProblemCode } from '../problems.ts'
 import { KeyPath, RingQuery, type RingQueryShape } from '../schemas.ts'
 import {
   ClusterJson,
@@ -23,125 +22,72 @@ import {
   TransfersJson,
 } from '../status-schemas.ts'
 
-function schema(
-  operationId: string,
-  summary: string,
-  answer: ResponseDoc,
-  ...problems: readonly ProblemCode[]
-): FastifySchema {
-  return {
-    tags: ['cluster'],
-    operationId,
-    summary,
-    response: { 200: answer, ...problemDocs(...COMMON_PROBLEMS, ...problems) },
-  }
-}
-
 export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: () => ProcessMetrics): void {
-  app.get(
-    '/v1/cluster',
-    {
-      config: { permission: 'authenticated' },
-      schema: schema(
-        'getCluster',
-        'Shows the members',
-        jsonDoc('The cluster and its members, as this node knows them.', ClusterJson),
-      ),
-    },
-    async (_request, reply) => sendJson(reply, await node.pollCluster()),
-  )
-  app.get<{ Querystring: RingQueryShape }>(
-    '/v1/ring',
-    {
-      config: { permission: 'authenticated' },
-      schema: {
-        ...schema(
-          'getRing',
-          'Shows the ring',
-          jsonDoc('Each partition’s preference list, as indexes into members.', RingJson),
-          'bad-query',
-        ),
-        querystring: RingQuery,
-      },
-    },
-    (request, reply) => sendJson(reply, node.ring(request.query.n)),
-  )
-  app.get<{ Params: KeyParams }>(
-    '/v1/ring/:bucket/:key',
-    {
-      config: { permission: 'read' },
-      schema: {
-        ...schema(
-          'getPlacement',
-          'Shows which nodes store a key',
-          jsonDoc('The key’s preference list, its fallbacks and the state of each replica.', PlacementJson),
-          'bad-key',
-          'key-too-long',
-        ),
-        params: KeyPath,
-      },
-    },
-    async (request, reply) => {
+  const route = jsonRoutes(app, 'cluster')
+  route('GET', '/v1/cluster', {
+    permission: 'authenticated',
+    operationId: 'getCluster',
+    summary: 'Shows the members',
+    answer: jsonDoc('The cluster and its members, as this node knows them.', ClusterJson),
+    handler: async (_request, reply) => sendJson(reply, await node.pollCluster()),
+  })
+  route<{ Querystring: RingQueryShape }>('GET', '/v1/ring', {
+    permission: 'authenticated',
+    operationId: 'getRing',
+    summary: 'Shows the ring',
+    querystring: RingQuery,
+    answer: jsonDoc('Each partition’s preference list, as indexes into members.', RingJson),
+    handler: (request, reply) => sendJson(reply, node.ring(request.query.n)),
+  })
+  route<{ Params: KeyParams }>('GET', '/v1/ring/:bucket/:key', {
+    permission: 'read',
+    operationId: 'getPlacement',
+    summary: 'Shows which nodes store a key',
+    params: KeyPath,
+    answer: jsonDoc('The key’s preference list, its fallbacks and the state of each replica.', PlacementJson),
+    problems: ['bad-key', 'key-too-long'],
+    handler: async (request, reply) => {
       const { bucket, key } = request.params
       throwIfRejected(checkNames(bucket, key))
       return sendJson(reply, await node.pollPlacement(bucket, key))
     },
-  )
-  app.get(
-    '/v1/hints',
-    {
-      config: { permission: 'monitor' },
-      schema: schema(
-        'getHints',
-        'Shows the hints that this node holds',
-        jsonDoc('Hint counts and sizes, in total and by target node.', HintsJson),
-      ),
-    },
-    (_request, reply) => sendJson(reply, node.hints()),
-  )
-  app.get(
-    '/v1/transfers',
-    {
-      config: { permission: 'monitor' },
-      schema: schema(
-        'getTransfers',
-        'Shows partition transfers between members',
-        jsonDoc('Each member’s transfer progress, as reported by that member.', TransfersJson),
-      ),
-    },
-    async (_request, reply) => sendJson(reply, await node.transfers()),
-  )
+  })
+  route('GET', '/v1/hints', {
+    permission: 'monitor',
+    operationId: 'getHints',
+    summary: 'Shows the hints that this node holds',
+    answer: jsonDoc('Hint counts and sizes, in total and by target node.', HintsJson),
+    handler: (_request, reply) => sendJson(reply, node.hints()),
+  })
+  route('GET', '/v1/transfers', {
+    permission: 'monitor',
+    operationId: 'getTransfers',
+    summary: 'Shows partition transfers between members',
+    answer: jsonDoc('Each member’s transfer progress, as reported by that member.', TransfersJson),
+    handler: async (_request, reply) => sendJson(reply, await node.transfers()),
+  })
   const repair =
     'Anti-entropy counters and the last round with each peer. The response to POST also lists the failures of the requested round.'
-  app.get(
-    '/v1/repair',
-    {
-      config: { permission: 'monitor' },
-      schema: schema('getRepair', 'Shows anti-entropy status', jsonDoc(repair, RepairJson)),
-    },
-    (_request, reply) => sendJson(reply, node.repairStatus()),
-  )
-  app.post(
-    '/v1/repair',
-    {
-      config: { permission: 'admin' },
-      schema: schema(
-        'startRepair',
-        'Runs an anti-entropy round with every reachable peer',
-        jsonDoc(repair, RepairDoneJson),
-        'unsupported-media-type',
-        'unsupported-encoding',
-        'bad-body',
-      ),
-    },
-    async (_request, reply) => sendJson(reply, await node.repairNow()),
-  )
-  app.get(
-    '/v1/stats',
-    {
-      config: { permission: 'monitor' },
-      schema: schema('getStats', 'Shows statistics by area', jsonDoc('The data of /metrics, as JSON.', StatsJson)),
-    },
-    (_request, reply) => sendJson(reply, { ...node.stats(), process: ofProcess() }),
-  )
+  route('GET', '/v1/repair', {
+    permission: 'monitor',
+    operationId: 'getRepair',
+    summary: 'Shows anti-entropy status',
+    answer: jsonDoc(repair, RepairJson),
+    handler: (_request, reply) => sendJson(reply, node.repairStatus()),
+  })
+  route('POST', '/v1/repair', {
+    permission: 'admin',
+    operationId: 'startRepair',
+    summary: 'Runs an anti-entropy round with every reachable peer',
+    answer: jsonDoc(repair, RepairDoneJson),
+    problems: ['unsupported-media-type', 'unsupported-encoding', 'bad-body'],
+    handler: async (_request, reply) => sendJson(reply, await node.repairNow()),
+  })
+  route('GET', '/v1/stats', {
+    permission: 'monitor',
+    operationId: 'getStats',
+    summary: 'Shows statistics by area',
+    answer: jsonDoc('The data of /metrics, as JSON.', StatsJson),
+    handler: (_request, reply) => sendJson(reply, { ...node.stats(), process: ofProcess() }),
+  })
 }

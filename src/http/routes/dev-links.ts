@@ -1,13 +1,13 @@
 // /v1/dev/links (dev mode only): injects faults into the peer links, and shows their effect. Both methods go to the
 // client ports of all other members, so they work across a cut. A forwarded request is never forwarded again.
 
-import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { Check } from 'typebox/value'
 import type { DevLinks, NodeApi } from '../../node/api.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 import type { MemberAnswer, MemberPorts } from '../member-ports.ts'
 import { Refusal } from '../problems.ts'
 import { readFlag } from '../request-headers.ts'
@@ -69,55 +69,32 @@ export function devLinksRoutes(
     hints: node.hints().targets.map(({ node, hints }) => ({ node, hints })),
   })
 
-  app.get(
-    PATH,
-    {
-      config: { permission: 'monitor' },
-      schema: {
-        tags: ['dev'],
-        operationId: 'getLinks',
-        summary: 'Shows each member’s link faults, reachable peers and hints',
-        description: 'The receiving node asks all other members, with the request’s token, and waits up to a second.',
-        headers,
-        response: {
-          200: jsonDoc('The links, as each member sees them.', LinksJson),
-          ...problemDocs(...COMMON_PROBLEMS),
-        },
-      },
-    },
-    async (request, reply) => {
+  const route = jsonRoutes(app, 'dev')
+  route('GET', PATH, {
+    permission: 'monitor',
+    operationId: 'getLinks',
+    summary: 'Shows each member’s link faults, reachable peers and hints',
+    description: 'The receiving node asks all other members, with the request’s token, and waits up to a second.',
+    headers,
+    answer: jsonDoc('The links, as each member sees them.', LinksJson),
+    handler: async (request, reply) => {
       const others = (await forward(request)).map(([name, answer]) => ({ name, links: linksIn(answer, name) }))
       return sendJson(reply, {
         members: [ownLinks(), ...others.flatMap(({ links }) => links ?? [])],
         unreached: others.flatMap(({ name, links }) => (links ? [] : [name])),
       })
     },
-  )
-  app.put<{ Body: DevLinksShape }>(
-    PATH,
-    {
-      config: { permission: 'admin' },
-      schema: {
-        tags: ['dev'],
-        operationId: 'setLinks',
-        summary: 'Cuts or slows peer links, for experiments',
-        description:
-          'Applies to the whole cluster. The receiving node forwards the request, with its token, to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
-        headers,
-        body: DevLinksJson,
-        response: {
-          200: jsonDoc('The state of the links.', LinksSetJson),
-          ...problemDocs(
-            ...COMMON_PROBLEMS,
-            'unsupported-media-type',
-            'unsupported-encoding',
-            'bad-body',
-            'unknown-property',
-          ),
-        },
-      },
-    },
-    async (request, reply) => {
+  })
+  route<{ Body: DevLinksShape }>('PUT', PATH, {
+    permission: 'admin',
+    operationId: 'setLinks',
+    summary: 'Cuts or slows peer links, for experiments',
+    description:
+      'Applies to the whole cluster. The receiving node forwards the request, with its token, to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
+    headers,
+    body: DevLinksJson,
+    answer: jsonDoc('The state of the links.', LinksSetJson),
+    handler: async (request, reply) => {
       const { cut = [], delayMs = 0, dropRate = 0 } = request.body
       const links = { cut, delayMs, dropRate }
       readFlag(FORWARDED, request.headers[FORWARDED], 'bad-header')
@@ -128,7 +105,7 @@ export function devLinksRoutes(
       const unreached = answers.flatMap(([name, answer]) => (answer?.status === 200 ? [] : [name]))
       return sendJson(reply, { ...links, unreached })
     },
-  )
+  })
 }
 
 function linksIn(answer: MemberAnswer | null, name: string): MemberLinks | undefined {

@@ -4,14 +4,14 @@
 // The caller chooses no address, path or header name. It is a POST even for reads, so the browser guard checks its
 // origin, and the member's response comes back inside JSON, so a browser never interprets it.
 
-import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import { checkNames } from '../../service/checks.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { throwIfRejected, unknownMember } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 import { keyPath } from '../key-target.ts'
 import { ANSWER_BYTES_MAX, type MemberPorts } from '../member-ports.ts'
 import { Refusal } from '../problems.ts'
@@ -52,35 +52,17 @@ const RelayedJson = Type.Object({
 
 export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: MemberPorts): void {
   let running = 0
-  app.post<{ Params: { readonly member: string }; Body: Static<typeof RelayJson> }>(
-    '/v1/dev/relay/:member',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        tags: ['dev'],
-        operationId: 'relay',
-        summary: 'Reads, writes or deletes a key through another member',
-        description: `Sends the request, with its token and \`explain\`, to the member’s client port and waits up to ${WITHIN_MS / 1000} s. A node relays at most ${RELAYS_MAX} requests at a time.`,
-        params: Type.Object({ member: Type.String({ minLength: 1, maxLength: 63 }) }),
-        body: RelayJson,
-        response: {
-          200: jsonDoc('The member’s response, whatever its status.', RelayedJson),
-          ...problemDocs(
-            ...COMMON_PROBLEMS,
-            'unsupported-media-type',
-            'unsupported-encoding',
-            'bad-body',
-            'bad-quorum',
-            'unknown-property',
-            'bad-key',
-            'key-too-long',
-            'unknown-member',
-            'members-unreachable',
-          ),
-        },
-      },
-    },
-    async ({ params, body, headers: { authorization } }, reply) => {
+  const route = jsonRoutes(app, 'dev')
+  route<{ Params: { readonly member: string }; Body: Static<typeof RelayJson> }>('POST', '/v1/dev/relay/:member', {
+    permission: 'admin',
+    operationId: 'relay',
+    summary: 'Reads, writes or deletes a key through another member',
+    description: `Sends the request, with its token and \`explain\`, to the member’s client port and waits up to ${WITHIN_MS / 1000} s. A node relays at most ${RELAYS_MAX} requests at a time.`,
+    params: Type.Object({ member: Type.String({ minLength: 1, maxLength: 63 }) }),
+    body: RelayJson,
+    answer: jsonDoc('The member’s response, whatever its status.', RelayedJson),
+    problems: ['bad-quorum', 'bad-key', 'key-too-long', 'unknown-member', 'members-unreachable'],
+    handler: async ({ params, body, headers: { authorization } }, reply) => {
       const { method, bucket, key, text, context, r, w, sloppy } = body
       throwIfRejected(checkNames(bucket, key))
       const member = node.cluster().members.find(({ name }) => name === params.member)
@@ -114,5 +96,5 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
       const headers = Object.fromEntries(RETURNED_HEADERS.map((name) => [name, answer.headers[name]]))
       return sendJson(reply, { ...answer, headers })
     },
-  )
+  })
 }

@@ -1,13 +1,13 @@
 // GET /v1/hot-keys: the most requested keys of the cluster. A key's name may itself be a secret, as a session id is, so
 // a token sees only the keys of buckets that it may read. The `monitor` scope alone sees none.
 
-import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import type { AccessControl } from '../../service/access-control.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 
 const LIMIT_DEFAULT = 20
 const LIMIT_MAX = 500
@@ -38,25 +38,17 @@ const HotKeysJson = Type.Object({
 })
 
 export function hotKeysRoute(app: FastifyInstance, node: NodeApi, access: AccessControl): void {
-  app.get<{ Querystring: { readonly limit?: number } }>(
-    '/v1/hot-keys',
-    {
-      config: { permission: 'authenticated' },
-      schema: {
-        tags: ['cluster'],
-        operationId: 'getHotKeys',
-        summary: 'Shows the most requested keys of the cluster',
-        querystring: HotKeysQuery,
-        response: {
-          200: jsonDoc('Request rates over the last three to four seconds, summed over the members.', HotKeysJson),
-          ...problemDocs(...COMMON_PROBLEMS, 'bad-query'),
-        },
-      },
-    },
-    async ({ principal, query }, reply) => {
+  const route = jsonRoutes(app, 'cluster')
+  route<{ Querystring: { readonly limit?: number } }>('GET', '/v1/hot-keys', {
+    permission: 'authenticated',
+    operationId: 'getHotKeys',
+    summary: 'Shows the most requested keys of the cluster',
+    querystring: HotKeysQuery,
+    answer: jsonDoc('Request rates over the last three to four seconds, summed over the members.', HotKeysJson),
+    handler: async ({ principal, query }, reply) => {
       const { keys, unreported } = await node.hotKeys()
       const readable = keys.filter(({ bucket }) => access.allows(principal, 'read', bucket))
       return sendJson(reply, { keys: readable.slice(0, query.limit ?? LIMIT_DEFAULT), unreported })
     },
-  )
+  })
 }

@@ -1,16 +1,16 @@
 // GET /v1/kv/{bucket}: one page of a bucket's keys, with or without their values.
 
-import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { KvService } from '../../service/kv-service.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import type { BodyBudget } from '../body-budget.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { HEADERS } from '../header-schemas.ts'
 import { callerOf } from '../incoming-request.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 import { pageWithValues } from '../listing-values.ts'
 import { Refusal, sendProblem } from '../problems.ts'
 import { readExpectConflict, readFlag, readLevel, readSloppy, readTimeoutMs, readTrace } from '../request-headers.ts'
@@ -24,41 +24,32 @@ export interface ListingRouteDeps {
 }
 
 export function listingRoute(app: FastifyInstance, { service, responses, scheduler }: ListingRouteDeps): void {
-  app.get<{ Params: { readonly bucket: string }; Querystring: ListQueryShape }>(
-    '/v1/kv/:bucket',
-    {
-      config: { permission: 'read' },
-      schema: {
-        tags: ['keys'],
-        summary: 'Lists keys',
-        operationId: 'listKeys',
-        description:
-          'Keys are ordered by (64-bit hash, key). Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket and prefix that produced it.',
-        params: BucketPath,
-        querystring: ListQuery,
-        headers: Type.Object({
-          'quorate-r': HEADERS['quorate-r'],
-          'quorate-sloppy': HEADERS['quorate-sloppy'],
-          'quorate-timeout': HEADERS['quorate-timeout'],
-          'quorate-expect-conflict': HEADERS['quorate-expect-conflict'],
-        }),
-        response: {
-          200: jsonDoc('One page of keys.', PageJson),
-          ...problemDocs(
-            ...COMMON_PROBLEMS,
-            'bad-key',
-            'bad-query',
-            'bad-quorum',
-            'bad-cursor',
-            'context-too-large',
-            'wrong-bucket-mode',
-            'key-too-long',
-            'quorum-not-met',
-          ),
-        },
-      },
-    },
-    async (request, reply) => {
+  const route = jsonRoutes(app, 'keys')
+  route<{ Params: { readonly bucket: string }; Querystring: ListQueryShape }>('GET', '/v1/kv/:bucket', {
+    permission: 'read',
+    summary: 'Lists keys',
+    operationId: 'listKeys',
+    description:
+      'Keys are ordered by (64-bit hash, key). Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket and prefix that produced it.',
+    params: BucketPath,
+    querystring: ListQuery,
+    headers: Type.Object({
+      'quorate-r': HEADERS['quorate-r'],
+      'quorate-sloppy': HEADERS['quorate-sloppy'],
+      'quorate-timeout': HEADERS['quorate-timeout'],
+      'quorate-expect-conflict': HEADERS['quorate-expect-conflict'],
+    }),
+    answer: jsonDoc('One page of keys.', PageJson),
+    problems: [
+      'bad-key',
+      'bad-quorum',
+      'bad-cursor',
+      'context-too-large',
+      'wrong-bucket-mode',
+      'key-too-long',
+      'quorum-not-met',
+    ],
+    handler: async (request, reply) => {
       const { principal, headers, params, query } = request
       const { bucket } = params
       // A bad name, or a node that is not ready, is reported before a bad header.
@@ -98,5 +89,5 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       if (!Buffer.isBuffer(page)) throw new Refusal(page.code, page.detail, page)
       return reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(page)
     },
-  )
+  })
 }

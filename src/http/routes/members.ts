@@ -1,15 +1,15 @@
 // The routes that plan or start a membership change: leave, remove, replace, and a change of weight or zone. Except for
 // a plan, a 200 means that the change has started and will run to completion.
 
-import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { type Static, type TSchema, Type } from 'typebox'
 import type { Change } from '../../core/membership/changes.ts'
 import type { NodeApi } from '../../node/api.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { problemOfMembers, unknownMember } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
-import { type ProblemCode, Refusal, sendProblem } from '../problems.ts'
+import { jsonRoutes } from '../json-routes.ts'
+import { Refusal, sendProblem } from '../problems.ts'
 import { MemberPlanJson } from '../status-schemas.ts'
 import { quoted } from '../wording.ts'
 
@@ -70,24 +70,12 @@ interface OfMember {
   Params: { readonly member: string }
 }
 
-const BODY_PROBLEMS: readonly ProblemCode[] = [
-  'bad-body',
-  'unknown-property',
-  'unsupported-media-type',
-  'unsupported-encoding',
-  'unknown-member',
-]
+const CHANGING = {
+  permission: 'admin',
+  answer: jsonDoc('The partition replicas that move, in total and by member.', MemberPlanJson),
+} as const
 
 export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
-  const schema = (operationId: string, summary: string, ...problems: readonly ProblemCode[]): object => ({
-    tags: ['cluster'],
-    operationId,
-    summary,
-    response: {
-      200: jsonDoc('The partition replicas that move, in total and by member.', MemberPlanJson),
-      ...problemDocs(...COMMON_PROBLEMS, 'not-ready', ...BODY_PROBLEMS, ...problems),
-    },
-  })
   const change = async (reply: FastifyReply, changes: readonly Change[], isMade: boolean): Promise<FastifyReply> => {
     const outcome = await node.changeMembers(changes, isMade)
     return outcome.type === 'ok' ? sendJson(reply, outcome.plan) : sendProblem(reply, problemOfMembers(outcome))
@@ -121,16 +109,14 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
       : { type: 'leave', name: member, replacement }
   }
 
-  app.post<{ Body: Static<typeof planBody> }>(
-    '/v1/cluster/plan',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...schema('planMembers', 'Previews membership changes without applying them', 'member-exists'),
-        body: planBody,
-      },
-    },
-    ({ body: { join = [], leave = [], remove = [], replace = [], set = [] } }, reply) => {
+  const route = jsonRoutes(app, 'cluster')
+  route<{ Body: Static<typeof planBody> }>('POST', '/v1/cluster/plan', {
+    ...CHANGING,
+    operationId: 'planMembers',
+    summary: 'Previews membership changes without applying them',
+    problems: ['unknown-member', 'member-exists'],
+    body: planBody,
+    handler: ({ body: { join = [], leave = [], remove = [], replace = [], set = [] } }, reply) => {
       const changes: Change[] = [
         ...join.map(({ name, weight = 1, zone }) => ({ type: 'join', name, weight, zone: zone ?? '' }) as const),
         ...leave.map((member) => ({ type: 'leave', name: member }) as const),
@@ -140,17 +126,14 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
       ]
       return change(reply, changes, false)
     },
-  )
-  app.post<{ Body: Static<typeof leaveBody> }>(
-    '/v1/cluster/leave',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...schema('leaveCluster', 'Makes this node hand off its data, leave the cluster and exit', 'quorum-at-risk'),
-        body: leaveBody,
-      },
-    },
-    ({ body }, reply) => {
+  })
+  route<{ Body: Static<typeof leaveBody> }>('POST', '/v1/cluster/leave', {
+    ...CHANGING,
+    operationId: 'leaveCluster',
+    summary: 'Makes this node hand off its data, leave the cluster and exit',
+    problems: ['unknown-member', 'quorum-at-risk'],
+    body: leaveBody,
+    handler: ({ body }, reply) => {
       // The request may have reached the wrong node: an address such as 127.0.0.1 is a different node on each machine.
       if (body?.name !== undefined && body.name !== node.name)
         throw new Refusal(
@@ -159,23 +142,15 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
         )
       return change(reply, [{ type: 'leave', name: node.name }], true)
     },
-  )
-  app.post<OfMember>(
-    '/v1/cluster/members/:member/leave',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...schema(
-          'leaveMember',
-          'Makes a member hand off its data, leave the cluster and exit',
-          'quorum-at-risk',
-          'members-unreachable',
-        ),
-        params: MemberPath,
-        body: Type.Union([Type.Object({}, only), Type.Null()]),
-      },
-    },
-    ({ params: { member } }, reply) => {
+  })
+  route<OfMember>('POST', '/v1/cluster/members/:member/leave', {
+    ...CHANGING,
+    operationId: 'leaveMember',
+    summary: 'Makes a member hand off its data, leave the cluster and exit',
+    problems: ['unknown-member', 'quorum-at-risk', 'members-unreachable'],
+    params: MemberPath,
+    body: Type.Union([Type.Object({}, only), Type.Null()]),
+    handler: ({ params: { member } }, reply) => {
       // The change would wait for the member, and hold up every later change.
       if (node.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))
         throw new Refusal(
@@ -185,51 +160,34 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
         )
       return change(reply, [{ type: 'leave', name: member }], true)
     },
-  )
-  app.post<OfMember & { Body: Static<typeof removeBody> }>(
-    '/v1/cluster/members/:member/remove',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...schema(
-          'removeMember',
-          'Removes a permanently failed member; data that only it held is lost',
-          'quorum-at-risk',
-        ),
-        params: MemberPath,
-        body: removeBody,
-      },
-    },
-    ({ params: { member }, body }, reply) =>
+  })
+  route<OfMember & { Body: Static<typeof removeBody> }>('POST', '/v1/cluster/members/:member/remove', {
+    ...CHANGING,
+    operationId: 'removeMember',
+    summary: 'Removes a permanently failed member; data that only it held is lost',
+    problems: ['unknown-member', 'quorum-at-risk'],
+    params: MemberPath,
+    body: removeBody,
+    handler: ({ params: { member }, body }, reply) =>
       change(reply, [{ type: 'remove', name: member, isForced: body?.force === true }], true),
-  )
-  app.post<OfMember & { Body: Static<typeof replaceBody> }>(
-    '/v1/cluster/members/:member/replace',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...schema(
-          'replaceMember',
-          'Replaces a member with a new node; the member leaves, or is removed if it is unreachable',
-          'quorum-at-risk',
-          'member-exists',
-        ),
-        params: MemberPath,
-        body: replaceBody,
-      },
-    },
-    ({ params: { member }, body }, reply) => change(reply, [replacing(member, body.with, body.force === true)], true),
-  )
-  app.patch<OfMember & { Body: Static<typeof attributesBody> }>(
-    '/v1/cluster/members/:member',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...schema('setMember', 'Changes a member’s weight or zone'),
-        params: MemberPath,
-        body: attributesBody,
-      },
-    },
-    ({ params: { member }, body }, reply) => change(reply, [setting(member, body)], true),
-  )
+  })
+  route<OfMember & { Body: Static<typeof replaceBody> }>('POST', '/v1/cluster/members/:member/replace', {
+    ...CHANGING,
+    operationId: 'replaceMember',
+    summary: 'Replaces a member with a new node; the member leaves, or is removed if it is unreachable',
+    problems: ['unknown-member', 'quorum-at-risk', 'member-exists'],
+    params: MemberPath,
+    body: replaceBody,
+    handler: ({ params: { member }, body }, reply) =>
+      change(reply, [replacing(member, body.with, body.force === true)], true),
+  })
+  route<OfMember & { Body: Static<typeof attributesBody> }>('PATCH', '/v1/cluster/members/:member', {
+    ...CHANGING,
+    operationId: 'setMember',
+    summary: 'Changes a member’s weight or zone',
+    problems: ['unknown-member'],
+    params: MemberPath,
+    body: attributesBody,
+    handler: ({ params: { member }, body }, reply) => change(reply, [setting(member, body)], true),
+  })
 }

@@ -1,13 +1,13 @@
 // GET /v1/overview: the members and the vital signs of each, in one response. The console polls it.
 
-import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
 import { type Static, type TSchema, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import type { Vitals } from '../../protocol/vitals-messages.ts'
 import { TRAFFIC_BOUNDS } from '../../telemetry/traffic.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 import { ClusterJson, ProgressJson } from '../status-schemas.ts'
 
 const count = (description: string) => Type.Integer({ minimum: 0, description })
@@ -76,25 +76,20 @@ const OverviewJson = Type.Object({
 })
 
 export function overviewRoute(app: FastifyInstance, node: NodeApi): void {
-  app.get(
-    '/v1/overview',
-    {
-      config: { permission: 'monitor' },
-      schema: {
-        tags: ['cluster'],
-        operationId: 'getOverview',
-        summary: 'Shows the members with their capacity, hints, repair and traffic',
-        description:
-          'Asks every reachable member, and waits at most 750 ms. Another member that is bootstrapping has the status `alive` here, and `progress.open` above 0.',
-        response: { 200: jsonDoc('One report for each member.', OverviewJson), ...problemDocs(...COMMON_PROBLEMS) },
-      },
-    },
-    async (_request, reply) =>
+  const route = jsonRoutes(app, 'cluster')
+  route('GET', '/v1/overview', {
+    permission: 'monitor',
+    operationId: 'getOverview',
+    summary: 'Shows the members with their capacity, hints, repair and traffic',
+    description:
+      'Asks every reachable member, and waits at most 750 ms. Another member that is bootstrapping has the status `alive` here, and `progress.open` above 0.',
+    answer: jsonDoc('One report for each member.', OverviewJson),
+    handler: async (_request, reply) =>
       sendJson(reply, {
         node: node.name,
         dev: node.devLinks !== null,
         latencyBounds: TRAFFIC_BOUNDS,
         ...(await node.overview()),
       }),
-  )
+  })
 }

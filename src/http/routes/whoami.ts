@@ -1,11 +1,11 @@
 // GET /v1/whoami: the name and scopes of the request's token.
 
-import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { AccessControl } from '../../service/access-control.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { jsonDoc } from '../docs.ts'
 import { sendJson } from '../json-reply.ts'
+import { jsonRoutes } from '../json-routes.ts'
 
 const WhoamiJson = Type.Object({
   name: Type.Union([Type.String(), Type.Null()], { description: 'The token’s name. Null if authentication is off.' }),
@@ -14,21 +14,13 @@ const WhoamiJson = Type.Object({
 })
 
 export function whoamiRoute(app: FastifyInstance, access: AccessControl): void {
-  app.get(
-    '/v1/whoami',
-    {
-      config: { permission: 'authenticated' },
-      schema: {
-        tags: ['process'],
-        operationId: 'whoami',
-        summary: 'Shows the name and scopes of the request’s token',
-        response: {
-          200: jsonDoc('What the request may do on this node.', WhoamiJson),
-          ...problemDocs(...COMMON_PROBLEMS),
-        },
-      },
-    },
-    ({ principal }, reply) =>
+  const route = jsonRoutes(app, 'process')
+  route('GET', '/v1/whoami', {
+    permission: 'authenticated',
+    operationId: 'whoami',
+    summary: 'Shows the name and scopes of the request’s token',
+    answer: jsonDoc('What the request may do on this node.', WhoamiJson),
+    handler: ({ principal }, reply) =>
       sendJson(reply, { name: principal.name, scopes: access.scopesOf(principal), authentication: access.isEnabled }),
-  )
+  })
 }

@@ -1,0 +1,51 @@
+// Declares the routes that take and return JSON. One entry gives a route its permission, its validation and its part of the
+// OpenAPI document, with the problems that follow from its shape.
+
+import type {} from '@fastify/swagger'
+import type { FastifyInstance, FastifySchema, RouteGenericInterface, RouteOptions } from 'fastify'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { Permission } from '../service/scopes.ts'
+import { COMMON_PROBLEMS, problemDocs, type ResponseDoc } from './docs.ts'
+import type { ProblemCode } from './problems.ts'
+
+type Options<Shape extends RouteGenericInterface> = RouteOptions<Server, IncomingMessage, ServerResponse, Shape>
+
+export interface JsonRoute<Shape extends RouteGenericInterface>
+  extends Omit<FastifySchema, 'response' | 'tags'>, Pick<Options<Shape>, 'handler' | 'preValidation'> {
+  readonly operationId: string
+  readonly summary: string
+  readonly permission: Permission
+  readonly permissionWithoutChange?: Permission
+  /** Its status is 204 if it has no body, and else 200. */
+  readonly answer: ResponseDoc
+  /** Besides those of every route, and those of a malformed query or body. */
+  readonly problems?: readonly ProblemCode[]
+}
+
+export type AddRoute = <Shape extends RouteGenericInterface>(
+  method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE',
+  url: string,
+  route: JsonRoute<Shape>,
+) => void
+
+const BODY_PROBLEMS: readonly ProblemCode[] = [
+  'bad-body',
+  'unknown-property',
+  'unsupported-media-type',
+  'unsupported-encoding',
+]
+
+/** `tag` is the section of the API reference in which the routes appear. */
+export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
+  return (method, url, route) => {
+    const { permission, permissionWithoutChange, answer, problems = [], handler, preValidation, ...schema } = route
+    const implied = [...(schema.querystring ? ['bad-query' as const] : []), ...(schema.body ? BODY_PROBLEMS : [])]
+    const response = {
+      [answer.type === 'null' ? 204 : 200]: answer,
+      ...problemDocs(...COMMON_PROBLEMS, ...implied, ...problems),
+    }
+    const config = { permission, ...(permissionWithoutChange && { permissionWithoutChange }) }
+    const hooks = preValidation && { preValidation }
+    app.route({ method, url, config, schema: { ...schema, tags: [tag], response }, handler, ...hooks })
+  }
+}
