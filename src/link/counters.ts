@@ -9,102 +9,39 @@ export interface Traffic {
   bytes: number
 }
 
-/**
- * Counts frames by type. Each type has a fixed field because this runs for every frame; labels are built only on
- * reading.
- */
+/** Counts frames by type. This runs for every frame, so labels are built only on reading. */
 class TrafficCounter {
-  readonly #requests = places<Counted<Request>>({
-    write: nothing(),
-    read: nothing(),
-    list: nothing(),
-    members: nothing(),
-    settings: nothing(),
-    compare: nothing(),
-    exchange: nothing(),
-    tree: nothing(),
-    handoff: nothing(),
-    progress: nothing(),
-    placements: nothing(),
-    probe: nothing(),
-    rates: nothing(),
-    vitals: nothing(),
-    buckets: nothing(),
-    uses: nothing(),
-    prepare: nothing(),
-    accept: nothing(),
-    command: nothing(),
-    floor: nothing(),
-    increment: nothing(),
-    lease: nothing(),
-  })
-  readonly #replies = places<Counted<Reply>>({
-    write: nothing(),
-    read: nothing(),
-    list: nothing(),
-    members: nothing(),
-    settings: nothing(),
-    compare: nothing(),
-    exchange: nothing(),
-    tree: nothing(),
-    handoff: nothing(),
-    progress: nothing(),
-    placements: nothing(),
-    probe: nothing(),
-    rates: nothing(),
-    vitals: nothing(),
-    buckets: nothing(),
-    uses: nothing(),
-    prepare: nothing(),
-    accept: nothing(),
-    command: nothing(),
-    floor: nothing(),
-    increment: nothing(),
-    lease: nothing(),
-    refused: nothing(),
-  })
-  readonly #others = places<Exclude<Frame['type'], 'request' | 'reply'>>({
-    hello: nothing(),
-    proof: nothing(),
-    heartbeat: nothing(),
-    goodbye: nothing(),
-  })
+  readonly #requests = new Map<string, Traffic>()
+  readonly #replies = new Map<string, Traffic>()
+  readonly #others = new Map<string, Traffic>()
 
   count(frame: Frame, bytes: number): void {
-    if (frame.type === 'request') add(this.#requests[countedAs(frame.request)], weightOf(frame.request), bytes)
-    else if (frame.type === 'reply') add(this.#replies[countedAs(frame.reply)], weightOf(frame.reply), bytes)
-    else add(this.#others[frame.type], 1, bytes)
+    if (frame.type === 'request') add(this.#requests, countedAs(frame.request), weightOf(frame.request), bytes)
+    else if (frame.type === 'reply') add(this.#replies, countedAs(frame.reply), weightOf(frame.reply), bytes)
+    else add(this.#others, frame.type, 1, bytes)
   }
 
   /** The non-zero counters, by labels such as `request.write`, `reply.read` and `heartbeat`. */
   byLabel(): Map<string, Traffic> {
     const all = [
-      ...Object.entries(this.#requests).map(([type, traffic]) => [`request.${type}`, traffic] as const),
-      ...Object.entries(this.#replies).map(([type, traffic]) => [`reply.${type}`, traffic] as const),
-      ...Object.entries(this.#others),
+      ...[...this.#requests].map(([type, traffic]) => [`request.${type}`, traffic] as const),
+      ...[...this.#replies].map(([type, traffic]) => [`reply.${type}`, traffic] as const),
+      ...this.#others,
     ]
     return new Map(all.filter(([, { frames }]) => frames > 0))
   }
 }
 
 /** A batch counts as the reads or writes that it carries. */
-type Counted<Message extends Request | Reply> = Exclude<Message['type'], 'read-batch' | 'write-batch'>
-
-function countedAs<Message extends Request | Reply>({ type }: Message): Counted<Message> {
-  return (type === 'read-batch' ? 'read' : type === 'write-batch' ? 'write' : type) as Counted<Message>
+function countedAs({ type }: Request | Reply): string {
+  return type === 'read-batch' ? 'read' : type === 'write-batch' ? 'write' : type
 }
 
-function add(traffic: Traffic, frames: number, bytes: number): void {
+function add(byType: Map<string, Traffic>, type: string, frames: number, bytes: number): void {
+  let traffic = byType.get(type)
+  if (traffic === undefined) byType.set(type, (traffic = { frames: 0, bytes: 0 }))
   traffic.frames += frames
   traffic.bytes += bytes
-}
-
-function places<T extends string>(all: Readonly<Record<T, Traffic>>): Readonly<Record<T, Traffic>> {
-  return all
-}
-
-function nothing(): Traffic {
-  return { frames: 0, bytes: 0 }
 }
 
 export class LinkCounters {

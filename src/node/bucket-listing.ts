@@ -12,7 +12,7 @@ import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { BucketsReply } from '../protocol/messages.ts'
 import type { AllBuckets } from './api.ts'
 import type { ControlPlane } from './control-plane.ts'
-import { unlessFailed } from './member-poll.ts'
+import { poll } from './member-poll.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 /** The most unconfigured buckets in one listing. Any client can create one, so their number has no bound. */
@@ -37,8 +37,7 @@ export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number):
   const ask = async (member: string): Promise<BucketsReply | null> => {
     if (member === self) return bucketsHeldHere(deps)
     if (!links.reachable(member)) return null
-    const reply = await unlessFailed(links.request(member, { type: 'buckets' }, { budgetMs }))
-    return reply?.type === 'buckets' ? reply : null
+    return poll(links, member, { type: 'buckets' }, budgetMs)
   }
   const replies = await Promise.all(members.map(ask))
 

@@ -6,7 +6,7 @@ import { compareText } from '../core/membership/identity.ts'
 import type { KeyRate } from '../protocol/messages.ts'
 import type { HotKeyReport } from './api.ts'
 import type { Components } from './components.ts'
-import { unlessFailed } from './member-poll.ts'
+import { poll } from './member-poll.ts'
 
 /** The most keys that one member reports. */
 export const KEYS_PER_MEMBER_MAX = 512
@@ -20,8 +20,7 @@ export async function hotKeyReport(components: Components): Promise<HotKeyReport
   const ask = async (member: string): Promise<readonly KeyRate[] | null> => {
     if (member === self) return hotKeys.hottest(KEYS_PER_MEMBER_MAX)
     if (featureLevels.of(member) < 1 || !links.reachable(member)) return null
-    const reply = await unlessFailed(links.request(member, { type: 'rates' }, { budgetMs: BUDGET_MS }))
-    return reply?.type === 'rates' ? reply.keys : null
+    return (await poll(links, member, { type: 'rates' }, BUDGET_MS))?.keys ?? null
   }
   const replies = await Promise.all(members.map(ask))
 

@@ -3,12 +3,12 @@
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { partitionId } from '../core/ring/partition.ts'
-import { QuorateError } from '../errors.ts'
 import type { PeerLinks } from '../link/links.ts'
+import type { ReplyOf, Request } from '../protocol/messages.ts'
 import type { ClusterStatus, KeyPlacement, Progress } from './api.ts'
 
 export interface PollDeps {
-  readonly links: Pick<PeerLinks, 'request'>
+  readonly links: Pick<PeerLinks, 'ask'>
   readonly self: string
   /** Returns this node's own progress. */
   readonly progress: () => Progress
@@ -21,17 +21,16 @@ export async function progressOf(
   { links, self, progress, budgetMs }: PollDeps,
 ): Promise<Progress | null> {
   if (member === self) return progress()
-  const reply = await unlessFailed(links.request(member, { type: 'progress' }, { budgetMs }))
-  if (reply === null || reply.type === 'refused') return null
-  return { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
+  const reply = await poll(links, member, { type: 'progress' }, budgetMs)
+  return reply && { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
 }
 
 /** Marks the reachable members that are bootstrapping with the public status `filling`. */
 export async function withBootstrapping(status: ClusterStatus, { links, budgetMs }: PollDeps): Promise<ClusterStatus> {
   const members = status.members.map(async (member) => {
     if (member.status !== 'alive') return member
-    const reply = await unlessFailed(links.request(member.name, { type: 'probe', member: member.name }, { budgetMs }))
-    return reply?.type === 'probe' && reply.bootstrapping ? ({ ...member, status: 'filling' } as const) : member
+    const reply = await poll(links, member.name, { type: 'probe', member: member.name }, budgetMs)
+    return reply?.bootstrapping ? ({ ...member, status: 'filling' } as const) : member
   })
   return { ...status, members: await Promise.all(members) }
 }
@@ -59,20 +58,22 @@ export async function withBootstrappingReplicas(
   } as const
   const replicas = placement.replicas.map(async (replica) => {
     if (replica.node === self || replica.state !== 'reachable') return replica
-    const reply = await unlessFailed(links.request(replica.node, question, { budgetMs }))
-    return reply?.type === 'list' && reply.bootstrapping ? ({ ...replica, state: 'filling' } as const) : replica
+    const reply = await poll(links, replica.node, question, budgetMs)
+    return reply?.bootstrapping ? ({ ...replica, state: 'filling' } as const) : replica
   })
   return { ...placement, replicas: await Promise.all(replicas) }
 }
 
-/** The reply, or null after an operating failure such as a timeout. */
-export async function unlessFailed<T extends { readonly reply: unknown }>(
-  answer: Promise<T>,
-): Promise<T['reply'] | null> {
-  try {
-    return (await answer).reply
-  } catch (error) {
-    if (error instanceof QuorateError) return null
-    throw error
-  }
+/** The member's reply, or null after a refusal or an operating failure such as a timeout. */
+export function poll<R extends Request>(
+  links: PollDeps['links'],
+  member: string,
+  request: R,
+  budgetMs: number,
+): Promise<ReplyOf[R['type']] | null> {
+  return new Promise((resolve) => {
+    links.ask(member, request, { budgetMs }, (answer) => {
+      resolve(answer instanceof Error || answer.reply.type === 'refused' ? null : answer.reply)
+    })
+  })
 }

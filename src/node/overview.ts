@@ -7,7 +7,7 @@ import { TrafficMeter } from '../telemetry/traffic.ts'
 import type { ClusterStatus, MemberReport, Overview } from './api.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
-import { progressOf, unlessFailed } from './member-poll.ts'
+import { poll, progressOf } from './member-poll.ts'
 import type { NodeOptions } from './options.ts'
 import type { RepairLayer } from './repair-layer.ts'
 import { hintStatus } from './status.ts'
@@ -62,11 +62,11 @@ export async function overviewOf(
     if (name === self) return reported(components.vitals())
     if (!links.reachable(name)) return { name, vitals: null, progress: null }
     if (featureLevels.of(name) < 1) {
-      const poll = { links, self, progress: () => repairScheduler.progress, budgetMs: BUDGET_MS }
-      return { name, vitals: null, progress: await progressOf(name, poll) }
+      const deps = { links, self, progress: () => repairScheduler.progress, budgetMs: BUDGET_MS }
+      return { name, vitals: null, progress: await progressOf(name, deps) }
     }
-    const reply = await unlessFailed(links.request(name, { type: 'vitals' }, { budgetMs: BUDGET_MS }))
-    return reply?.type === 'vitals' ? reported(reply) : { name, vitals: null, progress: null }
+    const reply = await poll(links, name, { type: 'vitals' }, BUDGET_MS)
+    return reply ? reported(reply) : { name, vitals: null, progress: null }
   }
   const reports = await Promise.all((components.membership.table?.names ?? []).map(ask))
   return { cluster: cluster(), reports }

@@ -33,17 +33,17 @@ export interface StatsSources {
 }
 
 export function publicStats(sources: StatsSources): Json {
-  const { bounds, counts, count, sum } = sources.replicationLatency
+  const { leases, replicationLatency } = sources
   return {
     storage: storageJson(sources.storage, sources.dataBytesMax),
     buckets: bucketsJson(sources),
     recovery: recoveryJson(sources.storage.recovery),
     links: sources.links.map(linkJson),
     traffic: trafficJson(sources.linkCounters),
-    writes: { toLastHomeSeconds: { bounds, counts, count, sum } },
+    writes: { toLastHomeSeconds: pick(replicationLatency, 'bounds', 'counts', 'count', 'sum') },
     repair: sources.repair,
-    hotKeys: hotKeysJson(sources.hotKeys),
-    leases: leasesJson(sources.leases),
+    hotKeys: pick(sources.hotKeys, 'keys', 'hottestPerSecond', 'coalescedReads', 'localCacheHits', 'localCacheBytes'),
+    leases: pick(leases, 'granted', 'early', 'lost', 'staleReads', 'negativeReads', 'waits', 'waitsRefused', 'waiters'),
     clock: { offsetMs: sources.clockOffsetMs },
     requestsInFlight: sources.requestsInFlight,
   }
@@ -53,46 +53,15 @@ function storageJson(storage: Storage, bytesMax: number): Json {
   const { stats, capacity } = storage
   const { exceeded, memory, disk } = capacity
   return {
-    batches: stats.batches,
-    entries: stats.entries,
-    batchEntriesMax: stats.batchEntriesMax,
-    bytesWritten: stats.bytesWritten,
-    syncMsTotal: stats.syncMsTotal,
-    syncMsMax: stats.syncMsMax,
-    keys: stats.keys,
-    bytes: stats.bytes,
-    addressesUsed: stats.addressesUsed,
-    hints: stats.hints,
-    hintBytes: stats.hintBytes,
+    ...pick(stats, 'batches', 'entries', 'batchEntriesMax', 'bytesWritten', 'syncMsTotal', 'syncMsMax'),
+    ...pick(stats, 'keys', 'bytes', 'addressesUsed', 'hints', 'hintBytes'),
     logBytes: stats.walBytes,
-    segments: stats.segments,
-    pendingBytes: stats.pendingBytes,
-    checkpoints: stats.checkpoints,
-    checkpointBytes: stats.checkpointBytes,
+    ...pick(stats, 'segments', 'pendingBytes', 'checkpoints', 'checkpointBytes'),
     bytesMax,
-    full: capacity.full,
-    fullReason: capacity.fullReason,
-    lacks: {
-      memory: exceeded.memory,
-      disk: exceeded.disk,
-      log: exceeded.log,
-      checkpoint: exceeded.checkpoint,
-      pace: exceeded.pace,
-    },
-    memory: {
-      bytesMax: memory.bytesMax,
-      residentBytes: memory.residentBytes,
-      dataBytes: memory.dataBytes,
-      overheadBytes: memory.overheadBytes,
-      keptBytes: memory.keptBytes,
-    },
-    disk: disk && {
-      bytesMax: disk.bytesMax,
-      usedBytes: disk.usedBytes,
-      reserveBytes: disk.reserveBytes,
-      freeBytes: disk.freeBytes,
-      totalBytes: disk.totalBytes,
-    },
+    ...pick(capacity, 'full', 'fullReason'),
+    lacks: pick(exceeded, 'memory', 'disk', 'log', 'checkpoint', 'pace'),
+    memory: pick(memory, 'bytesMax', 'residentBytes', 'dataBytes', 'overheadBytes', 'keptBytes'),
+    disk: disk && pick(disk, 'bytesMax', 'usedBytes', 'reserveBytes', 'freeBytes', 'totalBytes'),
   }
 }
 
@@ -103,80 +72,30 @@ function bucketsJson({ storage, configured, evictor }: StatsSources): Json[] {
     const { keys, bytes } = storage.memtable.usageOf(stored)
     const cache = evictor.of(stored)
     if (!cache) return { name, keys, bytes: bytes + keys * INDEX_BYTES_PER_KEY + storage.hints.bytesOf(stored) }
-    const { evicted, expired, invalidated } = cache.removals
-    const { hits, misses } = cache.reads
-    return {
-      name,
-      keys,
-      bytes: cache.bytes,
-      maxBytes: cache.settings.maxBytes,
-      evicted,
-      expired,
-      invalidated,
-      hits,
-      misses,
-    }
+    const removals = pick(cache.removals, 'evicted', 'expired', 'invalidated')
+    const reads = pick(cache.reads, 'hits', 'misses')
+    return { name, keys, bytes: cache.bytes, maxBytes: cache.settings.maxBytes, ...removals, ...reads }
   })
-}
-
-function hotKeysJson(stats: HotKeyStats): Json {
-  return {
-    keys: stats.keys,
-    hottestPerSecond: stats.hottestPerSecond,
-    coalescedReads: stats.coalescedReads,
-    localCacheHits: stats.localCacheHits,
-    localCacheBytes: stats.localCacheBytes,
-  }
-}
-
-function leasesJson(stats: LeaseStats): Json {
-  return {
-    granted: stats.granted,
-    early: stats.early,
-    lost: stats.lost,
-    staleReads: stats.staleReads,
-    negativeReads: stats.negativeReads,
-    waits: stats.waits,
-    waitsRefused: stats.waitsRefused,
-    waiters: stats.waiters,
-  }
 }
 
 function recoveryJson(recovery: RecoveryReport): Json {
   return {
-    isNew: recovery.isNew,
-    wasClean: recovery.wasClean,
-    damaged: recovery.corrupted.map(({ file, offset, bytes, what }) => ({ file, offset, bytes, what })),
-    tornBytes: recovery.tornBytes,
-    keys: recovery.keys,
-    hints: recovery.hints,
-    elapsedMs: recovery.elapsedMs,
+    ...pick(recovery, 'isNew', 'wasClean'),
+    damaged: recovery.corrupted.map((range) => pick(range, 'file', 'offset', 'bytes', 'what')),
+    ...pick(recovery, 'tornBytes', 'keys', 'hints', 'elapsedMs'),
   }
 }
 
 function linkJson(link: LinkStatus): Json {
   return {
-    member: link.member,
-    storage: link.storage,
-    remote: link.remote,
-    initiatedHere: link.initiatedHere,
-    encrypted: link.encrypted,
-    heardAt: link.heardAt,
-    rttMs: link.rttMs,
-    offsetMs: link.offsetMs,
-    inFlight: link.inFlight,
-    inbound: link.inbound,
-    pendingBytes: link.pendingBytes,
+    ...pick(link, 'member', 'storage', 'remote', 'initiatedHere', 'encrypted'),
+    ...pick(link, 'heardAt', 'rttMs', 'offsetMs', 'inFlight', 'inbound', 'pendingBytes'),
   }
 }
 
 function trafficJson(counters: LinkCounters): Json {
   return {
-    opened: counters.opened,
-    dials: counters.dials,
-    timeouts: counters.timeouts,
-    overloads: counters.overloads,
-    handlerErrors: counters.handlerErrors,
+    ...pick(counters, 'opened', 'dials', 'timeouts', 'overloads', 'handlerErrors'),
     closed: Object.fromEntries(counters.closed),
     sent: framesJson(counters.sent),
     received: framesJson(counters.received),
@@ -184,5 +103,10 @@ function trafficJson(counters: LinkCounters): Json {
 }
 
 function framesJson(byType: ReadonlyMap<string, Traffic>): Json {
-  return Object.fromEntries([...byType].map(([type, { frames, bytes }]) => [type, { frames, bytes }]))
+  return Object.fromEntries([...byType].map(([type, traffic]) => [type, pick(traffic, 'frames', 'bytes')]))
+}
+
+/** The properties whose internal name is also their public one. If one is renamed, its use here does not compile. */
+function pick<Source>(source: Source, ...names: readonly (keyof Source & string)[]): Json {
+  return Object.fromEntries(names.map((name) => [name, source[name]]))
 }
