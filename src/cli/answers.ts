@@ -3,7 +3,7 @@
 
 import { CommandError, EXIT } from './exit-status.ts'
 import type { Answer } from './http-answer.ts'
-import { textAt, jsonObject, objectsAt, type JsonObject } from './json-object.ts'
+import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
 import type { NodeClient } from './node-client.ts'
 import { escapeText } from './terminal-text.ts'
 import { foreignAnswer, isFromNode } from './wrong-endpoint.ts'
@@ -11,11 +11,7 @@ import { foreignAnswer, isFromNode } from './wrong-endpoint.ts'
 const LOOKUP_TIMEOUT_MS = 5_000
 
 export function jsonBody(answer: Answer): unknown {
-  try {
-    return JSON.parse(answer.body.toString('utf8'))
-  } catch {
-    return null
-  }
+  return parseJson(answer.body.toString()) ?? null
 }
 
 /**

@@ -1,10 +1,9 @@
 // What a command needs to reach a secured node: the token, and the certificates that it trusts.
 
-import { readFileSync } from 'node:fs'
 import { decodeText } from '../config/text-file.ts'
 import type { CommandIo } from './command-io.ts'
 import { CommandError, EXIT } from './exit-status.ts'
-import { unreadableFile } from './file-errors.ts'
+import { readNamedFile } from './file-errors.ts'
 import { quote } from './terminal-text.ts'
 
 export interface CredentialFlags {
@@ -45,12 +44,7 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
 }
 
 function readCa(path: string): string {
-  let text: string
-  try {
-    text = decodeText(readFileSync(path))
-  } catch (error) {
-    throw unreadableFile(path, error)
-  }
+  const text = decodeText(readNamedFile(path))
   if (text.includes('CERTIFICATE-----')) return text
   throw new CommandError(EXIT.usage, `--tls-ca: ${quote(path)} has no certificate in PEM form`)
 }

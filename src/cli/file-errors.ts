@@ -1,8 +1,17 @@
 // Explains why a file that the user named cannot be read or written.
 
+import { readFileSync } from 'node:fs'
 import { getSystemErrorMessage } from 'node:util'
 import { CommandError, EXIT } from './exit-status.ts'
 import { escapeText, quote } from './terminal-text.ts'
+
+export function readNamedFile(path: string): Buffer {
+  try {
+    return readFileSync(path)
+  } catch (error) {
+    throw unreadableFile(path, error)
+  }
+}
 
 export function unreadableFile(path: string, error: unknown): CommandError {
   return new CommandError(EXIT.usage, `cannot read ${quote(path)}: ${reasonOf(error)}`)

@@ -59,6 +59,11 @@ export function oneOf(names: readonly string[]): (text: string) => string {
   }
 }
 
+/** For an option that may be given several times. */
+export function collect(value: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, value]
+}
+
 /** Text that is sent in a header. */
 export function headerText(text: string): string {
   if (isHeaderText(text)) return text

@@ -1,5 +1,5 @@
-// Converts between text and HTTP header values. A header value is bytes, which Node represents as Latin-1 characters;
-// the command line sends and reads those bytes as UTF-8, as curl does.
+// Tells text from other HTTP header values. A header value is bytes, which Node represents as Latin-1 characters; the
+// command line sends and reads those bytes as UTF-8, as curl does.
 
 import { isUtf8 } from 'node:buffer'
 
@@ -8,12 +8,13 @@ export function isHeaderText(text: string): boolean {
   return !/[^\t\x20-\x7e\x80-\uffff]/.test(text)
 }
 
-export function encodeHeader(text: string): string {
-  return Buffer.from(text, 'utf8').toString('latin1')
+/** The text whose UTF-8 is this header value, or null if there is none. */
+export function textOfHeader(value: string): string | null {
+  if (isAscii(value)) return value
+  const bytes = Buffer.from(value, 'latin1')
+  return isUtf8(bytes) ? bytes.toString() : null
 }
 
-/** Bytes that are not valid UTF-8 are read as Latin-1. */
-export function decodeHeader(value: string): string {
-  const bytes = Buffer.from(value, 'latin1')
-  return isUtf8(bytes) ? bytes.toString('utf8') : value
+export function isAscii(text: string): boolean {
+  return !/[\x80-\uffff]/.test(text)
 }

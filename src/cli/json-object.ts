@@ -33,6 +33,15 @@ export function flagAt(from: JsonObject, name: string): boolean {
   return from.get(name) === true
 }
 
+/** Undefined if the text is not JSON. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
 const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => object }
 
 /** Numbers become objects that `JSON.stringify` writes with their original digits, which a double could round. */

@@ -1,9 +1,9 @@
 // Reports the metadata of a response for a key: version, context, receipt and each replica's response.
 
+import { isUtf8 } from 'node:buffer'
 import { receiptOf } from './answers.ts'
 import { printLabelled, type CommandIo } from './command-io.ts'
 import type { Answer } from './http-answer.ts'
-import type { KeyFlags } from './key-flags.ts'
 
 const PRINTED_HEADERS = [
   ['version', 'quorate-version'],
@@ -14,7 +14,7 @@ const PRINTED_HEADERS = [
 ] as const
 
 /** Writes one line per fact to stderr. `--explain` is honoured even with `--quiet`. */
-export function printAnswer(io: CommandIo, answer: Answer, flags: KeyFlags): void {
+export function printAnswer(io: CommandIo, answer: Answer, flags: { readonly quiet?: boolean }): void {
   // The receipt of a malformed request is empty.
   for (const [name, header] of flags.quiet || answer.status === 400 ? [] : PRINTED_HEADERS) {
     const value = answer.headers.get(header)
@@ -22,13 +22,6 @@ export function printAnswer(io: CommandIo, answer: Answer, flags: KeyFlags): voi
     printLabelled(io, name.padEnd(8), value)
   }
   for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) printLabelled(io, 'replica ', entry)
-}
-
-/**
- * Reports on a write. JSON output has these facts only on success, so with `--explain` a failure prints them to stderr.
- */
-export function reportWrite(io: CommandIo, answer: Answer, flags: KeyFlags, json: boolean): void {
-  if (!json || (flags.explain === true && answer.status >= 400)) printAnswer(io, answer, flags)
 }
 
 /** The same facts, for `--json`. */
@@ -54,11 +47,7 @@ export function answerFacts(answer: Answer): Record<string, unknown> {
 
 /** Returns `text` if the bytes are valid UTF-8, otherwise `base64`, as the API does for values in JSON. */
 export function valueFields(bytes: Buffer): { readonly text: string } | { readonly base64: string } {
-  try {
-    return { text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes) }
-  } catch {
-    return { base64: bytes.toString('base64') }
-  }
+  return isUtf8(bytes) ? { text: bytes.toString() } : { base64: bytes.toString('base64') }
 }
 
 /** Splits an RFC 9651 list into its members. Commas within quotes or parentheses are not separators. */

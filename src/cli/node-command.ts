@@ -2,11 +2,13 @@
 // closed when the command ends.
 
 import type { Command } from 'commander'
-import { warn, type CommandIo } from './command-io.ts'
+import { expectJson, jsonBody } from './answers.ts'
+import { printJson, warn, type CommandIo } from './command-io.ts'
 import { caOf, type CredentialFlags, credentialsOf } from './credentials.ts'
 import { CommandError, EXIT } from './exit-status.ts'
+import type { JsonObject } from './json-object.ts'
 import { originOf, splitAddresses, unusedParts } from './node-address.ts'
-import type { NodeClient } from './node-client.ts'
+import type { AskOptions, NodeClient } from './node-client.ts'
 
 export interface NodeFlags extends CredentialFlags {
   readonly url?: string
@@ -73,4 +75,17 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
   } finally {
     await node.close()
   }
+}
+
+/** Gets a JSON object that has `field` from the node. `show` presents it, unless `--json` asks for it as it is. */
+export async function showJson(
+  command: Command,
+  io: CommandIo,
+  { path, field, ...options }: AskOptions & { readonly path: string; readonly field: string },
+  show: (body: JsonObject) => Promise<void>,
+): Promise<void> {
+  const flags = nodeFlags(command)
+  const answer = await withNode(flags, io, (node) => node.ask('GET', path, options))
+  const body = expectJson(answer, field, flags.json === true)
+  await (flags.json ? printJson(io, jsonBody(answer)) : show(body))
 }

@@ -1,7 +1,7 @@
 // Explains why an address does not lead to the client port of a node: nothing answers there, or something else does.
 
 import type { Answer } from './http-answer.ts'
-import { textAt, jsonObject } from './json-object.ts'
+import { textAt, jsonObject, parseJson } from './json-object.ts'
 import { escapeText, quote } from './terminal-text.ts'
 
 const EXCERPT_LENGTH_MAX = 100
@@ -40,13 +40,7 @@ export function isEndpointFailure(error: unknown): boolean {
 /** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
 export function isFromNode(answer: Answer): boolean {
   if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
-  try {
-    return (
-      textAt(jsonObject(JSON.parse(answer.body.toString('utf8'))), 'type')?.startsWith('urn:quorate:error:') === true
-    )
-  } catch {
-    return false
-  }
+  return textAt(jsonObject(parseJson(answer.body.toString())), 'type')?.startsWith('urn:quorate:error:') === true
 }
 
 /** Describes an HTTP response that did not come from a node's client port. */

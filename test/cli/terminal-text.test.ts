@@ -3,7 +3,7 @@
 import { PassThrough } from 'node:stream'
 import fc from 'fast-check'
 import { afterEach, expect, test } from 'vitest'
-import { encodeHeader } from '../../src/cli/header-text.ts'
+import { encodeHeader } from '../../src/client/http.ts'
 import { startProgress } from '../../src/cli/progress.ts'
 import { escapeText, quoteIfNeeded } from '../../src/cli/terminal-text.ts'
 import { fakeNode, httpServer, problem, runCli, saying, type FakeNode, type Reply, type Seen } from './fake-node.ts'

@@ -2,9 +2,10 @@
 
 import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
+import { collect } from '../flag-values.ts'
 import { addNodeFlags, nodeFlags } from '../node-command.ts'
 import type { DumpFlags } from '../transfer/dump.ts'
-import { addReadFlags, collect } from '../transfer/flags.ts'
+import { addReadFlags } from '../transfer/flags.ts'
 
 interface BackupFlags extends DumpFlags {
   readonly bucket?: readonly string[]

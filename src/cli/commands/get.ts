@@ -1,17 +1,15 @@
 // `quorate get`: writes a value's bytes to stdout, or lists the siblings if the key has several.
 
 import type { Command } from 'commander'
-import { expectSuccess, jsonBody } from '../answers.ts'
+import { decodeHeader } from '../../client/http.ts'
+import { jsonBody } from '../answers.ts'
 import { printJson, printValue, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatSize, printTable } from '../display.ts'
 import { context } from '../flag-values.ts'
-import { decodeHeader } from '../header-text.ts'
 import type { Answer } from '../http-answer.ts'
 import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../json-object.ts'
-import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
+import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
 import { answerFacts, printAnswer, valueFields } from '../key-report.ts'
-import { kvPath } from '../node-client.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { quote } from '../terminal-text.ts'
 
 interface GetFlags extends KeyFlags {
@@ -19,21 +17,13 @@ interface GetFlags extends KeyFlags {
 }
 
 export function register(command: Command, io: CommandIo): void {
-  addKeyFlags(addNodeFlags(command))
-    .argument('<bucket>')
-    .argument('<key>')
+  addKeyFlags(command)
     .option('--context <context>', 'the response must reflect the writes that this causal context covers', context)
     .option('--sibling <version>', 'print only the sibling with this version')
-    .action(async (bucket: string, key: string, flags: GetFlags) => {
-      const { json = false } = nodeFlags(command)
+    .action(async (_bucket: string, _key: string, flags: GetFlags) => {
       if (flags.w !== undefined) warn(io, '--w has no effect on a read; --r sets the replicas that a read waits for')
-      await withNode(nodeFlags(command), io, async (node) => {
-        const query = { ...keyQuery(flags), sibling: flags.sibling }
-        const answer = await node.ask('GET', kvPath(bucket, key), { query, headers: keyHeaders(flags) })
-        if (answer.status >= 400) printAnswer(io, answer, flags)
-        expectSuccess(answer, json)
-        await (answer.status === 300 ? showSiblings : showValue)(io, answer, flags, json)
-      })
+      const { answer, json } = await askKey(command, io, { method: 'GET', query: { sibling: flags.sibling } })
+      await (answer.status === 300 ? showSiblings : showValue)(io, answer, flags, json)
     })
 }
 

@@ -1,19 +1,14 @@
 // `quorate hints`: shows the hinted writes that a node holds for replicas that were unreachable.
 
 import type { Command } from 'commander'
-import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, printStatus, type CommandIo } from '../command-io.ts'
+import { printStatus, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printTable } from '../display.ts'
 import { flagAt, numberAt, textAt, objectsAt } from '../json-object.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { addNodeFlags, showJson } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
-  addNodeFlags(command).action(async () => {
-    const { json = false } = nodeFlags(command)
-    await withNode(nodeFlags(command), io, async (node) => {
-      const answer = await node.ask('GET', '/v1/hints')
-      const hints = expectJson(answer, 'targets', json)
-      if (json) return printJson(io, jsonBody(answer))
+  addNodeFlags(command).action(() =>
+    showJson(command, io, { path: '/v1/hints', field: 'targets' }, async (hints) => {
       const rows = objectsAt(hints, 'targets').map((target) => [
         textAt(target, 'node'),
         numberAt(target, 'hints'),
@@ -24,6 +19,6 @@ export function register(command: Command, io: CommandIo): void {
       await printTable(io, ['for', 'hints', 'bytes', 'oldest', 'reachable'], rows)
       const used = `${formatSize(numberAt(hints, 'bytes') ?? 0)} of ${formatSize(numberAt(hints, 'bytesMax') ?? 0)}`
       printStatus(io, `${numberAt(hints, 'hints') ?? 0} hints, ${used}`)
-    })
-  })
+    }),
+  )
 }

@@ -1,12 +1,11 @@
 // `quorate hot-keys`: shows the most requested keys of the cluster.
 
 import type { Command } from 'commander'
-import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { printTable } from '../display.ts'
 import { integer } from '../flag-values.ts'
 import { numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { addNodeFlags, showJson } from '../node-command.ts'
 import { quoteIfNeeded } from '../terminal-text.ts'
 
 const LIMIT_MAX = 500
@@ -14,12 +13,8 @@ const LIMIT_MAX = 500
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .option('--limit <count>', 'show at most this many keys (default: 20)', integer(1, LIMIT_MAX))
-    .action(async ({ limit }: { readonly limit?: number }) => {
-      const { json = false } = nodeFlags(command)
-      await withNode(nodeFlags(command), io, async (node) => {
-        const answer = await node.ask('GET', '/v1/hot-keys', { query: { limit } })
-        const report = expectJson(answer, 'keys', json)
-        if (json) return printJson(io, jsonBody(answer))
+    .action(({ limit }: { readonly limit?: number }) =>
+      showJson(command, io, { path: '/v1/hot-keys', query: { limit }, field: 'keys' }, async (report) => {
         const rows = objectsAt(report, 'keys').map((rate) => [
           quoteIfNeeded(textAt(rate, 'bucket') ?? ''),
           quoteIfNeeded(textAt(rate, 'key') ?? ''),
@@ -31,6 +26,6 @@ export function register(command: Command, io: CommandIo): void {
         const unreported = textsAt(report, 'unreported')
         if (unreported.length > 0)
           warn(io, `requests through these members are not counted (unreachable, or older): ${unreported.join(', ')}`)
-      })
-    })
+      }),
+    )
 }

@@ -1,18 +1,17 @@
 // `quorate incr`: adds to the integer of a key in a counter or atomic bucket, and prints the sum.
 
 import { type Command, InvalidArgumentError } from 'commander'
-import { addChangeFlags, type ChangeFlags, sendChange } from '../change-command.ts'
+import { addChangeFlags, sendChange } from '../change-command.ts'
 import type { CommandIo } from '../command-io.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addChangeFlags(command, 'expiry if the increment creates the key')
     .argument('[amount]', 'a whole number, which may be negative (default: 1)', amount)
     .option('--by <amount>', 'the amount, in place of the argument', amount)
-    .action(async (bucket: string, key: string, given: string | undefined, flags: ChangeFlags & { by?: string }) => {
+    .action(async (_bucket: string, _key: string, given: string | undefined, flags: { by?: string }) => {
       if (given !== undefined && flags.by !== undefined)
         command.error('give the amount once: as an argument or with --by')
-      const body = JSON.stringify({ by: given ?? flags.by ?? 1 })
-      await sendChange(command, io, { bucket, key, action: 'increment', body })
+      await sendChange(command, io, '/increment', JSON.stringify({ by: given ?? flags.by ?? 1 }))
     })
 }
 

@@ -1,25 +1,19 @@
 // `quorate put`: writes an argument, a file or standard input under a key.
 
-import { readFileSync } from 'node:fs'
 import { extname } from 'node:path'
 import { InvalidArgumentError, type Command } from 'commander'
-import { expectSuccess, jsonBody } from '../answers.ts'
+import { jsonBody } from '../answers.ts'
 import { printJson, printValue, readAll, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { unreadableFile } from '../file-errors.ts'
+import { readNamedFile } from '../file-errors.ts'
 import { context, entityTag, headerText, ttl } from '../flag-values.ts'
-import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
-import { answerFacts, reportWrite, valueFields } from '../key-report.ts'
-import { kvPath } from '../node-client.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
+import { answerFacts, valueFields } from '../key-report.ts'
 import { quote } from '../terminal-text.ts'
 
 interface PutFlags extends KeyFlags {
   readonly file?: string
   readonly contentType?: string
-  readonly ttl?: string
-  readonly idempotencyKey?: string
-  readonly ifMatch?: string
   readonly create?: boolean
   readonly return?: boolean
   readonly meta?: readonly MetaEntry[]
@@ -44,9 +38,7 @@ const BY_EXTENSION: ReadonlyMap<string, string> = new Map([
 ])
 
 export function register(command: Command, io: CommandIo): void {
-  addKeyFlags(addNodeFlags(command))
-    .argument('<bucket>')
-    .argument('<key>')
+  addKeyFlags(command)
     .argument('[value]', 'the value as text; if it is "-" or omitted, standard input is read')
     .option('--file <path>', 'take the value from a file')
     .option('--content-type <type>', "the value's media type", headerText)
@@ -58,29 +50,17 @@ export function register(command: Command, io: CommandIo): void {
     .option('--return', 'print the stored value or siblings after the write')
     .option('--meta <name=value>', 'metadata to keep with the value (repeatable)', collectMeta)
     .action(async (bucket: string, key: string, argument: string | undefined, flags: PutFlags) => {
-      const { json = false } = nodeFlags(command)
       const { bytes, contentType } = await valueOf(bucket, key, argument, flags, io)
-      await withNode(nodeFlags(command), io, async (node) => {
-        const answer = await node.ask('PUT', kvPath(bucket, key), {
-          query: keyQuery(flags),
-          headers: {
-            ...keyHeaders(flags),
-            'content-type': contentType,
-            'quorate-ttl': flags.ttl,
-            'idempotency-key': flags.idempotencyKey,
-            'if-match': flags.ifMatch,
-            'if-none-match': flags.create ? '*' : undefined,
-            prefer: flags.return ? 'return=representation' : undefined,
-            ...metaHeaders(flags.meta ?? [], io),
-          },
-          body: bytes,
-        })
-        reportWrite(io, answer, flags, json)
-        expectSuccess(answer, json)
-        if (!json) return answer.body.length > 0 ? printValue(io, answer.body) : undefined
-        const stored = answer.status === 300 ? jsonBody(answer) : valueFields(answer.body)
-        await printJson(io, { ...answerFacts(answer), ...(answer.body.length > 0 ? { stored } : {}) })
-      })
+      const headers = {
+        'content-type': contentType,
+        'if-none-match': flags.create ? '*' : undefined,
+        prefer: flags.return ? 'return=representation' : undefined,
+        ...metaHeaders(flags.meta ?? [], io),
+      }
+      const { answer, json } = await askKey(command, io, { method: 'PUT', headers, body: bytes })
+      if (!json) return answer.body.length > 0 ? printValue(io, answer.body) : undefined
+      const stored = answer.status === 300 ? jsonBody(answer) : valueFields(answer.body)
+      await printJson(io, { ...answerFacts(answer), ...(answer.body.length > 0 ? { stored } : {}) })
     })
 }
 
@@ -94,7 +74,7 @@ async function valueOf(
   if (flags.file !== undefined) {
     if (argument !== undefined) throw new CommandError(EXIT.usage, 'give a value or --file, not both')
     const guessed = BY_EXTENSION.get(extname(flags.file).toLowerCase()) ?? BINARY
-    return { bytes: readFile(flags.file), contentType: flags.contentType ?? guessed }
+    return { bytes: readNamedFile(flags.file), contentType: flags.contentType ?? guessed }
   }
   if (argument !== undefined && argument !== '-') {
     return { bytes: Buffer.from(argument), contentType: flags.contentType ?? TEXT }
@@ -106,14 +86,6 @@ async function valueOf(
     )
   }
   return { bytes: await readAll(io.stdin), contentType: flags.contentType ?? BINARY }
-}
-
-function readFile(path: string): Buffer {
-  try {
-    return readFileSync(path)
-  } catch (error) {
-    throw unreadableFile(path, error)
-  }
 }
 
 function collectMeta(text: string, before: readonly MetaEntry[] = []): MetaEntry[] {

@@ -2,8 +2,9 @@
 
 import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
+import { collect } from '../flag-values.ts'
 import { addNodeFlags, nodeFlags } from '../node-command.ts'
-import { addWriteFlags, collect } from '../transfer/flags.ts'
+import { addWriteFlags } from '../transfer/flags.ts'
 import type { RestoreFlags } from '../transfer/restore.ts'
 
 export function register(command: Command, io: CommandIo): void {

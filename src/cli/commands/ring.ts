@@ -1,27 +1,21 @@
 // `quorate ring`: shows each member's share of the ring or, given a key, its preference list.
 
 import type { Command } from 'commander'
-import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, printStatus, type CommandIo } from '../command-io.ts'
+import { printStatus, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../json-object.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { addNodeFlags, showJson } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('[bucket]', 'a bucket, or bucket/key as one argument')
     .argument('[key]')
-    .action(async (first: string | undefined, second: string | undefined) => {
-      const { json = false } = nodeFlags(command)
-      const path = first === undefined ? '/v1/ring' : keyPath(first, second)
-      await withNode(nodeFlags(command), io, async (node) => {
-        const answer = await node.ask('GET', path)
-        const body = expectJson(answer, first === undefined ? 'partitions' : 'preferenceList', json)
-        if (json) return printJson(io, jsonBody(answer))
-        await (first === undefined ? showRing(io, body) : showKey(io, body))
-      })
-    })
+    .action((first: string | undefined, second: string | undefined) =>
+      first === undefined
+        ? showJson(command, io, { path: '/v1/ring', field: 'partitions' }, (ring) => showRing(io, ring))
+        : showJson(command, io, { path: keyPath(first, second), field: 'preferenceList' }, (key) => showKey(io, key)),
+    )
 }
 
 function keyPath(first: string, second: string | undefined): string {

@@ -3,7 +3,8 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { addChangeFlags, sendChange } from '../change-command.ts'
 import type { CommandIo } from '../command-io.ts'
-import { context } from '../flag-values.ts'
+import { collect, context } from '../flag-values.ts'
+import { parseJson } from '../json-object.ts'
 
 interface UpdateFlags {
   readonly add?: readonly string[]
@@ -18,7 +19,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--set <field=value>', 'set a field of a map to JSON, or to a string if it is not JSON; repeatable', member)
     .option('--remove <name>', 'remove an element or a field; repeatable', collect)
     .option('--context <token>', 'remove only what this context has seen', context)
-    .action(async (bucket: string, key: string, json: string | undefined, { add, set, remove }: UpdateFlags) => {
+    .action(async (_bucket: string, _key: string, json: string | undefined, { add, set, remove }: UpdateFlags) => {
       const members = [
         ...(add ? [`"add":${JSON.stringify(add)}`] : []),
         ...(set ? [`"set":{${set.join()}}`] : []),
@@ -26,12 +27,8 @@ export function register(command: Command, io: CommandIo): void {
       ]
       if ((json === undefined) === (members.length === 0))
         command.error('give either --add, --set or --remove, or the update as JSON')
-      await sendChange(command, io, { bucket, key, action: 'update', body: json ?? `{${members.join()}}` })
+      await sendChange(command, io, '/update', json ?? `{${members.join()}}`)
     })
-}
-
-function collect(text: string, earlier: readonly string[] = []): readonly string[] {
-  return [...earlier, text]
 }
 
 /** Collects members of a JSON object. A value is passed on as typed, so a long number keeps its digits. */
@@ -39,14 +36,8 @@ function member(text: string, earlier: readonly string[] = []): readonly string[
   const at = text.indexOf('=')
   if (at < 0) throw new InvalidArgumentError('Expected field=value, such as milk=2.')
   const value = text.slice(at + 1)
-  return [...earlier, `${JSON.stringify(text.slice(0, at))}:${isJson(value) ? value : JSON.stringify(value)}`]
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
-  }
+  return [
+    ...earlier,
+    `${JSON.stringify(text.slice(0, at))}:${parseJson(value) === undefined ? JSON.stringify(value) : value}`,
+  ]
 }

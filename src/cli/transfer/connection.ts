@@ -1,12 +1,12 @@
 // The cluster as the transfer commands reach it. `quorate/client` learns the members and sends each request to one that
 // is up; this file adds the CLI's diagnosis of wrong addresses, and retries that last as long as `--retry-for`.
 
+import { decodeHeader } from '../../client/http.ts'
 import { type Client, createClient, type Method, QuorateError, UnavailableError } from '../../client/index.ts'
 import { expectJson } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
 import { type Credentials, credentialsOf } from '../credentials.ts'
 import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
-import { decodeHeader } from '../header-text.ts'
 import type { Answer } from '../http-answer.ts'
 import { type JsonObject, textAt } from '../json-object.ts'
 import { NodeClient } from '../node-client.ts'

@@ -34,8 +34,3 @@ export function addWriteFlags(command: Command): Command {
     .option('--failures-max <count>', 'stop after this many failed items', integer(1, 1_000_000_000), 100)
   return addTransferFlags(command)
 }
-
-/** For an option that may be given several times. */
-export function collect(value: string, earlier: readonly string[] = []): string[] {
-  return [...earlier, value]
-}

@@ -1,15 +1,17 @@
 // Reads and writes many keys of one bucket, with one attempt each. It uses `POST /v1/batch`, and single requests for
 // nodes without that route and for values that a batch cannot carry.
 
+import { encodeHeader } from '../../client/http.ts'
 import { jsonBody } from '../answers.ts'
 import { NoAnswerError } from '../exit-status.ts'
+import { isAscii, textOfHeader } from '../header-text.ts'
 import type { Answer } from '../http-answer.ts'
 import { jsonObject, type JsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
 import { kvPath } from '../node-client.ts'
 import { foreignAnswer, isFromNode } from '../wrong-endpoint.ts'
 import type { Connection, RawAnswer, Request } from './connection.ts'
 import type { Change } from './data-types.ts'
-import { headerOfText, isAscii, textOfHeader, textOrBase64, type Value } from './record.ts'
+import { textOrBase64, type Value } from './record.ts'
 
 export interface Failed {
   readonly type: 'failed'
@@ -272,7 +274,7 @@ function valueIn(version: JsonObject): Value | null {
     bytes: text === null ? Buffer.from(base64 ?? '', 'base64') : Buffer.from(text),
     contentType: textAt(version, 'contentType') ?? '',
     contentEncoding: textAt(version, 'contentEncoding'),
-    meta: meta.map(([name, value]) => [name, headerOfText(value)]),
+    meta: meta.map(([name, value]) => [name, encodeHeader(value)]),
     expiresAtMs: expiryOf(textAt(version, 'expires')),
   }
 }

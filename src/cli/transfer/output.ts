@@ -7,7 +7,7 @@ import { dirname } from 'node:path'
 import { type CommandIo, print, printRaw, printStatus } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { unwritableFile } from '../file-errors.ts'
-import { jsonObject, numberAt, textAt } from '../json-object.ts'
+import { jsonObject, numberAt, parseJson, textAt } from '../json-object.ts'
 import { quote } from '../terminal-text.ts'
 
 export interface Output extends AsyncDisposable {
@@ -107,7 +107,7 @@ class PartialFile implements Output {
         EXIT.failed,
         `cannot resume ${quote(this.partialPath)}: ${why}; leave out --resume to start again`,
       )
-    const checkpoint = jsonObject(await Promise.try((): unknown => JSON.parse(saved)).catch(() => null))
+    const checkpoint = jsonObject(parseJson(saved))
     const bytes = numberAt(checkpoint, 'bytes') ?? 0
     if (bytes > 0 && textAt(checkpoint, 'job') !== this.#job)
       throw refuse('it was started on another cluster, or with other options')

@@ -1,7 +1,7 @@
 // A key with its values, and the line of JSON that stands for it in exports and backups.
 
 import { isUtf8 } from 'node:buffer'
-import { encodeHeader } from '../header-text.ts'
+import { textOfHeader } from '../header-text.ts'
 
 /** The content type, encoding and metadata values are header values: each character is one byte. */
 export interface Value {
@@ -45,25 +45,13 @@ export function textOrBase64(bytes: Buffer): { readonly text: string } | { reado
   return isText ? { text } : { base64: bytes.toString('base64') }
 }
 
-/** The text whose UTF-8 is this header value, or null if there is none. */
-export function textOfHeader(value: string): string | null {
-  if (isAscii(value)) return value
-  const bytes = Buffer.from(value, 'latin1')
-  return isUtf8(bytes) ? bytes.toString() : null
-}
-
-export function headerOfText(text: string): string {
-  return isAscii(text) ? text : encodeHeader(text)
-}
-
-export function isAscii(text: string): boolean {
-  return !/[\x80-\uffff]/.test(text)
-}
-
 function headerJson(value: string): string | { readonly base64: string } {
   return textOfHeader(value) ?? { base64: Buffer.from(value, 'latin1').toString('base64') }
 }
 
 export function sizeOf({ key, values }: KeyRecord): number {
-  return values.reduce((sum, { bytes, meta }) => sum + bytes.length + meta.flat().join('').length, key.length)
+  return values.reduce(
+    (sum, { bytes, meta }) => sum + bytes.length + (meta.length && meta.flat().join('').length),
+    key.length,
+  )
 }

@@ -1,6 +1,6 @@
 // Reads the input of an import: decodes it, finds its format, and yields a record or a reason for each item.
 
-import { jsonObject } from '../../json-object.ts'
+import { jsonObject, parseJson } from '../../json-object.ts'
 import { quote } from '../../terminal-text.ts'
 import type { KeyRecord } from '../record.ts'
 import { ByteWindow } from './byte-window.ts'
@@ -125,16 +125,7 @@ async function isTable(window: ByteWindow, named: Format | undefined): Promise<b
     throw needsOption('the input looks like XML or HTML; import reads JSON, JSON Lines, CSV and TSV')
   const lines = text.split(/[\r\n]+/, 20).filter((line) => line.trim() !== '')
   if (lines.some((line) => /^\s*(?:\{\s*"|[[{]\s*$|\[\s*\{)/.test(line))) return false
-  return !lines.every(isJson) && (await looksLikeTable(sample))
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
-  }
+  return lines.some((line) => parseJson(line) === undefined) && (await looksLikeTable(sample))
 }
 
 /** A file that is one object without a key is more likely to hold the items than to be one. */

@@ -1,10 +1,12 @@
 // Turns one item of an import or a backup into a key and its values.
 
+import { encodeHeader } from '../../../client/http.ts'
+import { isRecord } from '../../../client/operations.ts'
 import { KEY_BYTES_MAX } from '../../../service/limits.ts'
 import { isHeaderText } from '../../header-text.ts'
 import { jsonObject, type JsonObject } from '../../json-object.ts'
 import { quote } from '../../terminal-text.ts'
-import { headerOfText, type KeyRecord, type Value } from '../record.ts'
+import type { KeyRecord, Value } from '../record.ts'
 import { type Item, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
 import { memberOf } from './json-scanner.ts'
 import { columnOf } from './table-layout.ts'
@@ -76,20 +78,16 @@ function fieldOf({ value: root, isRow }: Item, name: string): Field | undefined 
   const follow = (path: readonly string[]): Field | undefined => {
     let value = root
     for (const part of path) {
-      if (!isObject(value) || !Object.hasOwn(value, part)) return undefined
-      value = Reflect.get(value, part)
+      if (!isRecord(value) || !Object.hasOwn(value, part)) return undefined
+      value = value[part]
     }
     return { value, path }
   }
   const exact = follow([name])
-  if (exact !== undefined || !isObject(root)) return exact
+  if (exact !== undefined || !isRecord(root)) return exact
   if (!isRow) return follow(name.trim().split('.'))
   const names = Object.keys(root)
   return follow([names[columnOf(names, name)] ?? name])
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function whole({ bytes }: Item, contentType: string): Value {
@@ -152,13 +150,13 @@ function headerOf(what: string, given: unknown): string {
   const base64 = typeof given === 'string' ? null : jsonObject(given).get('base64')
   const isText = typeof given === 'string' && given.isWellFormed()
   if (!isText && typeof base64 !== 'string') throw new ItemError(`its ${what} is not text`)
-  const value = isText ? headerOfText(given) : fromBase64(String(base64)).toString('latin1')
+  const value = isText ? encodeHeader(given) : fromBase64(String(base64)).toString('latin1')
   if (isHeaderText(value)) return value
   throw new ItemError(`its ${what} has a line break or control character`)
 }
 
 function metaOf(given: unknown): Value['meta'] {
-  if (!isObject(given)) throw new ItemError('its "meta" is not an object of strings')
+  if (!isRecord(given)) throw new ItemError('its "meta" is not an object of strings')
   const meta = new Map<string, string>()
   for (const [name, value] of Object.entries(given)) {
     if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(name) || meta.has(name.toLowerCase()))
