@@ -194,12 +194,11 @@ export class Admission {
     this.#isTurnScheduled = true
     this.#loop.nextTurn(() => {
       this.#isTurnScheduled = false
-      this.#budget.turn(this.#loop.monotonic(), () => this.#startWaiting())
-      if (this.#turnQueue.length > 0 || this.#reads.isActive) this.#scheduleTurn()
+      if (this.#budget.turn(this.#loop.monotonic(), () => this.#startWaiting())) this.#scheduleTurn()
     })
   }
 
-  /** True if operations or connections are left waiting. */
+  /** True if the budget has held back operations or connections. */
   #startWaiting(): boolean {
     const now = this.#now()
     const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest
@@ -215,7 +214,7 @@ export class Admission {
     }
     const isModest = this.#callers + this.#reads.length <= MODEST_CALLERS
     this.#reads.turn(Math.max(STARTS_MIN, this.#budget.left), now.runningMs, isModest)
-    return this.#turnQueue.length + this.#reads.length > 0
+    return this.#turnQueue.length > 0 || this.#reads.isActive
   }
 
   #toReplicas(waiter: Waiter): void {

@@ -12,7 +12,7 @@ export const TURN_TARGET_MS = 40
 export class TurnBudget {
   #perTurn = STARTS_INITIAL
   #left = STARTS_INITIAL
-  /** When the current turn began, if operations or connections were still waiting at its end. */
+  /** When the current turn began, if the budget held work back. */
   #busySinceMs: number | null = null
   #isNextShort = false
 
@@ -32,8 +32,8 @@ export class TurnBudget {
     this.#isNextShort = true
   }
 
-  /** `startAll` starts waiting operations until the budget is spent, and returns true if work is left. */
-  turn(nowMs: number, startAll: () => boolean): void {
+  /** `startAll` starts waiting operations until the budget is spent, and says if the turn is busy. Returns that. */
+  turn(nowMs: number, startAll: () => boolean): boolean {
     if (this.#busySinceMs !== null) {
       // One turn may be an outlier, such as a garbage collection.
       const factor = Math.min(1.25, Math.max(0.5, TURN_TARGET_MS / (nowMs - this.#busySinceMs)))
@@ -42,6 +42,8 @@ export class TurnBudget {
     const isShort = this.#isNextShort
     this.#isNextShort = false
     this.#left = isShort ? STARTS_MIN : this.#perTurn
-    this.#busySinceMs = startAll() && !isShort ? nowMs : null
+    const isBusy = startAll()
+    this.#busySinceMs = isBusy && !isShort ? nowMs : null
+    return isBusy
   }
 }

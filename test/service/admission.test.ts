@@ -1,6 +1,6 @@
 // Admission control in virtual time, on a model of an event loop whose turns last as long as the work started in them.
 
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import {
   Admission,
   LANE_RESERVE,
@@ -143,6 +143,13 @@ test('beyond that, refusals take a bounded share, every wait ends, and the other
   expect(refused.length).toBeGreaterThan(0)
   expect(Math.min(...refused)).toBeGreaterThanOrEqual(READ_WAIT_MS_MAX)
   expect(Math.max(...refused)).toBeLessThan(5000)
+})
+
+test('connections that fit into a turn are not paused for long', async () => {
+  model.costMs = 0.1
+  const pauses = vi.spyOn(model.admission, 'pauses')
+  await model.closedLoop(200, 500)
+  expect(pauses.mock.results.slice(-1000).filter(({ value }) => value)).toEqual([])
 })
 
 test('a modest number of connections are never refused, however long they wait to be read', async () => {
