@@ -70,8 +70,8 @@ import {
 declare module 'fastify' {
   interface FastifyRequest {
     /**
-     * The Content-Type of a value, which may be any text. The header is hidden from fastify, which refuses types that
-     * it cannot parse.
+     * The Content-Type of a value, which may be any text. Fastify refuses types that it cannot parse, so it sees
+     * `OPAQUE_TYPE` instead.
      */
     valueContentType: string
     /** Reserves bytes of the body budget for a value. */
@@ -90,19 +90,21 @@ export interface KeyRouteDeps {
   readonly shed: (request: FastifyRequest, reply: FastifyReply) => void
 }
 
+/** No route has a schema for this type. Fastify caches the parser of a registered type, but not a catch-all one. */
+const OPAQUE_TYPE = 'application/x-opaque'
+
 export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   const { node, service, bodies, valueBytesMax, onSent, shed } = deps
   app.decorateRequest('valueContentType', '')
   app.decorateRequest('reserveBody', null)
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', (request, _payload, done) => {
+  app.addContentTypeParser(OPAQUE_TYPE, (request, _payload, done) => {
     readBody(request.raw, valueBytesMax, request.reserveBody, done)
   })
   const onRequest: onRequestHookHandler = (request, reply, done) => {
     const { headers } = request.raw
     request.valueContentType = headers['content-type'] ?? ''
-    // `delete` would turn the headers into a slow dictionary.
-    if (headers['content-type'] !== undefined) headers['content-type'] = undefined
+    headers['content-type'] = OPAQUE_TYPE
     request.reserveBody = bodies.openFor(reply.raw)
     done()
   }
@@ -113,7 +115,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
       call: (parsed: Parsed) => Promise<Outcome | Rejected>,
       format: (node: NodeApi, request: HttpKeyRequest, outcome: Outcome) => KeyResponse,
     ) =>
-    async (request: HttpKeyRequest, reply: FastifyReply): Promise<void> => {
+    (request: HttpKeyRequest, reply: FastifyReply): void => {
       let parsed: Parsed
       try {
         parsed = parse(request, reply)
@@ -122,14 +124,19 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
         throwIfRejected(service.admit(request.params.bucket, request.params.key, arrivedBeforeDrain(request.raw)))
         throw error
       }
-      const outcome = await call(parsed)
-      if (isRejected(outcome)) {
-        if (outcome.reason === 'overloaded') return shed(request, reply)
-        throw refusalOfRejected(outcome)
-      }
-      const response = format(node, request, outcome)
-      send(reply, response)
-      onSent(request, response.status)
+      const fail = (error: unknown): void => void reply.send(error instanceof Error ? error : new Error(String(error)))
+      // An async handler would cost a frame, and fastify another promise.
+      call(parsed).then((outcome) => {
+        try {
+          if (isRejected(outcome))
+            return outcome.reason === 'overloaded' ? shed(request, reply) : fail(refusalOfRejected(outcome))
+          const response = format(node, request, outcome)
+          send(reply, response)
+          onSent(request, response.status)
+        } catch (error) {
+          fail(error)
+        }
+      }, fail)
     }
   const get = handler(
     parseGet,
