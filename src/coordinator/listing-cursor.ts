@@ -2,22 +2,18 @@
 //
 // Invariant: any position that `decode` returns belongs to this listing and is safe to send to a peer.
 
-import { type Hash64, hash64FromHex, hashOfFields, hexOf } from '../core/hash64.ts'
+import { hash64FromHex, hashOfFields, hexOf } from '../core/hash64.ts'
 import { KEY_BYTES_MAX } from '../protocol/fields.ts'
-
-export interface Position {
-  readonly hash: Hash64
-  readonly key: string
-}
+import type { ListPosition } from '../protocol/listing-messages.ts'
 
 /** An offset is the first 52 bits of a hash: a position for clients whose cursor must be a number. Keys may share one. */
-export function offsetOf({ hi, lo }: Hash64): number {
-  return hi * 2 ** 20 + (lo >>> 12)
+export function offsetOf({ hash }: ListPosition): number {
+  return Number.parseInt(hash.slice(0, 13), 16)
 }
 
 /** The position just before the first key with this offset. */
-export function positionAt(offset: number): Position {
-  return { hash: { hi: Math.floor(offset / 2 ** 20), lo: (offset % 2 ** 20) * 2 ** 12 }, key: '' }
+export function positionAt(offset: number): ListPosition {
+  return { hash: `${offset.toString(16).padStart(13, '0')}000`, key: '' }
 }
 
 const HASH_CHARS = 16
@@ -35,12 +31,12 @@ export class ListingCursors {
     this.#checksum = hexOf(hashOfFields(['cursor', bucket, prefix])).slice(0, CHECKSUM_CHARS)
   }
 
-  encode({ hash, key }: Position): string {
-    return Buffer.from(this.#checksum + hexOf(hash) + key).toString('base64url')
+  encode({ hash, key }: ListPosition): string {
+    return Buffer.from(this.#checksum + hash + key).toString('base64url')
   }
 
   /** Returns undefined if the cursor is malformed or belongs to another bucket or prefix. */
-  decode(text: string): Position | undefined {
+  decode(text: string): ListPosition | undefined {
     const bytes = Buffer.from(text, 'base64url')
     if (bytes.length < HEAD_BYTES || bytes.length > HEAD_BYTES + KEY_BYTES_MAX) return undefined
     if (bytes.toString('base64url') !== text || bytes.toString('latin1', 0, CHECKSUM_CHARS) !== this.#checksum)
@@ -48,6 +44,6 @@ export class ListingCursors {
     const hash = hash64FromHex(bytes.toString('latin1', CHECKSUM_CHARS, HEAD_BYTES))
     const key = bytes.toString('utf8', HEAD_BYTES)
     if (!hash || Buffer.compare(Buffer.from(key), bytes.subarray(HEAD_BYTES)) !== 0) return undefined
-    return { hash, key }
+    return { hash: hexOf(hash), key }
   }
 }

@@ -32,9 +32,9 @@ class TrafficCounter {
   }
 }
 
-/** A batch counts as the reads or writes that it carries. */
+/** A batch counts as the reads or writes that it carries, and a scan as one listing request. */
 function countedAs({ type }: Request | Reply): string {
-  return type === 'read-batch' ? 'read' : type === 'write-batch' ? 'write' : type
+  return type === 'read-batch' ? 'read' : type === 'write-batch' ? 'write' : type === 'scan' ? 'list' : type
 }
 
 function add(byType: Map<string, Traffic>, type: string, frames: number, bytes: number): void {

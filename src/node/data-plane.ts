@@ -7,7 +7,6 @@ import { Leases } from '../cache/leases.ts'
 import { DotAllocator } from '../coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
 import { list, type ListingDeps } from '../coordinator/listing.ts'
-import { askPrimary, type ListingPrimaries } from '../coordinator/listing-primaries.ts'
 import type {
   Coordinator,
   DeleteOptions,
@@ -39,8 +38,8 @@ import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import { afterMicrotasks } from '../link/outbox.ts'
 import { BATCH_LEVEL } from '../protocol/batch-messages.ts'
-import { type ListReply, RESYNC_LEVEL } from '../protocol/messages.ts'
-import { listKeys, type ListQuestion } from '../replica/list.ts'
+import { RESYNC_LEVEL } from '../protocol/messages.ts'
+import { listKeys } from '../replica/list.ts'
 import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
@@ -87,15 +86,10 @@ export function buildDataPlane(
     serving: lifecycle.serving,
     isResyncing: (partition) => below.resync.isResyncing(partition),
   })
-  const listHere = (question: ListQuestion, budgetMs: number): Promise<ListReply> => {
-    const page = listKeys({ storage, bootstrap, hybrid, clock }, question)
-    const isResyncing =
-      !page.bootstrapping && service.isResyncing(question.partition, buckets.settingsOf(question.bucket).settings)
-    return service.synced(isResyncing ? { ...page, bootstrapping: 'resyncing' } : page, budgetMs)
-  }
+  const listDeps = { memtable: storage.memtable, bootstrap, service, clusterView, hybrid, clock }
+  const listHere = listKeys.bind(null, listDeps)
   const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= RESYNC_LEVEL
-  const settingsVersionOf = (bucket: string): number => buckets.settingsOf(bucket).version
-  registerReplicaHandlers(below.requests, { service, listHere, settingsVersionOf, knowsResync })
+  registerReplicaHandlers(below.requests, { service, listHere, knowsResync })
   below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
 
   const { hybridNow } = below.peerClocks
@@ -190,18 +184,7 @@ export function buildDataPlane(
     reserve: (plan, lease) => keys.reserve(plan, lease),
     read: (options) => hotKeys.get(options),
   })
-  const primaries: ListingPrimaries = {
-    clusterView,
-    peers: links,
-    monotonic,
-    listHere,
-    correctSettings: (member, correction) => pushPull.sync(member, 'settings', correction),
-  }
-  const listing: ListingDeps = {
-    ...deps,
-    askPrimary: (...asked) => askPrimary(primaries, ...asked),
-    getAtomic: (options) => atomic.coordinator.get(options),
-  }
+  const listing: ListingDeps = { ...deps, listHere, getAtomic: (options) => atomic.coordinator.get(options) }
   const finalizing: FinalizingDeps = {
     clock,
     isFinalized: (bucket) => buckets.isFinalized(bucket),

@@ -36,6 +36,7 @@ import {
   trueOr,
   tuple,
 } from './layout.ts'
+import type { ListedKey, ListPosition } from './listing-messages.ts'
 import type {
   Bootstrapping,
   RefusalReason,
@@ -93,6 +94,9 @@ const BATCH = {
   keys: listOf(KEY),
   partitions: listOf(INTEGER),
 }
+const POSITION = nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY }))
+const LISTING = { prefix: KEY_OR_EMPTY, after: POSITION, limit: INTEGER, membersDigest: LABEL, settingsVersion: AMOUNT }
+const LISTED_KEYS = listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN }))
 
 type Table = {
   readonly [Type in keyof ReplyOf]: {
@@ -141,20 +145,8 @@ const MESSAGES: Table = {
   },
   list: {
     code: 3,
-    request: {
-      bucket: BUCKET,
-      partition: INTEGER,
-      prefix: KEY_OR_EMPTY,
-      after: nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY })),
-      limit: INTEGER,
-      membersDigest: LABEL,
-      settingsVersion: AMOUNT,
-    },
-    reply: {
-      bootstrapping: BOOTSTRAPPING,
-      keys: listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN })),
-      more: BOOLEAN,
-    },
+    request: { bucket: BUCKET, partition: INTEGER, ...LISTING },
+    reply: { bootstrapping: BOOTSTRAPPING, keys: LISTED_KEYS, more: BOOLEAN },
   },
   members: { code: 4, request: { table: BINARY }, reply: { table: BINARY } },
   settings: { code: 5, request: { settings: BINARY }, reply: { settings: BINARY } },
@@ -240,12 +232,15 @@ const MESSAGES: Table = {
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },
   floor: { code: 73, ...FLOOR },
+  scan: {
+    code: 80,
+    request: { bucket: BUCKET, partitions: listOf(INTEGER), ...LISTING },
+    reply: { keys: LISTED_KEYS, end: POSITION, bootstrapping: listOf(INTEGER), resyncing: listOf(INTEGER) },
+  },
   increment: { code: 90, ...INCREMENT },
 }
 
 type KeyRate = ReplyOf['rates']['keys'][number]
-type ListPosition = NonNullable<RequestOf['list']['after']>
-type ListedKey = ReplyOf['list']['keys'][number]
 type SyncedRecord = ReplyOf['exchange']['records'][number]
 
 /** Packs and parses the messages of one direction. They follow a frame's own slots in the same flat array. */

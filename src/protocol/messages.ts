@@ -16,6 +16,7 @@ import type {
 } from './atomic-messages.ts'
 import type { ReadBatchReply, ReadBatchRequest, WriteBatchReply, WriteBatchRequest } from './batch-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
+import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 
 /** Both sides of a link use the lower of their two protocol versions. */
@@ -96,19 +97,6 @@ export interface ReadRequest extends KeyAddress {
   readonly mustInclude: Uint8Array | null
   /** The receiver acts as a fallback for unreachable primary replicas and answers from its hints. */
   readonly fallback: boolean
-  readonly membersDigest: string
-  readonly settingsVersion: number
-}
-
-/** Lists the keys of one bucket in one (partition, n), in (hash, key) order. */
-export interface ListRequest {
-  readonly type: 'list'
-  readonly bucket: string
-  readonly partition: PartitionId
-  readonly prefix: string
-  /** Lists only keys after this position, or from the start if null. The hash is 16 hex digits. */
-  readonly after: { readonly hash: string; readonly key: string } | null
-  readonly limit: number
   readonly membersDigest: string
   readonly settingsVersion: number
 }
@@ -242,6 +230,7 @@ export type Request =
   | WriteBatchRequest
   | ReadBatchRequest
   | ListRequest
+  | ScanRequest
   | MembersRequest
   | SettingsRequest
   | CompareRequest
@@ -309,19 +298,6 @@ export interface ReadReply {
    * before they serve reads.
    */
   readonly predatesMove: boolean
-}
-
-export interface ListReply {
-  readonly type: 'list'
-  readonly bootstrapping: Bootstrapping
-  /** In order. `digest` is the same as in `ReadReply`, so keys on which the replicas agree need no further read. */
-  readonly keys: readonly {
-    readonly hash: string
-    readonly key: string
-    readonly digest: string
-    readonly live: boolean
-  }[]
-  readonly more: boolean
 }
 
 export interface MembersReply {
@@ -444,6 +420,7 @@ export type Reply =
   | WriteBatchReply
   | ReadBatchReply
   | ListReply
+  | ScanReply
   | MembersReply
   | SettingsReply
   | CompareReply

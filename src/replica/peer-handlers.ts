@@ -5,8 +5,8 @@ import { MalformedBytes } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { decodeKeyState, splitKeyState, type KeyState } from '../core/causality/key-state.ts'
+import type { ScanRequest } from '../protocol/listing-messages.ts'
 import {
-  type ListReply,
   PREDATES_MOVE_SINCE,
   type ReadReply,
   type ReadRequest,
@@ -16,21 +16,19 @@ import {
 } from '../protocol/messages.ts'
 import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
 import { registerBatchHandlers } from './batch-handlers.ts'
-import type { ListQuestion } from './list.ts'
+import type { ListResult } from './list.ts'
 import type { WriteResult } from './replica.ts'
 import type { HintResult, LocalReadResult, ReplicaService } from './replica-service.ts'
 import { acknowledgementOf, bootstrappingFor, digestOfRead } from './replies.ts'
 
 export interface ReplicaHandlerDeps {
   readonly service: ReplicaService
-  readonly settingsVersionOf: (bucket: string) => number
-  /** Resolves once the listed state is durable. */
-  readonly listHere: (question: ListQuestion, budgetMs: number) => Promise<ListReply>
+  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ListResult>
   readonly knowsResync: (member: string) => boolean
 }
 
 export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHandlerDeps): void {
-  const { service, settingsVersionOf, listHere, knowsResync } = deps
+  const { service, listHere, knowsResync } = deps
   registerBatchHandlers(requests, service, knowsResync)
 
   requests.registerDirect('write', (from, request, budgetMs) => {
@@ -57,11 +55,17 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
     return localRead.then((seen) => readReply(requests, version, request, seen, knows)).catch(refusalFor)
   })
 
-  // Under other settings the bucket's keys are in other partitions, and this one would be reported as empty.
-  requests.registerGuarded('list', async (from, request, budgetMs) => {
-    if (request.settingsVersion !== settingsVersionOf(request.bucket)) return requests.refuse('stale-settings')
+  requests.registerGuarded('scan', async (_from, request, budgetMs) => {
     const page = await listHere(request, budgetMs)
-    return page.bootstrapping === 'resyncing' && !knowsResync(from.name) ? { ...page, bootstrapping: true } : page
+    return page.type === 'refused' ? requests.refuse(page.reason) : page
+  })
+
+  requests.registerGuarded('list', async (from, { partition, ...request }, budgetMs) => {
+    const page = await listHere({ ...request, type: 'scan', partitions: [partition] }, budgetMs)
+    if (page.type === 'refused') return requests.refuse(page.reason)
+    const state = { bootstrapping: page.bootstrapping.length > 0, resyncing: page.resyncing.length > 0 }
+    const bootstrapping = bootstrappingFor(state, () => knowsResync(from.name))
+    return { type: 'list', bootstrapping, keys: page.keys, more: page.end !== null }
   })
 }
 

@@ -72,8 +72,8 @@ export interface Memtable {
   setTag(partition: PartitionId, bucket: string, hash: number, tag: number): void
 }
 
-/** The record starts at offset `at` and is `bytes` long, not counting its tail. */
-export type RecordTest = (buffer: Buffer, at: number, bytes: number, bucket: string) => boolean
+/** The record starts at offset `at` and is `bytes` long, not counting its tail. Its key extends from `keyAt` to `at`. */
+export type RecordTest = (buffer: Buffer, at: number, bytes: number, bucket: string, keyAt: number) => boolean
 
 /** How many records `scanMatching` skips before it yields null. */
 export const SIFTED = 512

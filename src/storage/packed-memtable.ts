@@ -234,7 +234,13 @@ export class PackedMemtable implements Memtable {
 
   #isWanted(ref: Ref, test: RecordTest): boolean {
     const buffer = this.#read(ref)
-    return test(buffer, this.#head.recordAt, this.#head.recordBytes, this.#buckets.name(this.#head.bucket))
+    return test(
+      buffer,
+      this.#head.recordAt,
+      this.#head.recordBytes,
+      this.#buckets.name(this.#head.bucket),
+      this.#head.keyAt,
+    )
   }
 
   #entryAt(ref: Ref): Entry {

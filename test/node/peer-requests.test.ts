@@ -40,9 +40,9 @@ function routerOver(service: Partial<ReplicaService>, repair: Partial<RepairHand
   })
   registerReplicaHandlers(requests, {
     service: service as ReplicaService,
-    settingsVersionOf: () => 0,
     knowsResync: () => true,
-    listHere: (_question, budgetMs) => late(budgetMs),
+    listHere: ({ settingsVersion }, budgetMs) =>
+      settingsVersion === 0 ? late(budgetMs) : Promise.resolve({ type: 'refused', reason: 'stale-settings' }),
   })
   registerRepairHandlers(requests, repair as RepairHandlerDeps)
   return requests
@@ -107,7 +107,7 @@ test('a request whose fsync times out gets neither a reply nor a refusal', async
     requestFor('y'),
     { ...read, fallback: false },
     { ...read, fallback: true },
-    ...(['list', 'compare', 'exchange'] as const).map((type) => ({ type, settingsVersion: 0 }) as Request),
+    ...(['list', 'scan', 'compare', 'exchange'] as const).map((type) => ({ type, settingsVersion: 0 }) as Request),
   ]
   for (const request of requests) {
     const answer = Promise.resolve(handle(FROM, request, CONTEXT))
@@ -115,8 +115,8 @@ test('a request whose fsync times out gets neither a reply nor a refusal', async
   }
 })
 
-test('a listing under other bucket settings is refused, because it would search the wrong partitions', async () => {
-  const request = { type: 'list', bucket: 'b', settingsVersion: 7 } as Request
+test.each(['list', 'scan'])('a %s that is refused for its bucket settings gets the current ones', async (type) => {
+  const request = { type, bucket: 'b', settingsVersion: 7 } as Request
   const answer = await routerOver({}).handle(FROM, request, CONTEXT)
   expect(answer).toEqual({ type: 'refused', reason: 'stale-settings', correction: Buffer.from('table') })
 })

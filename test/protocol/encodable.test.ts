@@ -6,7 +6,8 @@ import { expect, test } from 'vitest'
 import { Split, whole } from '../../src/core/bytes.ts'
 import { QuorateError } from '../../src/errors.ts'
 import { decodeFrame, encodeFrame, encodeFrameInPieces } from '../../src/protocol/codec.ts'
-import type { Frame, ListRequest } from '../../src/protocol/messages.ts'
+import type { ListRequest } from '../../src/protocol/listing-messages.ts'
+import type { Frame } from '../../src/protocol/messages.ts'
 import { frame } from './arbitrary-frames.ts'
 
 /**

@@ -12,7 +12,8 @@ import {
 } from '../../../src/core/causality/context-token.ts'
 import { decodeTokenTombstones } from '../../../src/core/causality/attempts.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { ListingCursors, type Position } from '../../../src/coordinator/listing-cursor.ts'
+import { ListingCursors } from '../../../src/coordinator/listing-cursor.ts'
+import type { ListPosition } from '../../../src/protocol/listing-messages.ts'
 import { judgeConditions, parseEntityTags } from '../../../src/http/conditions.ts'
 import { createSealer } from '../../../src/node/sealer.ts'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
@@ -170,7 +171,7 @@ const cursors = new ListingCursors('bucket', 'pre')
 const cursor: fc.Arbitrary<Draft> = fc
   .tuple(fc.bigInt(0n, 2n ** 64n - 1n), fc.oneof(fc.string({ unit: 'binary', maxLength: 30 }), fc.string()))
   .map(([hash, key]): Draft => {
-    const known = Buffer.from(cursors.encode({ hash: { hi: 0, lo: 0 }, key: '' }), 'base64url')
+    const known = Buffer.from(cursors.encode({ hash: '0'.repeat(16), key: '' }), 'base64url')
     return (builder) => {
       builder.raw(known.subarray(0, 8))
       builder.raw(Buffer.from(hash.toString(16).padStart(16, '0')))
@@ -178,7 +179,7 @@ const cursor: fc.Arbitrary<Draft> = fc
     }
   })
 
-const cursorHarness: Harness = harness<{ readonly text: string; readonly position: Position }>({
+const cursorHarness: Harness = harness<{ readonly text: string; readonly position: ListPosition }>({
   name: 'cursor',
   weight: 1,
   grammar: cursor,

@@ -58,6 +58,11 @@ export function partitionOfHash(hash: KeyHash, partitions: number): number {
   return topBits(hash.hi, log2(partitions))
 }
 
+/** The least hash that `partitionOfHash` maps to this partition. */
+export function firstHashOf(partition: number, partitions: number): KeyHash {
+  return { hi: partition * (2 ** 32 / partitions), lo: 0 }
+}
+
 /** The log2(leaves) bits below the partition's. Q · leaves ≤ 2^32, both powers of two. */
 export function leafOfHash(hash: KeyHash, partitions: number, leaves: number): number {
   return topBits((hash.hi << log2(partitions)) >>> 0, log2(leaves))

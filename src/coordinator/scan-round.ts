@@ -1,0 +1,301 @@
+// Reads a run of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first, then in
+// preference order, replacing any that fails or is slow. A member gets one request for all of its partitions, or one for each
+// if it is too old for that.
+//
+// Invariant: a reply says nothing about what follows its end, so the result ends at the earliest end of any reply.
+
+import { hash64FromHex, hexOf } from '../core/hash64.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { compareText } from '../core/membership/identity.ts'
+import { readOverlapNeeded } from '../core/quorum/guarantee.ts'
+import { effectiveQuorum } from '../core/quorum/level.ts'
+import { firstHashOf, partitionOfHash } from '../core/ring/key-hash.ts'
+import { type PartitionId, partitionId, partitionOf } from '../core/ring/partition.ts'
+import {
+  type ListPosition,
+  listRequestOf,
+  SCAN_LEVEL,
+  scanReplyOf,
+  type ScanReply,
+  type ScanRequest,
+} from '../protocol/listing-messages.ts'
+import { Round } from './fan-out.ts'
+import { failWith, isStale, type Loss } from './replica-answers.ts'
+import type { Replicas } from './replicas.ts'
+
+export interface ScanDeps {
+  readonly replicas: Pick<Replicas, 'reachable' | 'call'>
+  readonly membersBelow: (level: number) => readonly string[]
+  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | Loss>
+}
+
+/** What the rounds of one page share. */
+export interface ScanPlan {
+  readonly view: ClusterView
+  readonly question: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion'>
+  readonly required: number
+  /** The monotonic time from which a few keys are better than waiting for more. */
+  readonly halfTimeAt: number
+  /** The members that missed a hedge delay. Later rounds ask them last. */
+  readonly slow: Set<string>
+}
+
+export interface Candidate extends ListPosition {
+  /** Null if the replicas disagree. */
+  isLive: boolean | null
+}
+
+export interface Scanned {
+  /** In order, with tombstones. */
+  readonly candidates: readonly Candidate[]
+  /** Where the next round begins. Null after the last partition. */
+  readonly end: ListPosition | null
+  /** Null unless the partition at `end` lacks a quorum: then, the number of replicas that answered for it. */
+  readonly acknowledged: number | null
+  /** Some partition was read from a resyncing replica and too few others. */
+  readonly mayMissWrites: boolean
+}
+
+interface Tally {
+  readonly id: PartitionId
+  readonly readers: readonly string[]
+  /** One bit for each of `readers`. */
+  asked: number
+  open: number
+  /** The open requests that have missed the hedge delay. */
+  overdue: number
+  answered: number
+  /** The answers from replicas that are not resyncing. */
+  complete: number
+}
+
+interface Ask {
+  readonly request: ScanRequest
+  isOverdue: boolean
+  isAgain: boolean
+}
+
+const PARTITIONS_MAX = 4096
+/** While a member needs a request for each partition. */
+const SINGLE_PARTITIONS_MAX = 16
+
+export class ScanRound extends Round<ScanReply | Loss, Ask> {
+  readonly #deps: ScanDeps
+  readonly #plan: ScanPlan
+  readonly #after: ListPosition
+  readonly #limit: number
+  readonly #done: (scanned: Scanned) => void
+  readonly #older: readonly string[]
+  readonly #overlap: number
+  readonly #first: number
+  /** From the first partition on. Those that a reply does not reach are dropped. */
+  readonly #tallies: Tally[] = []
+  /** The earliest end of a reply, if it is within the last of `#tallies`. */
+  #end: ListPosition | null = null
+  readonly #found = new Map<string, Candidate & { readonly digest: string; readonly tally: Tally; votes: number }>()
+  readonly #openAsks = new Map<Ask, string>()
+  /** With this many keys, the round ends before a partition that waits for a slow member. */
+  #keysEnough = Infinity
+  #hasQuorums = false
+  #isExpired = false
+
+  constructor(deps: ScanDeps, plan: ScanPlan, after: ListPosition, limit: number, done: (scanned: Scanned) => void) {
+    super()
+    this.#deps = deps
+    this.#plan = plan
+    this.#after = after
+    this.#limit = limit
+    this.#done = done
+    this.#older = deps.membersBelow(SCAN_LEVEL)
+    const { ring, settingsOf } = plan.view
+    const { n, w } = settingsOf(plan.question.bucket).settings
+    const effectiveN = ring.effectiveN(n)
+    this.#overlap = readOverlapNeeded(effectiveN, plan.required, effectiveQuorum(w, effectiveN))
+    this.#first = partitionAt(after, ring.partitions)
+    const count = this.#older.some((member) => deps.replicas.reachable(member)) ? SINGLE_PARTITIONS_MAX : PARTITIONS_MAX
+    for (let partition = this.#first; partition < Math.min(ring.partitions, this.#first + count); partition++) {
+      const id = partitionId(partition, n)
+      const { readers } = ring.quorumsOf(id)
+      this.#tallies.push({ id, readers, asked: 0, open: 0, overdue: 0, answered: 0, complete: 0 })
+    }
+  }
+
+  protected start(): void {
+    this.after(Math.max(0, this.#plan.halfTimeAt - this.fanOut.clock.monotonic()), () => (this.#keysEnough = 1))
+  }
+
+  protected send(member: string, ask: Ask, done: (answer: ScanReply | Loss) => void): void {
+    const { replicas, listHere } = this.#deps
+    const { request } = ask
+    const budgetMs = this.fanOut.leftMs
+    this.#openAsks.set(ask, member)
+    if (member === this.#plan.view.self) void listHere(request, budgetMs).then(done, failWith(done))
+    else if (!this.#older.includes(member)) replicas.call(member, request, { budgetMs }, done)
+    else
+      replicas.call(member, listRequestOf(request), { budgetMs }, (reply) => {
+        done(reply.type === 'list' ? scanReplyOf(reply, request.partitions) : reply)
+      })
+  }
+
+  protected take(member: string, ask: Ask, answer: ScanReply | Loss): void {
+    this.#openAsks.delete(ask)
+    if (this.isOver) return
+    // The refusal has made this node and the member exchange their tables.
+    if (answer.type === 'refused' && isStale(answer) && !ask.isAgain) return this.ask(member, { ...ask, isAgain: true })
+    const { partitions } = this.#plan.view.ring
+    const reply = answer.type === 'scan' && isValid(answer, ask.request, partitions) ? answer : null
+    const [bootstrapping, resyncing] = [new Set(reply?.bootstrapping), new Set(reply?.resyncing)]
+    for (const id of ask.request.partitions) {
+      const tally = this.#tallies[partitionOf(id) - this.#first]
+      if (tally === undefined) break
+      tally.open--
+      if (ask.isOverdue) tally.overdue--
+      if (reply === null || bootstrapping.has(id)) continue
+      tally.answered++
+      if (!resyncing.has(id)) tally.complete++
+    }
+    for (const entry of reply?.keys ?? []) {
+      const tally = this.#tallies[partitionAt(entry, partitions) - this.#first]
+      if (tally === undefined) break
+      const { hash, key, digest, live } = entry
+      const known = this.#found.get(key)
+      if (known === undefined) this.#found.set(key, { hash, key, isLive: live, digest, tally, votes: 1 })
+      else if (known.digest === digest && known.isLive === live) known.votes++
+    }
+    if (reply?.end) this.#stopAt(reply.end)
+  }
+
+  protected hedge(): void {
+    for (const [ask, member] of this.#openAsks) {
+      ask.isOverdue = true
+      this.#plan.slow.add(member)
+    }
+    for (const tally of this.#tallies) tally.overdue = tally.open
+    this.#keysEnough = Math.min(this.#keysEnough, this.#limit)
+  }
+
+  protected expire(): void {
+    this.#isExpired = true
+  }
+
+  protected judge(): void {
+    const { required } = this.#plan
+    while (!this.#isExpired && this.#askMore());
+    const tallies = this.#tallies
+    const short = tallies.findIndex(({ answered }) => answered < required)
+    const first = tallies[short]
+    if (first === undefined) {
+      if (this.#isExpired || !tallies.some((tally) => tally.open > 0 && this.#missing(tally) > 0))
+        return this.#finish(null)
+      // A replica that is asked only in place of a resyncing one gets one hedge delay.
+      if (!this.#hasQuorums) this.after(this.fanOut.hedgeDelayMs(), () => this.expire())
+      this.#hasQuorums = true
+      return
+    }
+    const isLost = this.#isExpired || first.open === 0
+    if (!isLost && !this.#hasEnoughBefore(first)) return
+    tallies.length = short
+    this.#end = null
+    this.#finish(isLost ? first.answered : null)
+  }
+
+  #missing({ answered, complete }: Tally): number {
+    return Math.max(this.#plan.required - answered, this.#overlap - complete)
+  }
+
+  /** Returns whether it has asked any member. A request that cannot be sent is answered at once, and needs a replacement. */
+  #askMore(): boolean {
+    const { view, question, required, slow } = this.#plan
+    const ranks = new Map<string, number>()
+    const rankOf = (member: string): number => {
+      let rank = ranks.get(member)
+      if (rank !== undefined) return rank
+      rank = !this.#deps.replicas.reachable(member) ? -1 : slow.has(member) ? 2 : member === view.self ? 0 : 1
+      ranks.set(member, rank)
+      return rank
+    }
+    const wanted = new Map<string, PartitionId[]>()
+    for (const tally of this.#tallies) {
+      const { id, readers } = tally
+      for (let rank = 0; rank <= 2; rank++)
+        for (let at = 0; at < readers.length && tally.open - tally.overdue < this.#missing(tally); at++) {
+          const member = readers[at] as string
+          if ((tally.asked & (1 << at)) !== 0 || rankOf(member) !== rank) continue
+          tally.asked |= 1 << at
+          tally.open++
+          if (wanted.get(member)?.push(id) === undefined) wanted.set(member, [id])
+        }
+      // The listing cannot pass this partition.
+      if (tally.answered + tally.open < required) break
+    }
+    const count = this.#tallies.length
+    for (const [member, ids] of wanted) {
+      for (const partitions of this.#older.includes(member) ? ids.map((id) => [id]) : [ids]) {
+        // Keys are spread evenly, so a page needs few of them from a member that has few partitions, and none of the first.
+        const skipped = partitionOf(partitions[0] as PartitionId) - this.#first
+        const share = 1 / (skipped + 1) + partitions.length / count
+        const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
+        const after = skipped === 0 ? this.#after : null
+        const request = { type: 'scan', ...question, partitions, after, limit } as const
+        this.ask(member, { request, isOverdue: false, isAgain: false })
+      }
+    }
+    return wanted.size > 0
+  }
+
+  #stopAt(end: ListPosition): void {
+    const isInside = end.key !== ''
+    const length = partitionAt(end, this.#plan.view.ring.partitions) - this.#first + Number(isInside)
+    if (length > this.#tallies.length) return
+    if (length < this.#tallies.length) this.#end = null
+    this.#tallies.length = length
+    if (isInside && (this.#end === null || comparePositions(end, this.#end) < 0)) this.#end = end
+  }
+
+  #hasEnoughBefore({ id }: Tally): boolean {
+    if (this.#found.size < this.#keysEnough) return false
+    return [...this.#found.values()].filter(({ isLive, tally }) => isLive && tally.id < id).length >= this.#keysEnough
+  }
+
+  #finish(acknowledged: number | null): void {
+    const { partitions } = this.#plan.view.ring
+    const next = this.#first + this.#tallies.length
+    const end = this.#end ?? (next === this.#first ? this.#after : next < partitions ? startOf(next, partitions) : null)
+    const candidates = [...this.#found.values()].filter((found) => end === null || comparePositions(found, end) <= 0)
+    for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
+    const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
+    this.end()
+    this.#done({ candidates: candidates.sort(comparePositions), end, acknowledged, mayMissWrites })
+  }
+}
+
+/** The position just before a partition's first key. */
+export function startOf(partition: number, partitions: number): ListPosition {
+  return { hash: hexOf(firstHashOf(partition, partitions)), key: '' }
+}
+
+export function partitionAt({ hash }: ListPosition, partitions: number): number {
+  return partitionOfHash({ hi: Number.parseInt(hash.slice(0, 8), 16), lo: 0 }, partitions)
+}
+
+function comparePositions(a: ListPosition, b: ListPosition): number {
+  return compareText(a.hash, b.hash) || compareText(a.key, b.key)
+}
+
+/** The keys ascend from `after`, in partitions that were asked for. The end is the last key, or starts a later partition. */
+function isValid({ keys, end, bootstrapping }: ScanReply, request: ScanRequest, partitions: number): boolean {
+  if (keys.length === 0 && end === null) return true
+  const listed = new Set(request.partitions.map(partitionOf))
+  const [first = 0] = listed
+  for (const id of bootstrapping) listed.delete(partitionOf(id))
+  let previous = request.after ?? startOf(first, partitions)
+  for (const entry of keys) {
+    if (!hash64FromHex(entry.hash) || !listed.has(partitionAt(entry, partitions))) return false
+    if (comparePositions(previous, entry) >= 0) return false
+    previous = entry
+  }
+  if (end === null) return true
+  return end.key === ''
+    ? partitionAt(end, partitions) > partitionAt(previous, partitions)
+    : keys.length > 0 && comparePositions(previous, end) === 0
+}
