@@ -213,7 +213,8 @@ export class Admission {
       }
     }
     const isModest = this.#callers + this.#reads.length <= MODEST_CALLERS
-    this.#reads.turn(Math.max(STARTS_MIN, this.#budget.left), now.runningMs, isModest)
+    // A short turn reads next to nothing, so that new connections are accepted quickly.
+    this.#reads.turn(Math.max(1, this.#budget.left - STARTS_MIN), now.runningMs, isModest)
     return this.#turnQueue.length > 0 || this.#reads.isActive
   }
 

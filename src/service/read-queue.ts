@@ -11,7 +11,7 @@
 import { WaitQueue } from './wait-queue.ts'
 
 export const READ_WAIT_MS_MAX = 750
-export const REFUSAL_SHARE = 0.25
+export const REFUSAL_SHARE = 0.125
 
 export interface Reader {
   /** Set from `resume` until the next turn, in which time everything that waited in the socket is read. */
@@ -29,7 +29,9 @@ export class ReadQueue {
   readonly #line = new WaitQueue<Paused>()
   readonly #overdue = new WaitQueue<Paused>()
   readonly #resumed: Reader[] = []
+  /** Negative after a connection that weighed more than what was left. Later turns pay for that. */
   #allowance = 1
+  #refusalAllowance = 0
 
   get length(): number {
     return this.#line.length + this.#overdue.length
@@ -57,10 +59,9 @@ export class ReadQueue {
     for (const reader of this.#resumed.splice(0)) reader.waited = null
     if (!isModest)
       while (nowMs - (line.oldest?.queuedAtMs ?? nowMs) >= READ_WAIT_MS_MAX) this.#overdue.push(line.shift() as Paused)
-    // A connection may weigh more than a whole allowance, so later turns pay for the excess.
-    const debt = Math.min(0, this.#allowance)
-    this.#allowance = this.#resume(line, allowance + debt, 'briefly')
-    this.#resume(this.#overdue, Math.max(REFUSAL_SHARE * allowance, this.#allowance), 'too-long')
+    this.#allowance = this.#resume(line, allowance + Math.min(0, this.#allowance), 'briefly')
+    const share = Math.max(REFUSAL_SHARE * allowance, this.#allowance)
+    this.#refusalAllowance = this.#resume(this.#overdue, share + Math.min(0, this.#refusalAllowance), 'too-long')
   }
 
   /** Returns what is left of `allowance`. */

@@ -142,7 +142,7 @@ test('beyond that, refusals take a bounded share, every wait ends, and the other
   expect(Math.max(...served)).toBeLessThan(1000)
   expect(refused.length).toBeGreaterThan(0)
   expect(Math.min(...refused)).toBeGreaterThanOrEqual(READ_WAIT_MS_MAX)
-  expect(Math.max(...refused)).toBeLessThan(5000)
+  expect(Math.max(...refused)).toBeLessThan(8000)
 })
 
 test('connections that fit into a turn are not paused for long', async () => {
@@ -150,6 +150,17 @@ test('connections that fit into a turn are not paused for long', async () => {
   const pauses = vi.spyOn(model.admission, 'pauses')
   await model.closedLoop(200, 500)
   expect(pauses.mock.results.slice(-1000).filter(({ value }) => value)).toEqual([])
+})
+
+test('while connections are being accepted, a turn resumes at most one, and the line still moves', async () => {
+  let resumed = 0
+  for (let i = 0; i < 100; i++) model.admission.pauses({ waited: null, resume: () => resumed++ }, 4)
+  for (let turns = 1; turns <= 40; turns++) {
+    model.admission.shortenTurn()
+    await model.turn()
+    expect(resumed).toBeLessThanOrEqual(turns)
+  }
+  expect(resumed).toBeGreaterThan(5)
 })
 
 test('a modest number of connections are never refused, however long they wait to be read', async () => {
