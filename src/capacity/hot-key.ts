@@ -5,7 +5,7 @@
 
 import type { Demand } from './demand.ts'
 import type { NodeLoad } from './machine.ts'
-import { costFor, type CostModel, MEASURED_COPIES, PER_CPU_SECOND, requestCost } from './measured.ts'
+import { costFor, type CostModel, MEASURED_COPIES, MEASURED_ROWS, requestCost } from './measured.ts'
 
 export interface HotKey {
   /** The fractions of all reads and of all writes that go to the key. */
@@ -69,7 +69,8 @@ export function hotKeyLoad(hotKey: HotKey, demand: Demand, placement: Placement,
   const coordinated = readsPerSecond / placement.serving
   const rounds = Math.min(coordinated, roundsPerSecondMax(hotKey, demand))
   const answered = replicaReads.cached ?? replicaReads.coalesced
-  const speedup = PER_CPU_SECOND[replicaReads.cached === null ? 'coalesced' : 'cached'] / PER_CPU_SECOND.read
+  const shared = MEASURED_ROWS[replicaReads.cached === null ? 'hot-get' : 'hot-cached-get']
+  const speedup = MEASURED_ROWS['spread-get'].cpuMicroseconds / shared.cpuMicroseconds
   const write = hotWriteCost(itemBytes, placement.copies, costModel)
   return {
     cores:

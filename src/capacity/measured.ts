@@ -1,5 +1,7 @@
-// The measured cost of a record and of a request. No value here is a guess: `npm run bench -- sizing` measures them
-// again and prints both sets side by side.
+// The measured cost of a record and of a request. `npm run bench -- requests` measures the requests and the process
+// overhead, and `npm run bench -- sizing` the rest. A test holds these figures equal to those of `docs/performance.md`.
+
+import { READ_ALL_RATE } from './traffic.ts'
 
 /** A linear cost: a fixed amount per record, plus an amount per byte of key and value. */
 export interface Cost {
@@ -34,32 +36,49 @@ export interface CostModel {
   readonly processBytes: number
 }
 
-/**
- * Requests over HTTP per CPU-second of three nodes, with 100-byte values: strict reads and durable writes of many keys
- * from `npm run bench -- peers`, and reads of one key from `npm run bench -- hot-key`, coalesced and from the local cache.
- * A test holds them equal to the tables of `docs/performance.md`.
- */
-export const PER_CPU_SECOND = { read: 6919, write: 2998, coalesced: 9868, cached: 12_195 }
-/** The replicas that those reads and writes reached. */
+/** What one operation cost three nodes together in these rows of the benchmark, which prints this declaration. */
+export const MEASURED_ROWS = {
+  'resp-get': { cpuMicroseconds: 37.3, clientBytes: 139, peerBytes: 36 },
+  'resp-spread-put': { cpuMicroseconds: 248, clientBytes: 144, peerBytes: 307 },
+  'spread-get': { cpuMicroseconds: 358, clientBytes: 792, peerBytes: 48 },
+  'spread-put': { cpuMicroseconds: 611, clientBytes: 704, peerBytes: 351 },
+  'large-get': { cpuMicroseconds: 228, clientBytes: 8885, peerBytes: 47 },
+  'large-put': { cpuMicroseconds: 1124, clientBytes: 8818, peerBytes: 16567 },
+  'hot-get': { cpuMicroseconds: 210, clientBytes: 792, peerBytes: 18 },
+  'hot-cached-get': { cpuMicroseconds: 157, clientBytes: 805, peerBytes: 1 },
+}
+/** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
+const BYTES = { key: 11, value: 100, largeValue: 8192 }
 
-/** The coordinator's CPU time is that of a measured request, less the replicas' part. */
-function cpuOf(request: 'read' | 'write', copy: Cost): RequestCost {
-  return { once: { each: 1 / PER_CPU_SECOND[request] - MEASURED_COPIES[request] * copy.each, perByte: 0 }, copy }
+type RowName = keyof typeof MEASURED_ROWS
+
+/** A pipelined command costs little besides the replicas' work, so the rest of an HTTP request is the coordinator's. */
+function cpuOf(single: RowName, large: RowName, pipelined: RowName, copies: number): RequestCost {
+  const seconds = (row: RowName): number => MEASURED_ROWS[row].cpuMicroseconds / 1e6
+  const perByte = Math.max(0, seconds(large) - seconds(single)) / (BYTES.largeValue - BYTES.value) / copies
+  const once = { each: seconds(single) - seconds(pipelined), perByte: 0 }
+  return { once, copy: { each: seconds(pipelined) / copies, perByte } }
 }
 
-/** Measured on an AMD EPYC with 2 cores and Node 24. All but `PER_CPU_SECOND` comes from `npm run bench -- sizing`. */
+const { 'spread-get': read, 'spread-put': write } = MEASURED_ROWS
+
+/** Measured on an AMD EPYC with 2 cores and Node 24. */
 export const MEASURED: CostModel = {
   memory: { each: 32, perByte: 1.1 },
   diskFactor: 1.85,
   diskWriteFactor: 3.3,
-  writeCpu: cpuOf('write', { each: 26e-6, perByte: 1.3e-9 }),
-  readCpu: cpuOf('read', { each: 21e-6, perByte: 1.3e-9 }),
-  frameBytes: { write: 187, read: 209 },
-  clientBytes: { write: 581, read: 556 },
+  writeCpu: cpuOf('spread-put', 'large-put', 'resp-spread-put', MEASURED_COPIES.write),
+  readCpu: cpuOf('spread-get', 'large-get', 'resp-get', MEASURED_COPIES.read),
+  // The coordinator was one of three replicas: it sent each write to two others, and asked for digests instead of values.
+  frameBytes: {
+    write: Math.round(write.peerBytes / 2) - BYTES.key - BYTES.value,
+    read: Math.round(read.peerBytes / (1 + READ_ALL_RATE)),
+  },
+  clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 4.8e-6, perByte: 13e-9 },
   rebuild: { each: 13e-6, perByte: 16e-9 },
-  processBytes: 162e6,
+  processBytes: 183e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {

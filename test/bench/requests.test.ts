@@ -16,7 +16,7 @@ function requests(args: string, path = process.env['PATH']): Promise<{ stdout: s
 test('a run prints the costs of a row and its profiles, and skips a store that is not installed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-profiles-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
-  const args = `resp-put etcd --against none --rounds 1 --warm-up 1 --keys 2000 --profile ${folder}`
+  const args = `resp-put etcd --against none --rounds 1 --warm-up 0 --keys 2000 --profile ${folder}`
   const { stdout, stderr } = await requests(args, '')
   expect(stdout).toMatch(/^\| `resp-put` \| RESP × 16, `lww` (\| [1-9][\d,.]* )+\|/m)
   expect(stdout).not.toContain('resp-get')

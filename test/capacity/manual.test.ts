@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { type Cost, MEASURED, PER_CPU_SECOND } from '../../src/capacity/measured.ts'
+import { type Cost, MEASURED, MEASURED_ROWS, requestCost } from '../../src/capacity/measured.ts'
 import { runCli } from '../cli/fake-node.ts'
 
 const page = (name: string): string => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')
@@ -13,37 +13,44 @@ const row = (label: string): number[] => numbersIn(performance.split(`\n| ${labe
 const planned = async (options: string): Promise<string> =>
   (await runCli(['plan-capacity', ...options.trim().split(/[\s\\]+/)])).stdout
 
-test('the rates of requests are those of the benchmarks', () => {
-  const [read, write] = row('Quorate, HTTP')
-  const [coalesced] = row('One key, strict (coalesced)')
-  const [cached] = row('One key, R=1 with `localCacheMs` 100')
-  expect({ read, write, coalesced, cached }).toEqual(PER_CPU_SECOND)
+test.each(Object.entries(MEASURED_ROWS))('the planner has the figures of the row %s', (name, figures) => {
+  const cells = performance.split(`\n| \`${name}\` |`)[1]?.split('\n')[0]?.split('|').slice(1, -1) ?? []
+  const [cpuMicroseconds, clientBytes, peerBytes] = [0, -2, -1].flatMap((at) => numbersIn(cells.at(at)))
+  expect({ cpuMicroseconds, clientBytes, peerBytes }).toEqual(figures)
 })
 
-const { memory, readCpu, writeCpu, frameBytes, clientBytes } = MEASURED
+test.each([
+  ['spread-get', MEASURED.readCpu, 2],
+  ['spread-put', MEASURED.writeCpu, 3],
+] as const)("the coordinator's and the replicas' costs add up to the row %s", (name, cost, copies) => {
+  expect(Math.min(cost.once.each, cost.copy.each)).toBeGreaterThan(0)
+  expect(requestCost(cost, copies, 0) * 1e6).toBeCloseTo(MEASURED_ROWS[name].cpuMicroseconds)
+})
+
 const microsAndNanos = ({ each, perByte }: Cost): number[] => [each * 1e6, perByte * 1e9]
 
 test.each([
-  ['Memory per replica, including the index and space not yet compacted', [memory.each, memory.perByte]],
+  [
+    'Memory per replica, including the index and space not yet compacted',
+    [MEASURED.memory.each, MEASURED.memory.perByte],
+  ],
   ['Peak size of the data directory', [MEASURED.diskFactor]],
   ['Disk writes', [MEASURED.diskWriteFactor]],
-  ['CPU per durable write', [Math.round(writeCpu.once.each * 1e6), ...microsAndNanos(writeCpu.copy)]],
-  ['CPU per read', [Math.round(readCpu.once.each * 1e6), ...microsAndNanos(readCpu.copy)]],
-  ['Peer traffic per remote replica', [frameBytes.write, frameBytes.read, 1]],
-  ['HTTP traffic', [clientBytes.write, clientBytes.read, 1]],
+  ['Busy', [MEASURED.processBytes / 1e6]],
   ['CPU to load one record at startup', microsAndNanos(MEASURED.restart)],
   ['CPU to receive one record in a rebuild', microsAndNanos(MEASURED.rebuild)],
 ])('the table of costs has those of the planner: %s', (label, costs) => {
   expect(row(label)).toEqual(costs.map((cost) => Number(cost.toFixed(6))))
 })
 
-test('the planner advises as many nodes for a hot key as the benchmark needs', async () => {
-  const documented = numbersIn(/utilization that is (\d+ or \d+) nodes/.exec(performance)?.[1])
-  const needed = [PER_CPU_SECOND.cached, PER_CPU_SECOND.coalesced].map((rate) => Math.ceil(100_000 / rate / 0.7))
-  const options = /`quorate plan-capacity ([^`]+)`/.exec(performance)?.[1]
-  const advised = [await planned(`${options} --r 1 --local-cache 100ms`), await planned(`${options}`)]
-  expect(documented).toEqual(needed)
-  expect(advised.map((report) => numbersIn(report)[0])).toEqual(needed)
+test.each([
+  ['hot-get', ''],
+  ['hot-cached-get', '--r 1 --local-cache 100ms'],
+] as const)('the planner advises as many nodes for a hot key as the row %s needs', async (name, options) => {
+  // The load is that of a little over nine nodes at 0.7 cores, which leaves room for their rounds of replica requests.
+  const reads = Math.round((9.1 * 0.7 * 1e6) / MEASURED_ROWS[name].cpuMicroseconds)
+  const hotKey = '--items 1000 --value-size 100 --writes 0 --peak 1 --lose-nodes 0 --n 3 --hot-reads 100%'
+  expect(numbersIn(await planned(`${hotKey} --reads ${reads} ${options}`))[0]).toBe(10)
 })
 
 test('the examples print what the manual shows', async () => {

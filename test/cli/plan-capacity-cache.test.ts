@@ -30,7 +30,8 @@ describe('a plan with eviction', () => {
 
   it('bounds memory, disk and rebuilds by the budget', async () => {
     // Each of three nodes has every item, at 32 + 1.1 × 1000 + 8 = 1140 bytes.
-    const options = '--items 10M --key-size 0 --value-size 1000 --max-bytes 1GiB --nodes 3 --expire-after 1h'
+    const options =
+      '--items 10M --key-size 0 --value-size 1000 --max-bytes 1GiB --nodes 3 --expire-after 1h --reads 100 --writes 100'
     const { plan, loss } = await printed(options)
     expect(plan.eviction).toMatchObject({ budgetBytes: GIB, fitItems: Math.floor(GIB / 1140) })
     expect(plan.load.diskBytes).toBeLessThan(3 * GIB)
@@ -87,10 +88,10 @@ describe('a plan with a hot key', () => {
   })
 
   it('does not spread the writes of one key over more nodes', async () => {
-    const writes = '--items 1000 --value-size 100 --reads 0 --writes 2000 --peak 1 --hot-writes 100%'
+    const writes = '--items 1000 --value-size 100 --reads 0 --writes 1000 --peak 1 --hot-writes 100%'
     const [small, large] = [await planOf(`${writes} --nodes 3`), await planOf(`${writes} --nodes 30`)]
     expect(large.load.cores).toBe(small.load.cores)
-    expect((await run(writes)).stdout).toContain('2,000 per second, all on the same 3 nodes')
+    expect((await run(writes)).stdout).toContain('1,000 per second, all on the same 3 nodes')
     const { status, stderr } = await run(`${writes} --writes 50k`)
     expect(status).toBe(1)
     expect(stderr).toMatch(/50,000 writes per second all reach the same 3 replicas.*Split the key/)

@@ -1,4 +1,4 @@
-// Starts a cluster of three durable nodes for a benchmark, and configures its bucket.
+// Starts a cluster of three durable nodes for a benchmark, and configures a bucket.
 
 import { Cluster, type ClusterOptions } from '../../torture/cluster.ts'
 import { until } from '../../torture/waiting.ts'
@@ -7,9 +7,9 @@ import type { Session } from './session.ts'
 
 const CONFIGURED_WITHIN_MS = 60_000
 /** A busy machine must not cause failovers. */
-const ARGS = ['--failure-timeout-ms', '60000', '--resp-databases', `0=${BUCKET}`]
+const ARGS = ['--failure-timeout-ms', '60000']
 
-/** With `opensResp`, the nodes serve the bucket as database 0 of the Redis protocol too. */
+/** With `opensResp`, the nodes serve the Redis protocol too. */
 export async function startCluster(session: Session, options: ClusterOptions, opensResp = false): Promise<Cluster> {
   const cluster = await Cluster.prepare({ nodes: 3, ...options, args: [...ARGS, ...(options.args ?? [])] })
   session.onEnd(() => cluster.stop())
@@ -20,12 +20,17 @@ export async function startCluster(session: Session, options: ClusterOptions, op
 }
 
 /** Each node is told, so that none gets a request before it knows the bucket. */
-export async function configure(cluster: Cluster, settings: object, headers: object = {}): Promise<void> {
+export async function configure(
+  cluster: Cluster,
+  settings: object,
+  bucket: string = BUCKET,
+  headers: object = {},
+): Promise<void> {
   const request = { headers: { 'content-type': 'application/json', ...headers }, body: JSON.stringify(settings) }
   for (const { url } of cluster.nodes) {
     let refusal = ''
     const isConfigured = async (): Promise<boolean> => {
-      const { status, body } = await cluster.http.call(url, 'PUT', `/v1/buckets/${BUCKET}`, request)
+      const { status, body } = await cluster.http.call(url, 'PUT', `/v1/buckets/${bucket}`, request)
       refusal = body.toString()
       return status < 300
     }

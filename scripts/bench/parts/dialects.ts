@@ -24,6 +24,8 @@ export const ABSENT = -1
 export interface Dialect {
   /** The maximum size of an encoded task. */
   readonly bytesMax: number
+  /** A request that each connection begins with. */
+  readonly greeting?: string
   /** Encodes the task at offset `at` and returns the end offset. */
   write(target: Buffer, at: number, task: Task): number
   reader(onAnswer: OnAnswer): AnswerReader
@@ -33,6 +35,8 @@ export interface Dialect {
 export interface HttpStyle {
   /** What an overwrite sends as `Quorate-Context`: the context from the key's last PUT, `latest`, or nothing. */
   readonly context: 'carried' | 'latest' | 'none'
+  /** By default, `BUCKET`. */
+  readonly bucket?: string
   /** What every receipt must report; by default, anything. */
   readonly guarantee?: string
   /** Complete header lines for every request. */
@@ -59,9 +63,9 @@ export class HttpDialect implements Dialect {
   }
 
   write(target: Buffer, at: number, { kind, index, version, ttlSeconds, creates }: Task): number {
-    const { context, headers = '', hasIdempotencyKeys } = this.#style
+    const { context, bucket = BUCKET, headers = '', hasIdempotencyKeys } = this.#style
     const path = kind === 'list' ? '' : `/${keyOf(index)}${kind === 'increment' ? '/increment' : ''}`
-    let head = `${METHODS[kind]} /v1/kv/${BUCKET}${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}`
+    let head = `${METHODS[kind]} /v1/kv/${bucket}${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}`
     if (hasIdempotencyKeys) head += `Idempotency-Key: ${randomUUID()}\r\n`
     if (kind === 'increment') head += 'Content-Length: 0\r\n'
     if (kind !== 'put') return at + target.write(`${head}\r\n`, at, 'latin1')
@@ -99,21 +103,40 @@ export class HttpDialect implements Dialect {
   }
 }
 
+const commandHead = (words: number, verb: string): Buffer =>
+  Buffer.from(`*${words}\r\n$3\r\n${verb}\r\n$${KEY_BYTES}\r\n`)
+const [GET, DEL, SET, SET_EX] = [
+  commandHead(2, 'GET'),
+  commandHead(2, 'DEL'),
+  commandHead(3, 'SET'),
+  commandHead(5, 'SET'),
+]
+const VALUE_HEAD = Buffer.from(`\r\n$${VALUE_BYTES}\r\n`)
+const LINE_END = Buffer.from('\r\n')
+
+/** For a few bytes, a loop is several times cheaper than `Buffer.write`. The load generator shares the servers' cores. */
+function append(target: Buffer, at: number, bytes: Buffer): number {
+  for (let i = 0; i < bytes.length; i++) target[at + i] = bytes[i] as number
+  return at + bytes.length
+}
+
 export class RedisDialect implements Dialect {
   readonly bytesMax: number = 64 + KEY_BYTES + VALUE_BYTES
+  readonly greeting?: string
+
+  constructor(database?: number) {
+    if (database !== undefined) this.greeting = `*2\r\n$6\r\nSELECT\r\n$${String(database).length}\r\n${database}\r\n`
+  }
 
   write(target: Buffer, at: number, { kind, index, version, ttlSeconds }: Task): number {
-    const words = kind === 'put' ? (ttlSeconds === null ? 3 : 5) : 2
-    const verb = kind === 'put' ? 'SET' : kind === 'get' ? 'GET' : 'DEL'
-    let end = at + target.write(`*${words}\r\n$3\r\n${verb}\r\n$${KEY_BYTES}\r\n`, at, 'latin1')
-    writeKey(target, end, index)
-    end += KEY_BYTES
-    if (kind !== 'put') return end + target.write('\r\n', end, 'latin1')
-    end += target.write(`\r\n$${VALUE_BYTES}\r\n`, end, 'latin1')
-    writeValue(target, end, index, version)
-    end += VALUE_BYTES
-    const ttl = ttlSeconds === null ? '' : `$2\r\nEX\r\n$${String(ttlSeconds).length}\r\n${ttlSeconds}\r\n`
-    return end + target.write(`\r\n${ttl}`, end, 'latin1')
+    const keyAt = append(target, at, kind === 'get' ? GET : kind !== 'put' ? DEL : ttlSeconds === null ? SET : SET_EX)
+    writeKey(target, keyAt, index)
+    if (kind !== 'put') return append(target, keyAt + KEY_BYTES, LINE_END)
+    const valueAt = append(target, keyAt + KEY_BYTES, VALUE_HEAD)
+    writeValue(target, valueAt, index, version)
+    const end = append(target, valueAt + VALUE_BYTES, LINE_END)
+    if (ttlSeconds === null) return end
+    return end + target.write(`$2\r\nEX\r\n$${String(ttlSeconds).length}\r\n${ttlSeconds}\r\n`, end, 'latin1')
   }
 
   reader(onAnswer: OnAnswer): AnswerReader {

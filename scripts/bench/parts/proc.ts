@@ -52,7 +52,7 @@ export interface Rest extends Resident {
 
 /** The sampling window, which must be longer than the ten-second interval of a node's background tasks. */
 const QUIET_SECONDS = 12
-/** The minimum wait. A node collects garbage after 15 idle seconds, and the sampling window must start after that. */
+/** The minimum wait, in which V8 may shrink the heap of an idle process. */
 const SETTLED_SECONDS = 30
 const CPU_SHARE_MAX = 0.1
 const RSS_CHANGE_MAX = 0.005

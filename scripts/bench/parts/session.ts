@@ -48,10 +48,16 @@ function sessionOf(stops: Stop[]): Session {
       stops.push(() => rmSync(made, { recursive: true, force: true }))
       return made
     },
-    scoped(work) {
+    async scoped(work) {
       const own: Stop[] = []
-      stops.push(() => endAll(own))
-      return work(sessionOf(own)).finally(() => endAll(own))
+      let ending: Promise<void> | null = null
+      const end = (): Promise<void> => (ending ??= endAll(own))
+      stops.push(end)
+      try {
+        return await work(sessionOf(own))
+      } finally {
+        await end()
+      }
     },
   }
 }

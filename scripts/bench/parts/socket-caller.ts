@@ -53,7 +53,14 @@ class SocketCaller implements Caller {
 
   #connect(): Socket {
     const socket = connect({ host: '127.0.0.1', port: this.#port, noDelay: true })
+    let { greeting } = this.#dialect
+    if (greeting !== undefined) socket.write(greeting)
     const reader = this.#dialect.reader((status, bytes, from, to, headAt) => {
+      if (greeting !== undefined) {
+        if (bytes.toString('latin1', from, to) !== 'OK') throw new Error(bytes.toString('latin1', headAt, to))
+        greeting = undefined
+        return
+      }
       const task = this.#tasks[this.#failures.length]
       if (task === undefined) throw new Error('the server sent a response without a request')
       const isRight = this.#dialect.isRight(task, status, bytes, from, to, headAt)

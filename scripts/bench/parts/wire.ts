@@ -64,6 +64,9 @@ export class HttpReader extends Reader {
 /** RESP reply types, which take the place of an HTTP status. */
 export const RESP = { ok: 1, error: 2, integer: 3, bulk: 4, nil: 5 } as const
 
+const CARRIAGE_RETURN = 0x0d
+const MINUS = 0x2d
+
 export class RespReader extends Reader {
   readonly #onAnswer: OnAnswer
 
@@ -73,12 +76,14 @@ export class RespReader extends Reader {
   }
 
   protected override next(all: Buffer, at: number): number {
-    const end = all.indexOf('\r\n', at, 'latin1')
-    if (end < 0) return -1
+    // The lines are so short that a loop is cheaper than a call of `indexOf`.
+    let end = at
+    while (end < all.length && all[end] !== CARRIAGE_RETURN) end++
+    if (end + 2 > all.length) return -1
     const type = String.fromCharCode(all[at] as number)
     const lineEnd = end + 2
     if (type === '$') {
-      const length = Number(all.toString('latin1', at + 1, end))
+      const length = all[at + 1] === MINUS ? -1 : digits(all, at + 1, end)
       if (length < 0) this.#onAnswer(RESP.nil, all, lineEnd, lineEnd, at)
       else {
         if (lineEnd + length + 2 > all.length) return -1

@@ -1,7 +1,8 @@
 // Measures one operation on several stores, which take turns, so that a slow period of the machine affects them alike.
 //
-// A write causes work after its reply: the third replica, rewrites, checkpoints and anti-entropy. A store's CPU time is
-// therefore counted without gaps, from its first round until it is quiet after its last, also while the others run.
+// A cost is the median over the rounds, which leaves out work that comes in bursts: checkpoints, and the passes of
+// anti-entropy and tombstone GC. A second figure has all CPU time from the first round until the store is quiet after the
+// last, including its pauses. It shows work that was merely put off, if that time covers a whole period of those passes.
 
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -18,17 +19,20 @@ export interface Schedule {
   readonly rounds: number
   /** The length of a round. */
   readonly seconds: number
-  readonly warmUpSeconds: number
+  /** V8 optimizes a function by the number of its calls, so the warm-up is counted in operations. */
+  readonly warmUpOperations: number
 }
 
 /** Costs are those of all server processes for one operation that succeeded. NaN stands for a cost that is not known. */
 export interface Figures {
   readonly cpuMicroseconds: number
+  readonly cpuMicrosecondsByRound: readonly number[]
+  /** The mean with all background work. The other costs, and the latency, are medians over the rounds. */
+  readonly totalCpuMicroseconds: number
   readonly heapBytes: number
   readonly clientBytes: number
   readonly peerBytes: number
   readonly perSecond: number
-  /** The median over the rounds. */
   readonly p99Ms: number
   /** Includes the warm-up. */
   readonly failed: number
@@ -39,33 +43,39 @@ export interface Figures {
 const QUIET_SHARE = 0.15
 const QUIET_POLL_MS = 250
 const QUIET_POLLS_MAX = 20
+/** Ends the warm-up of a slow operation. */
+const WARM_UP_SECONDS_MAX = 8
 const PROFILE_LINES = 40
 
 export async function measure(
   stores: readonly Store[],
   operation: Operation,
   isPaced: boolean,
-  { rounds, seconds, warmUpSeconds }: Schedule,
+  { rounds, seconds, warmUpOperations }: Schedule,
 ): Promise<Figures[]> {
-  const entries = []
-  for (const store of stores) {
-    const warmUp = [await store.run(operation, warmUpSeconds)]
-    if (isPaced) warmUp.push(await store.run(operation, seconds))
-    entries.push({ store, warmUp, rate: isPaced ? rateOf(warmUp.slice(1)) / 2 : undefined, runs: [] as RunResult[] })
+  const entries = stores.map((store) => ({ store, warmUp: [] as RunResult[], runs: [] as Round[] }))
+  for (let second = 0; second < WARM_UP_SECONDS_MAX; second++) {
+    for (const { store, warmUp } of entries)
+      if (second === 0 || store.served(operation) < warmUpOperations) warmUp.push(await store.run(operation, 1))
   }
   await Promise.all(stores.map(untilQuiet))
-  const before = await Promise.all(stores.map(countersOf))
-  for (let round = 0; round < rounds; round++)
-    for (const { store, rate, runs } of entries) runs.push(await store.run(operation, seconds, rate))
+  const cpuBefore = stores.map(({ pids }) => cpuSeconds(pids))
+  for (let round = 0; round < rounds; round++) {
+    for (const { store, warmUp, runs } of entries) {
+      const ratePerSecond = isPaced ? rateOf(warmUp.slice(-1)) / 2 : undefined
+      runs.push(await roundOf(store, () => store.run(operation, seconds, ratePerSecond)))
+    }
+  }
   await Promise.all(stores.map(untilQuiet))
-  const after = await Promise.all(stores.map(countersOf))
 
-  return entries.map(({ warmUp, runs }, at) => {
-    const each = (counter: keyof Counters): number =>
-      ((after[at] as Counters)[counter] - (before[at] as Counters)[counter]) / sumOf(runs, 'operations')
+  return entries.map(({ store, warmUp, runs }, at) => {
+    const each = (cost: Exclude<keyof Round, keyof RunResult>): number =>
+      median(runs.map((run) => run[cost] / run.operations))
     const all = [...warmUp, ...runs]
     return {
       cpuMicroseconds: each('cpuSeconds') * 1e6,
+      cpuMicrosecondsByRound: runs.map((run) => (run.cpuSeconds * 1e6) / run.operations),
+      totalCpuMicroseconds: ((cpuSeconds(store.pids) - (cpuBefore[at] ?? 0)) * 1e6) / sumOf(runs, 'operations'),
       heapBytes: each('heapBytes'),
       clientBytes: each('clientBytes'),
       peerBytes: each('peerBytes'),
@@ -94,13 +104,24 @@ export async function profile(store: Store, operation: Operation, seconds: numbe
   return summaries
 }
 
-type Counters = Readonly<Record<'cpuSeconds' | 'heapBytes' | 'clientBytes' | 'peerBytes', number>>
+type Round = RunResult & Readonly<Record<'cpuSeconds' | 'heapBytes' | 'clientBytes' | 'peerBytes', number>>
 
-async function countersOf(store: Store): Promise<Counters> {
-  const peerBytes = await store.peerBytes()
-  const heaps = await Promise.all(store.nodes.map(async (node) => Number(await node.ask({}))))
-  const heapBytes = heaps.length === 0 ? Number.NaN : heaps.reduce((sum, bytes) => sum + bytes)
-  return { cpuSeconds: cpuSeconds(store.pids), heapBytes, clientBytes: store.clientBytes(), peerBytes }
+/** The readings are nested so that none includes the cost of taking another. */
+async function roundOf(store: Store, run: () => Promise<RunResult>): Promise<Round> {
+  const [peer, heap, client] = [await store.peerBytes(), await heapBytesOf(store), store.clientBytes()]
+  const cpu = cpuSeconds(store.pids)
+  return {
+    ...(await run()),
+    cpuSeconds: cpuSeconds(store.pids) - cpu,
+    clientBytes: store.clientBytes() - client,
+    heapBytes: (await heapBytesOf(store)) - heap,
+    peerBytes: (await store.peerBytes()) - peer,
+  }
+}
+
+async function heapBytesOf({ nodes }: Store): Promise<number> {
+  const allocated = await Promise.all(nodes.map(async (node) => Number(await node.ask({}))))
+  return nodes.length === 0 ? Number.NaN : allocated.reduce((sum, bytes) => sum + bytes)
 }
 
 async function untilQuiet({ pids }: Store): Promise<void> {

@@ -1,5 +1,5 @@
-// Three Quorate nodes of one source tree as a store under test. The tree's own client, command line and V8 flags are used
-// with its nodes, so that a release is measured as it was shipped.
+// Three Quorate nodes of one source tree as stores under test, with a bucket for each. The tree's own client, command
+// line and V8 flags are used with its nodes, so that a release is measured as it was shipped.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import type * as Client from '../../../src/client/index.ts'
 import type { Cluster } from '../../torture/cluster.ts'
 import { configure, startCluster } from '../parts/cluster.ts'
 import { runCommand, writeRecords } from '../parts/command.ts'
-import { BUCKET, HttpDialect, RedisDialect, type Task } from '../parts/dialects.ts'
+import { HttpDialect, RedisDialect, type Task } from '../parts/dialects.ts'
 import type { Caller } from '../parts/driver.ts'
 import { keyOf, VALUE_BYTES, valueOf } from '../parts/key-space.ts'
 import type { Session } from '../parts/session.ts'
@@ -20,24 +20,46 @@ import { loadedStore, type Store } from './store.ts'
 
 const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
 /** An import cannot be stopped on time, so a run has this many records for each of its seconds. */
-const IMPORTED_PER_SECOND = 20_000
+const IMPORTED_PER_SECOND = 10_000
+/** More than there are scenarios. Each of them gets the next bucket, which is also the Redis database of that number. */
+const BUCKETS = Array.from({ length: 64 }, (_, database) => `bench-${database}`)
+const DATABASES = ['--resp-databases', BUCKETS.map((name, database) => `${database}=${name}`).join()]
 
-export async function startQuorate(session: Session, scenario: Scenario, root: string): Promise<Store> {
+/** Adds a scenario's bucket to running nodes, and loads it. The session is that of the scenario's clients. */
+export type OpenStore = (session: Session, scenario: Scenario) => Promise<Store>
+
+/** A scenario's bucket and the way to it. */
+interface Target {
+  readonly cluster: Cluster
+  readonly bucket: string
+  readonly token: string | null
+}
+
+export async function startQuorate(
+  session: Session,
+  root: string,
+  { args = [], hasToken }: Pick<Scenario, 'args' | 'hasToken'>,
+): Promise<OpenStore> {
   const { serverFlags } = await importFrom<typeof Runtime>(root, 'src/cli/runtime.ts')
-  const token = scenario.hasToken ? newToken() : null
-  const args = [...(scenario.args ?? []), ...(token === null ? [] : ['--auth-file', authFileOf(session, token)])]
-  const options = { args, main: join(root, 'src/main.ts'), runtimeFlags: () => [...serverFlags({}), PROBE] }
-  const cluster = await startCluster(session, options, scenario.via === 'resp')
-  const headers = token === null ? {} : { authorization: `Bearer ${token}` }
-  await configure(cluster, scenario.bucket, headers)
-  const callers =
-    scenario.via === 'client'
-      ? await clientCallers(session, cluster, scenario, root)
-      : callersOf(cluster, scenario, token)
+  const token = hasToken ? newToken() : null
+  const auth = token === null ? [] : ['--auth-file', authFileOf(session, token)]
+  const options = { main: join(root, 'src/main.ts'), runtimeFlags: () => [...serverFlags({}), PROBE] }
+  const cluster = await startCluster(session, { ...options, args: [...args, ...auth, ...DATABASES] }, true)
   const pids = cluster.nodes.map(({ pid }) => pid ?? 0)
-  const store = { ...(await loadedStore(pids, callers, scenario)), nodes: cluster.nodes }
-  if (scenario.operations.includes('import')) return { ...store, run: importer(cluster), clientBytes: () => Number.NaN }
-  return { ...store, peerBytes: () => peerBytesOf(cluster, headers) }
+  const headers = token === null ? {} : { authorization: `Bearer ${token}` }
+  const served = new Map<string, number>()
+  // Database 0 is not used, because nodes reserve a mode for it.
+  let database = 0
+  return async (clients, scenario) => {
+    const target = { cluster, bucket: BUCKETS[++database] as string, token }
+    await configure(cluster, scenario.bucket, target.bucket, headers)
+    const callers =
+      scenario.via === 'client' ? await clientCallers(clients, target, scenario, root) : callersOf(target, scenario)
+    const store = { ...(await loadedStore(pids, callers, scenario, served)), nodes: cluster.nodes }
+    if (!scenario.operations.includes('import')) return { ...store, peerBytes: () => peerBytesOf(cluster, headers) }
+    // One import has enough records to warm the nodes up.
+    return { ...store, run: importer(target), served: () => Infinity, clientBytes: () => Number.NaN }
+  }
 }
 
 function importFrom<Module>(root: string, path: string): Promise<Module> {
@@ -50,29 +72,28 @@ function authFileOf(session: Session, token: string): string {
   return file
 }
 
-function callersOf(cluster: Cluster, scenario: Scenario, token: string | null): Caller[] {
-  const { via, bucket, isSpread, hasIdempotencyKeys = false, valueBytes = VALUE_BYTES } = scenario
+function callersOf({ cluster, bucket, token }: Target, scenario: Scenario): Caller[] {
+  const { via, bucket: settings, isSpread, hasIdempotencyKeys = false, valueBytes = VALUE_BYTES } = scenario
   const nodes = isSpread ? cluster.nodes : [cluster.node(0)]
   const ports = nodes.map((node) => (via === 'resp' ? node.respPort : node.plan.clientPort))
   const http = new HttpDialect({
-    context: bucket.conflict === 'siblings' ? 'carried' : 'none',
+    context: settings.conflict === 'siblings' ? 'carried' : 'none',
     // A read at R=1 is not strict.
-    ...(bucket['r'] === undefined && { guarantee: bucket.conflict === 'atomic' ? 'linearizable' : 'strict' }),
+    ...(settings['r'] === undefined && { guarantee: settings.conflict === 'atomic' ? 'linearizable' : 'strict' }),
     headers: token === null ? '' : `Authorization: Bearer ${token}\r\n`,
-    hasIdempotencyKeys,
-    valueBytes,
+    ...{ bucket, hasIdempotencyKeys, valueBytes },
   })
   const pace = { connections: scenario.callers, depth: scenario.depth }
-  return socketCallers(ports, via === 'resp' ? new RedisDialect() : http, pace)
+  return socketCallers(ports, via === 'resp' ? new RedisDialect(BUCKETS.indexOf(bucket)) : http, pace)
 }
 
 /** All callers share one client, which batches their calls. */
-async function clientCallers(session: Session, cluster: Cluster, scenario: Scenario, root: string): Promise<Caller[]> {
+async function clientCallers(session: Session, target: Target, scenario: Scenario, root: string): Promise<Caller[]> {
   const { connect } = await importFrom<typeof Client>(root, 'src/client/index.ts')
-  const urls = cluster.nodes.map(({ url }) => url)
+  const urls = target.cluster.nodes.map(({ url }) => url)
   const db = await connect(urls, { timeout: '30s' })
   session.onEnd(() => db.close())
-  const bucket = db.bucket(BUCKET, { codec: 'bytes' })
+  const bucket = db.bucket(target.bucket, { codec: 'bytes' })
   const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
     const [key, value] = [keyOf(index), valueOf(index, version)]
     if (kind === 'put') return (await bucket.set(key, value)).siblings === 1 ? null : 'the key has siblings'
@@ -81,14 +102,14 @@ async function clientCallers(session: Session, cluster: Cluster, scenario: Scena
   return Array<Caller>(scenario.callers).fill({ depth: 1, call: (tasks) => Promise.all(tasks.map(failureOf)) })
 }
 
-function importer(cluster: Cluster): Store['run'] {
+function importer({ cluster, bucket }: Target): Store['run'] {
   const file = join(cluster.folder, 'records')
   let imported = 0
   return async (_operation, seconds) => {
     const count = seconds * IMPORTED_PER_SECOND
     writeRecords(file, imported, count)
     imported += count
-    const { summary } = await runCommand(cluster.node(0), 'import', file, '--bucket', BUCKET)
+    const { summary } = await runCommand(cluster.node(0), 'import', file, '--bucket', bucket)
     const { created: operations = 0, seconds: taken = Number.NaN } = summary
     const firstFailure = operations === count ? null : JSON.stringify(summary)
     return { operations, failed: count - operations, firstFailure, seconds: taken, p99Ms: Number.NaN }

@@ -1,4 +1,4 @@
-// What the requests benchmark measures. A scenario is a set of servers with their data and clients. Each of its
+// What the requests benchmark measures. A scenario is a bucket with its keys and its clients. Each of its
 // operations is a row, named `<scenario>-<operation>`.
 
 import type { Task } from '../parts/dialects.ts'
@@ -26,7 +26,9 @@ export interface Scenario {
   readonly valueBytes?: number
   readonly hasIdempotencyKeys?: boolean
   readonly hasToken?: boolean
-  /** Further arguments for the servers. */
+  /** Whether it needs nodes that hold no other keys. */
+  readonly isAlone?: boolean
+  /** Further arguments for the servers. Like a token, they apply to Quorate only in a scenario with a control. */
   readonly args?: readonly string[]
   /** What the scenario is compared with, in place of a release: the working tree without the feature under test. */
   readonly control?: Scenario
@@ -51,32 +53,34 @@ function scenario(name: string, title: string, template: Template, changes: Part
 const resp = scenario('resp', 'RESP × 16, `lww`', RESP)
 const http = scenario('http', 'HTTP, `siblings`', HTTP)
 
+/** Scenarios with servers of their own come last, because a release's shared nodes can be slow after a pause. */
 export const GROUPS: Readonly<Record<string, readonly Scenario[]>> = {
   paths: [
     resp,
     scenario('resp-ttl', 'RESP × 16, `lww`, with a TTL', RESP, { ttlSeconds: 3600 }),
     scenario('resp-cache', 'RESP × 16, cache', RESP, { bucket: { preset: 'cache' } }),
-    scenario('resp-spread', 'RESP × 16, `lww`, all nodes', RESP, { operations: ['put'], isSpread: true }),
     scenario('resp-atomic', 'RESP × 16, `atomic`', RESP, { bucket: ATOMIC }),
     scenario('http-lww', 'HTTP, `lww`', HTTP, { bucket: LWW }),
     http,
     scenario('client-lww', 'Client, `lww`', CLIENT, { bucket: LWW }),
     scenario('client', 'Client, `siblings`', CLIENT),
-  ],
-  features: [
-    scenario('latency', 'HTTP, `siblings`, at half the peak rate', HTTP, { isPaced: true }),
-    scenario('encrypted', 'HTTP, `siblings`, encrypted peer links', HTTP, { args: ENCRYPTED, control: http }),
-    scenario('token', 'HTTP, `siblings`, with a token', HTTP, { operations: ['get'], hasToken: true, control: http }),
-    scenario('counter', 'HTTP, `atomic`, one key', COUNTER),
-    scenario('counter-once', 'HTTP, `atomic`, one key, idempotency keys', COUNTER, { hasIdempotencyKeys: true }),
-    scenario('empty', 'HTTP, empty bucket', HTTP, { operations: ['list'], keys: 0, callers: 1 }),
-    scenario('command', 'Command line', HTTP, { operations: ['import'], keys: 0 }),
+    // It comes last, because its writes cause the most work later.
+    scenario('resp-spread', 'RESP × 16, `lww`, all nodes', RESP, { operations: ['put'], isSpread: true }),
   ],
   planner: [
     scenario('spread', 'HTTP, `siblings`, all nodes', SPREAD),
     scenario('large', 'HTTP, `siblings`, all nodes, 8 KiB values', SPREAD, { valueBytes: 8192, keys: 2000 }),
     scenario('hot', 'HTTP, one key', HOT),
     scenario('hot-cached', 'HTTP, one key, R=1, local cache', HOT, { bucket: { ...LWW, r: 1, localCacheMs: 100 } }),
+  ],
+  features: [
+    scenario('latency', 'HTTP, `siblings`, at half the peak rate', HTTP, { isPaced: true }),
+    scenario('counter', 'HTTP, `atomic`, one key', COUNTER),
+    scenario('counter-once', 'HTTP, `atomic`, one key, idempotency keys', COUNTER, { hasIdempotencyKeys: true }),
+    scenario('command', 'Command line', HTTP, { operations: ['import'], keys: 0 }),
+    scenario('empty', 'HTTP, empty bucket', HTTP, { operations: ['list'], keys: 0, callers: 1, isAlone: true }),
+    scenario('encrypted', 'HTTP, `siblings`, encrypted peer links', HTTP, { args: ENCRYPTED, control: http }),
+    scenario('token', 'HTTP, `siblings`, with a token', HTTP, { operations: ['get'], hasToken: true, control: http }),
   ],
   others: [
     scenario('etcd', 'etcd, gRPC', SPREAD, { via: 'etcd' }),
