@@ -1,10 +1,11 @@
 // The JSON that `quorate plan-capacity --json` prints. Its field names are public, so each one is written out here:
 // renaming a property of the planner must not change the output.
 
-import type { Loss, Span } from '../capacity/loss.ts'
+import type { Loss } from '../capacity/loss.ts'
 import type { NodeLoad } from '../capacity/machine.ts'
 import type { Cost, CostModel, RequestCost } from '../capacity/measured.ts'
 import type { Plan, CapacityQuery } from '../capacity/plan.ts'
+import { pick } from '../core/pick.ts'
 
 type Json = Record<string, unknown>
 
@@ -12,32 +13,15 @@ export function questionJson(query: CapacityQuery): Json {
   const { useCase, machine, safety, eviction, hotKey } = query
   return {
     useCase: {
-      items: useCase.items,
-      keyBytes: useCase.keyBytes,
-      valueBytes: useCase.valueBytes,
-      writesPerSecond: useCase.writesPerSecond,
-      readsPerSecond: useCase.readsPerSecond,
-      createsPerSecond: useCase.createsPerSecond,
-      peakFactor: useCase.peakFactor,
-      lifetimeSeconds: useCase.lifetimeSeconds,
-      monthlyGrowth: useCase.monthlyGrowth,
+      ...pick(useCase, 'items', 'keyBytes', 'valueBytes', 'writesPerSecond', 'readsPerSecond', 'createsPerSecond'),
+      ...pick(useCase, 'peakFactor', 'lifetimeSeconds', 'monthlyGrowth'),
     },
-    machine: {
-      memoryBytes: machine.memoryBytes,
-      diskBytes: machine.diskBytes,
-      networkBytesPerSecond: machine.networkBytesPerSecond,
-    },
-    months: query.months,
-    zones: query.zones,
-    copies: query.copies,
-    nodes: query.nodes,
-    safety: { loseNodes: safety.loseNodes, loseZones: safety.loseZones, r: safety.r, w: safety.w },
-    isDurable: query.isDurable,
-    awaySeconds: query.awaySeconds,
-    eviction: eviction ? { maxBytes: eviction.maxBytes, fitShareMin: eviction.fitShareMin } : null,
-    hotKey: hotKey
-      ? { readShare: hotKey.readShare, writeShare: hotKey.writeShare, localCacheMs: hotKey.localCacheMs }
-      : null,
+    machine: pick(machine, 'memoryBytes', 'diskBytes', 'networkBytesPerSecond'),
+    ...pick(query, 'months', 'zones', 'copies', 'nodes'),
+    safety: pick(safety, 'loseNodes', 'loseZones', 'r', 'w'),
+    ...pick(query, 'isDurable', 'awaySeconds'),
+    eviction: eviction ? pick(eviction, 'maxBytes', 'fitShareMin') : null,
+    hotKey: hotKey ? pick(hotKey, 'readShare', 'writeShare', 'localCacheMs') : null,
     figures: costModelJson(query.costModel),
   }
 }
@@ -45,48 +29,26 @@ export function questionJson(query: CapacityQuery): Json {
 export function planJson(plan: Plan): Json {
   const { fleet, demand, cache, hotKey } = plan
   return {
-    fleet: { nodes: fleet.nodes, zones: fleet.zones, copies: fleet.copies },
-    demand: {
-      items: demand.items,
-      itemBytes: demand.itemBytes,
-      writesPerSecond: demand.writesPerSecond,
-      readsPerSecond: demand.readsPerSecond,
-      expiriesPerSecond: demand.expiriesPerSecond,
-    },
+    fleet: pick(fleet, 'nodes', 'zones', 'copies'),
+    demand: pick(demand, 'items', 'itemBytes', 'writesPerSecond', 'readsPerSecond', 'expiriesPerSecond'),
     load: loadJson(plan.load),
     limits: loadJson(plan.limits),
-    tightest: plan.tightest,
-    fits: plan.fits,
-    keepsQuorums: plan.keepsQuorums,
-    monthsLeft: plan.monthsLeft,
-    eviction: cache && {
-      budgetBytes: cache.budgetBytes,
-      allItemsBytes: cache.allItemsBytes,
-      fitShare: cache.share,
-      fitItems: cache.items,
-    },
+    ...pick(plan, 'tightest', 'fits', 'keepsQuorums', 'monthsLeft'),
+    eviction: cache && { ...pick(cache, 'budgetBytes', 'allItemsBytes'), fitShare: cache.share, fitItems: cache.items },
     hotKey: hotKey && {
-      readsPerSecond: hotKey.readsPerSecond,
-      writesPerSecond: hotKey.writesPerSecond,
-      replicaReadsPerSecond: {
-        unshared: hotKey.replicaReads.unshared,
-        coalesced: hotKey.replicaReads.coalesced,
-        cached: hotKey.replicaReads.cached,
-      },
+      ...pick(hotKey, 'readsPerSecond', 'writesPerSecond'),
+      replicaReadsPerSecond: pick(hotKey.replicaReads, 'unshared', 'coalesced', 'cached'),
     },
   }
 }
 
 export function lossJson(loss: Loss): Json {
-  const span = ({ calm, busy }: Span): Json => ({ calm, busy })
   return {
-    hintSeconds: loss.hintSeconds,
-    restartSeconds: loss.restartSeconds,
+    ...pick(loss, 'hintSeconds', 'restartSeconds'),
     refillBytes: loss.rebuildBytes,
-    refillSeconds: span(loss.rebuildSeconds),
-    spareNodes: loss.spareNodes,
-    removedShare: loss.removedShare,
-    removedSeconds: span(loss.removedSeconds),
+    refillSeconds: pick(loss.rebuildSeconds, 'calm', 'busy'),
+    ...pick(loss, 'spareNodes', 'removedShare'),
+    removedSeconds: pick(loss.removedSeconds, 'calm', 'busy'),
     expiredSeconds: loss.expiredSeconds,
   }
 }

@@ -79,53 +79,40 @@ const KEY_BYTES_MAX = 1024
 const LOCAL_CACHE_SECONDS_MAX = 60
 
 export function addCapacityFlags(command: Command): Command {
-  const option = (flags: string, description: string, parse: (text: string) => unknown, value?: unknown): void => {
-    command.addOption(new Option(flags, description).argParser(parse).default(value))
-  }
+  /** `shown` is how the help spells the default `value`. */
+  const option = (
+    flags: string,
+    help: string,
+    parse: (text: string) => unknown,
+    value?: unknown,
+    shown?: string,
+  ): void => void command.addOption(new Option(flags, help).argParser(parse).default(value, shown))
+  const choice = (flags: string, help: string, names: readonly string[], value?: string): void =>
+    void command.addOption(new Option(flags, help).choices(names).argParser(oneOf(names)).default(value))
   const usual = '(default: typical for the use case)'
-  command.addOption(
-    new Option('--use-case <name>', 'the workload, which sets the defaults of other options')
-      .choices(Object.keys(USE_CASES))
-      .argParser(oneOf(Object.keys(USE_CASES)))
-      .default('carts'),
-  )
+  choice('--use-case <name>', 'the workload, which sets the defaults of other options', Object.keys(USE_CASES), 'carts')
   option(
     '--items <count>',
     'items stored today, such as 3M (default for sessions and cache: creation rate times lifetime)',
     count,
   )
   option('--value-size <size>', `average value size, such as 8KB ${usual}`, size)
-  command.addOption(new Option('--key-size <size>', 'average key size').argParser(size).default(32))
+  option('--key-size <size>', 'average key size', size, 32)
   option('--writes <rate>', `average writes per second today ${usual}`, rate)
   option('--reads <rate>', `average reads per second today ${usual}`, rate)
   option('--creates <rate>', `writes per second that create an item ${usual}`, rate)
   option('--expire-after <time>', `time from its last write until an item expires, such as 30min ${usual}`, time)
-  command
-    .addOption(new Option('--peak <factor>', 'peak load, as a multiple of the average').argParser(factor).default(2))
-    .addOption(
-      new Option('--growth <percent>', 'monthly growth of data and traffic').argParser(percentage).default(0, '0%'),
-    )
-    .addOption(new Option('--months <count>', 'how many months the cluster must last').argParser(factor).default(12))
-    .addOption(new Option('--lose-nodes <count>', 'node failures to tolerate').argParser(integer(0, 7)).default(1))
-    .addOption(
-      new Option('--lose-zones <count>', 'zone failures to tolerate, as an alternative to node failures')
-        .argParser(integer(0, 7))
-        .default(0),
-    )
+  option('--peak <factor>', 'peak load, as a multiple of the average', factor, 2)
+  option('--growth <percent>', 'monthly growth of data and traffic', percentage, 0, '0%')
+  option('--months <count>', 'how many months the cluster must last', factor, 12)
+  option('--lose-nodes <count>', 'node failures to tolerate', integer(0, 7), 1)
+  option('--lose-zones <count>', 'zone failures to tolerate, as an alternative to node failures', integer(0, 7), 0)
   option('--zones <count>', 'number of zones (default: as many as needed)', integer(1, 100))
-  command.addOption(
-    new Option('--away <time>', 'time until a failed node is back, replaced or removed')
-      .argParser(time)
-      .default(3600, '1h'),
-  )
+  option('--away <time>', 'time until a failed node is back, replaced or removed', time, 3600, '1h')
   option('--n <count>', "copies of each item, the bucket's n (default: as many as needed)", integer(1, REPLICAS_MAX))
   option('--r <count>', `copies that answer a read: a number, one, quorum or all ${usual}`, level)
   option('--w <count>', `copies that acknowledge a write ${usual}`, level)
-  command.addOption(
-    new Option('--durability <kind>', `store values on disk, or in memory only ${usual}`)
-      .choices(DURABILITIES)
-      .argParser(oneOf(DURABILITIES)),
-  )
+  choice('--durability <kind>', `store values on disk, or in memory only ${usual}`, DURABILITIES)
   command.option('--eviction', 'the bucket evicts, so its budget bounds the memory instead of the number of items')
   option('--max-bytes <size>', "the bucket's maxBytes; implies --eviction (default: all memory of a node)", size)
   option(
@@ -141,14 +128,10 @@ export function addCapacityFlags(command: Command): Command {
     'check whether this many nodes suffice, and for how long (default: the fewest that suffice)',
     integer(1, NODES_MAX),
   )
+  option('--memory <size>', 'memory per node', size, 16 * 2 ** 30, '16GiB')
+  option('--disk <size>', 'disk space per node (default: as much as needed)', size)
+  option('--network <rate>', 'network bandwidth per node, in bits per second each way', bitRate, 1e9, '1Gbit')
   return command
-    .addOption(new Option('--memory <size>', 'memory per node').argParser(size).default(16 * 2 ** 30, '16GiB'))
-    .addOption(new Option('--disk <size>', 'disk space per node (default: as much as needed)').argParser(size))
-    .addOption(
-      new Option('--network <rate>', 'network bandwidth per node, in bits per second each way')
-        .argParser(bitRate)
-        .default(1e9, '1Gbit'),
-    )
 }
 
 /** A cache evicts, but unless the user asks for a budget, the plan is for a cluster in which it does not have to. */

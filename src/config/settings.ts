@@ -69,6 +69,11 @@ function switched(description: string): Type.TBoolean {
   return Type.Boolean({ kind: 'boolean', default: false, description, expected: 'true or false' })
 }
 
+function choice<Name extends string>(description: string, names: readonly Name[], value: Name): Type.TUnsafe<Name> {
+  const expected = `one of: ${names.join(', ')}`
+  return Type.Unsafe<Name>(Type.Enum([...names], { kind: 'enum', default: value, description, expected }))
+}
+
 const NAME = '^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$'
 const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", a letter or digit first'
 const ADDRESS_RULE = 'an address such as host, host:port, ::1 or [::1]:port'
@@ -208,22 +213,15 @@ function properties(): SettingsProperties {
         'secrets shared by the cluster, which also encrypt peer links: the first one signs, all of them verify',
       expected: 'at most 16 secrets of 1 to 1024 characters each, separated by commas',
     }),
-    secretRollout: Type.Unsafe<(typeof SECRET_ROLLOUTS)[number]>(
-      Type.Enum([...SECRET_ROLLOUTS], {
-        kind: 'enum',
-        default: 'off',
-        description: 'gives a running cluster its first secret: restart all nodes with accept, then send, then off',
-        expected: `one of: ${SECRET_ROLLOUTS.join(', ')}`,
-      }),
+    secretRollout: choice(
+      'gives a running cluster its first secret: restart all nodes with accept, then send, then off',
+      SECRET_ROLLOUTS,
+      'off',
     ),
-    peerEncryption: Type.Unsafe<(typeof PEER_ENCRYPTIONS)[number]>(
-      Type.Enum([...PEER_ENCRYPTIONS], {
-        kind: 'enum',
-        default: 'preferred',
-        description:
-          'with a secret: preferred also links in plain text with nodes that cannot encrypt, required does not',
-        expected: `one of: ${PEER_ENCRYPTIONS.join(', ')}`,
-      }),
+    peerEncryption: choice(
+      'with a secret: preferred also links in plain text with nodes that cannot encrypt, required does not',
+      PEER_ENCRYPTIONS,
+      'preferred',
     ),
     authFile: file('file of tokens from "quorate token create"; clients then need one; reloaded when it changes'),
     tlsCert: file('certificate chain in PEM form; clients then use HTTPS; reloaded when it changes'),
@@ -282,21 +280,11 @@ function properties(): SettingsProperties {
     clockBoundMs: duration('largest difference between clocks that is tolerated', 500, 1, 600_000),
     antiEntropyIntervalMs: duration('interval of anti-entropy syncs with other replicas', 10_000, 50, 86_400_000),
     drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
-    logLevel: Type.Unsafe<LogLevel>(
-      Type.Enum([...LOG_LEVELS], {
-        kind: 'enum',
-        default: 'info',
-        description: `lowest level that is logged: ${LOG_LEVELS.join(', ')}`,
-        expected: `one of: ${LOG_LEVELS.join(', ')}`,
-      }),
-    ),
-    logFormat: Type.Unsafe<LogFormat>(
-      Type.Enum([...LOG_FORMATS], {
-        kind: 'enum',
-        default: 'auto',
-        description: 'format of the log: json, text, or auto for text on a terminal and JSON elsewhere',
-        expected: `one of: ${LOG_FORMATS.join(', ')}`,
-      }),
+    logLevel: choice(`lowest level that is logged: ${LOG_LEVELS.join(', ')}`, LOG_LEVELS, 'info'),
+    logFormat: choice(
+      'format of the log: json, text, or auto for text on a terminal and JSON elsewhere',
+      LOG_FORMATS,
+      'auto',
     ),
     dev: switched('development mode: links can be cut on request; never in production'),
   }

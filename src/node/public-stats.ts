@@ -6,6 +6,7 @@ import type { HotKeyStats } from '../cache/hot-keys.ts'
 import type { LeaseStats } from '../cache/leases.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import type { BucketTable } from '../core/membership/bucket-settings.ts'
+import { pick } from '../core/pick.ts'
 import type { LinkCounters, Traffic } from '../link/counters.ts'
 import type { LinkStatus } from '../link/links.ts'
 import type { Evictor } from '../replica/eviction/evictor.ts'
@@ -104,9 +105,4 @@ function trafficJson(counters: LinkCounters): Json {
 
 function framesJson(byType: ReadonlyMap<string, Traffic>): Json {
   return Object.fromEntries([...byType].map(([type, traffic]) => [type, pick(traffic, 'frames', 'bytes')]))
-}
-
-/** The properties whose internal name is also their public one. If one is renamed, its use here does not compile. */
-function pick<Source>(source: Source, ...names: readonly (keyof Source & string)[]): Json {
-  return Object.fromEntries(names.map((name) => [name, source[name]]))
 }
