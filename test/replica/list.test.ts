@@ -40,7 +40,7 @@ async function replicaWith(bucket: string, keys: readonly string[]) {
     const memtable = storage.memtable as PackedMemtable
     for (let i = 0, added = 0; added < RECORDS_PER_TURN + 1000; i++)
       if (clusterView.ring.partitionIdOf('other', `f${i}`, 3) === ALL[0])
-        memtable.put(ALL[0]!, 'other', `f${i}`, Buffer.alloc(1), ++added)
+        memtable.put(ALL[0], 'other', `f${i}`, Buffer.alloc(1), ++added)
   }
   return { primary, list, partitionOf, crowd }
 }

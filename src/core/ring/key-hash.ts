@@ -43,11 +43,6 @@ export function keyHashOfBytes(bucket: string, key: Uint8Array): KeyHash {
   return hash64OfBytes(key, bucketSeed(bucket))
 }
 
-/** XXH64 of (bucket, key, text), for digests that are specific to one key. */
-export function keyedHash(bucket: string, key: string, text: string): Hash64 {
-  return hash64(text, seedOf(key, bucketSeed(bucket)))
-}
-
 /** Whether Q can be the number of partitions of a cluster: a power of two from 1 to `PARTITIONS_MAX`. */
 export function isPartitionCount(partitions: number): boolean {
   return Number.isInteger(partitions) && partitions >= 1 && partitions <= PARTITIONS_MAX && isPowerOfTwo(partitions)

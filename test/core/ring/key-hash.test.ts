@@ -1,14 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { compareHash64, hash64, hash64FromHex, hexOf } from '../../../src/core/hash64.ts'
-import {
-  isPartitionCount,
-  keyHash,
-  keyedHash,
-  leafOfHash,
-  partitionOfHash,
-  rangeOfLeaf,
-} from '../../../src/core/ring/key-hash.ts'
+import { isPartitionCount, keyHash, leafOfHash, partitionOfHash, rangeOfLeaf } from '../../../src/core/ring/key-hash.ts'
 
 const numberOf = (hash: { hi: number; lo: number }): bigint => (BigInt(hash.hi) << 32n) | BigInt(hash.lo)
 
@@ -22,8 +15,6 @@ describe('the hash of a key', () => {
 
   test('distinguishes where the bucket ends and the key begins', () => {
     expect(keyHash('a', 'bc')).not.toEqual(keyHash('ab', 'c'))
-    expect(keyedHash('a', 'b', 'c')).not.toEqual(keyedHash('a', 'bc', ''))
-    expect(keyedHash('a', 'b', 'c')).not.toEqual(keyHash('a', 'b'))
   })
 
   test('stays the same after the bucket seed cache overflows', () => {
