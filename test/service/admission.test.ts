@@ -132,7 +132,8 @@ test('many connections wait unread, and none is refused while all are served in 
   const { served, refused } = await model.closedLoop(5000, 6000)
   expect(served.length).toBeGreaterThan(0.9 * 30_000)
   expect(refused).toEqual([])
-  expect(model.admission.stats()).toMatchObject({ waiting: 0, pausedConnections: expect.toSatisfy((n) => n > 4000) })
+  expect(model.admission.stats()).toMatchObject({ waiting: 0 })
+  expect(model.admission.stats().pausedConnections).toBeGreaterThan(4000)
 })
 
 test('beyond that, refusals take a bounded share, every wait ends, and the others are served in time', async () => {
