@@ -54,7 +54,7 @@ async function waiting(count: number): Promise<void> {
 
 const statuses = (text: string): string[] => text.match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
 /** Each on a new connection, because a kept one would be paused until the test turns the loop. */
-const call = (path: string, init: RequestInit & { headers?: Record<string, string> } = {}): Promise<Response> =>
+const call = (path: string, init: Omit<RequestInit, 'headers'> & { headers?: object } = {}): Promise<Response> =>
   fetch(server.address + path, { ...init, headers: { ...init.headers, connection: 'close' } })
 const batch = (...keys: string[]): Promise<Response> => {
   const ops = keys.map((key) => ({ op: 'put', bucket: 'b', key, text: 'v' }))
