@@ -606,6 +606,12 @@ export const MUTANTS: readonly Mutant[] = [
         "effect: 'not-idempotent',",
         "effect: options.idempotencyKey === undefined ? 'not-idempotent' : 'idempotent',",
       ),
+      // The second primary would otherwise refuse the increment as one that was held up.
+      edit(
+        'data-types/increments.ts',
+        'askedAt >= PAUSE_MS_MIN',
+        "askedAt >= PAUSE_MS_MIN && answer.type !== 'failed'",
+      ),
     ],
   },
   {
