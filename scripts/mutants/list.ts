@@ -54,15 +54,11 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('replica/replica-service.ts', "durability === 'memory' && this.#isResyncing(partition)", 'false')],
   },
   {
-    name: 'bulk-read-ignores-disagreement',
+    name: 'opening-ignores-disagreement',
     guarantee: 'G9',
     edits: [
-      edit(
-        'coordinator/bulk-read.ts',
-        'else if (!same && !sameVersions(keyState ?? EMPTY_KEY_STATE, this.#first))',
-        'else if (false)',
-      ),
-      edit('coordinator/bulk-read.ts', ' || !sameVersions(keyState, this.#first)) return null', ') return null'),
+      edit('coordinator/read-opening.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
+      edit('coordinator/read-opening.ts', '!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'false'),
     ],
   },
   {
@@ -73,7 +69,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'local-cache-outlives-write',
     guarantee: 'G7',
-    edits: [edit('cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(options))', '')],
+    edits: [edit('cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(this, at)))', '')],
   },
   {
     name: 'all-reads-left-to-the-transfer',
@@ -454,7 +450,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'losing-write-not-reissued',
     guarantee: 'G16',
-    edits: [edit('coordinator/new-version.ts', 'if (!isLww || followsAll ||', 'if (true ||')],
+    edits: [edit('coordinator/new-version.ts', 'if (!isLww ||', 'if (true ||')],
   },
   {
     name: 'future-timestamp-always-refused',
@@ -584,7 +580,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'writes-follow-a-deletion',
     guarantee: 'G17',
-    edits: [edit('coordinator/bucket-finalization.ts', "'write' = 'write',", "'write' = 'read',")],
+    edits: [edit('coordinator/bucket-finalization.ts', "return this.method === 'get' ||", 'return true ||')],
   },
   {
     name: 'deleted-records-stay',

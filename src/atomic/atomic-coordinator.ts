@@ -2,6 +2,13 @@
 // the outcomes in `coordinator/operations.ts`. R, W, `sloppy` and contexts have no effect here.
 
 import { emptyResult } from '../coordinator/answers.ts'
+import type { Batch } from '../coordinator/batch.ts'
+import { type Call, optionsAt } from '../coordinator/calls.ts'
+import type { Item } from '../core/receiver.ts'
+import type { Opener } from '../coordinator/opening.ts'
+import { ReadOpener } from '../coordinator/read-opening.ts'
+import type { ReadingDeps } from '../coordinator/reading.ts'
+import { decodeRegister, type Value } from '../core/atomic/register.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -30,17 +37,12 @@ import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type Dot, formatDot, parseDot } from '../core/causality/dot.ts'
 import { hybridFromMs } from '../core/causality/hybrid-clock.ts'
 import { type Content, type IdempotencyToken, NO_META, type Version } from '../core/causality/version.ts'
-import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
-import type { Clock } from '../ports/clock.ts'
-import type { Random } from '../ports/random.ts'
+import { NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
 import type { Router } from './router.ts'
 
-export interface AtomicCoordinatorDeps {
-  readonly clusterView: () => ClusterView | null
+export interface AtomicCoordinatorDeps extends ReadingDeps {
   readonly notServing: () => string | null
-  readonly clock: Clock
-  readonly random: Random
   readonly pauses: Pauses
   readonly router: Router
   /** Called with the stored name before a write starts, which configures a bucket whose mode is only reserved. */
@@ -65,6 +67,37 @@ export class AtomicCoordinator {
     this.#deps = deps
   }
 
+  /** A majority of equal votes is a chosen proposal. Null if the call's reads need full rounds. */
+  openReads(call: Call<'get'>, batch: Batch): Opener<Item> | null {
+    const { options } = call
+    const plan = options.explain ? null : batch.plan(options)
+    if (plan === null || 'type' in plan) return null
+    const quorum = majorityOf(plan.n)
+    const receipt = receiptOf(plan, quorum, { replied: quorum, hinted: 0, durable: 0, guarantee: 'linearizable' })
+    return new ReadOpener(this.#deps, batch, plan, call, {
+      quorum,
+      ofVotes: true,
+      outcomeOf: ({ versions }, nowMs) => {
+        const bytes = versions[0]?.content?.bytes
+        const register = bytes && decodeRegister(bytes)
+        if (!register?.value) return { type: 'not-found', context: null, receipt }
+        const { value, revision } = register
+        if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return null
+        const etag = options.ignoresContext ? '' : etagOf(value)
+        return {
+          type: 'found',
+          versions: [versionOf(value, value.content)],
+          context: EMPTY_CONTEXT,
+          etag,
+          revision,
+          receipt,
+        }
+      },
+      inFull: (at) =>
+        this.get({ ...optionsAt(call, at), asksAll: true, timeoutMs: plan.deadlineAt - this.#deps.clock.monotonic() }),
+    })
+  }
+
   get(options: GetOptions): Promise<GetOutcome> {
     return this.#one(options, GET, (result, diagnostics) => {
       if (result.content === null) return { type: 'not-found', context: null, ...diagnostics }
@@ -76,18 +109,23 @@ export class AtomicCoordinator {
 
   put(options: PutOptions): Promise<PutOutcome> {
     const { content, precondition } = options
-    const step: Step = { ...GET, op: 'put', content, ...conditionOf(precondition), ...this.#expiryOf(options) }
-    return this.#one(options, step, (result, diagnostics) => ({
-      type: 'stored',
-      created: !result.existed,
-      context: EMPTY_CONTEXT,
-      version: dotOf(result.version),
-      siblings: 1,
-      etag: etagOf(result),
-      revision: result.revision,
-      ...(options.returnRepresentation === true && { representation: [versionOf(result, content)] }),
-      ...diagnostics,
-    }))
+    const { ttlMs, expiresAtMs } = this.#expiryOf(options)
+    const step: Step = { ...GET, op: 'put', content, ttlMs, expiresAtMs }
+    return this.#one(
+      options,
+      precondition ? { ...step, ...conditionOf(precondition) } : step,
+      (result, diagnostics) => ({
+        type: 'stored',
+        created: !result.existed,
+        context: EMPTY_CONTEXT,
+        version: dotOf(result.version),
+        siblings: 1,
+        etag: etagOf(result),
+        revision: result.revision,
+        ...(options.returnRepresentation === true && { representation: [versionOf(result, content)] }),
+        ...diagnostics,
+      }),
+    )
   }
 
   delete(options: DeleteOptions): Promise<DeleteOutcome> {
@@ -132,7 +170,7 @@ export class AtomicCoordinator {
     if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
     if (operation === 'write') this.#deps.claim(options.bucket)
     const held = (): number | null => heldSince(this.#deps.pauses, options)
-    const reply = await this.#deps.router.execute(plan.name, command, plan.deadlineAt, options.trace ?? null, held)
+    const reply = await this.#deps.router.execute(plan, command, held)
     const diagnostics = diagnosticsOf(plan, reply)
     const outcome = reply.mayApply ? 'unknown' : 'not-applied'
     switch (reply.verdict) {
@@ -181,11 +219,11 @@ function dotOf(revision: number): Dot {
   return { actor: ACTOR, counter: revision }
 }
 
-function etagOf({ version }: StepResult): string {
+function etagOf({ version }: Pick<StepResult, 'version'>): string {
   return formatDot(dotOf(version))
 }
 
-function versionOf({ version, writtenAtMs, expiresAtMs }: StepResult, content: Content): Version {
+function versionOf({ version, writtenAtMs, expiresAtMs }: Omit<Value, 'content'>, content: Content): Version {
   return { dot: dotOf(version), timestamp: hybridFromMs(writtenAtMs), expiresAtMs, token: null, content }
 }
 

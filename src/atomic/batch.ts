@@ -180,7 +180,7 @@ export class Batch {
   }
 
   #succeed(results: ReadonlyMap<Job, CommandResult>): true {
-    const tally = this.tally ?? NO_TALLY
+    const { answers, granted, durable } = this.tally ?? NO_TALLY
     for (const [job, result] of results) {
       const isDone = typeof result !== 'string'
       job.end({
@@ -188,7 +188,9 @@ export class Batch {
         verdict: isDone ? 'done' : result,
         mayApply: false,
         results: isDone ? result : [],
-        ...tally,
+        answers,
+        granted,
+        durable,
       })
     }
     return true

@@ -90,7 +90,7 @@ export class Round {
   }
 
   /** Returns the chosen proposal, or null if the acceptors that answer do not agree on one. It changes nothing. */
-  async read(): Promise<Held | null> {
+  async read(asksAll: boolean = false): Promise<Held | null> {
     const { clock, hedgeMs, canAsk, acceptor } = this.#deps
     const { primaries, acceptors } = this
     const isAcceptor = acceptors.includes(this.#self)
@@ -104,8 +104,8 @@ export class Round {
     this.#answers = await quorumCall<Answer>({
       clock,
       hedgeMs,
-      first: inReach.slice(0, needed),
-      reserve: inReach.slice(needed),
+      first: asksAll ? inReach : inReach.slice(0, needed),
+      reserve: asksAll ? [] : inReach.slice(needed),
       ask: (member, done) => {
         asked.push(member)
         this.#ask(member, request, done)
@@ -152,7 +152,24 @@ export class Round {
     const { clock, hedgeMs, dotAllocator, inProgress } = this.#deps
     const { acceptors, address } = this
     const dot = dotAllocator.next(address.partition)
-    const request: AcceptRequest = { type: 'accept', ...address, ...offer, ...dot }
+    // Spreading several objects costs more than the rest of this method.
+    const { bucket, key, partition, membersDigest, settingsVersion } = address
+    const { ballot, after, addsData, register } = offer
+    const { actor, counter } = dot
+    const request: AcceptRequest = {
+      type: 'accept',
+      bucket,
+      key,
+      partition,
+      membersDigest,
+      settingsVersion,
+      ballot,
+      after,
+      addsData,
+      register,
+      actor,
+      counter,
+    }
     const isChosen = (answers: ReadonlyMap<string, Answer>): boolean =>
       isQuorum(this.primaries, (member) => isGranted(answers.get(member)))
     this.#addsData = offer.addsData
@@ -239,7 +256,18 @@ export class Round {
   }
 
   #prepareRequest(purpose: PrepareRequest['purpose'], ballot: Ballot, own: Held): PrepareRequest {
-    return { type: 'prepare', ...this.address, purpose, ballot, known: own.ballot }
+    const { bucket, key, partition, membersDigest, settingsVersion } = this.address
+    return {
+      type: 'prepare',
+      bucket,
+      key,
+      partition,
+      membersDigest,
+      settingsVersion,
+      purpose,
+      ballot,
+      known: own.ballot,
+    }
   }
 
   #ask(member: string, request: PrepareRequest | AcceptRequest, done: (answer: Answer) => void): void {
@@ -247,7 +275,10 @@ export class Round {
     const budgetMs = this.#deadlineAt - clock.monotonic()
     if (budgetMs <= 0 || !canAsk(member)) return done(UNREACHABLE)
     if (member !== this.#self) {
-      return replicas.call(member, request, { budgetMs, trace: this.#trace }, (answer) => {
+      // A promise may wait for an fsync that no other key needs, and reads do not wait for votes.
+      const group = request.type === 'accept' ? 'accept' : request.purpose === 'read' ? 'read' : null
+      const bytes = request.key.length + (request.type === 'accept' ? (request.register?.length ?? 0) : 0)
+      return replicas.callAtomic(member, { request, trace: this.#trace }, group, bytes, this.#deadlineAt, (answer) => {
         if ('highest' in answer) ballots.promises.observe(answer.highest)
         if (request.type === 'accept' && request.addsData) replicas.full.note(member, answer)
         done(answer)

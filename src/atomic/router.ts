@@ -6,11 +6,12 @@
 
 import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
 import type { Loss } from '../coordinator/replica-answers.ts'
+import { contentBytesOf } from '../coordinator/batch-requests.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
-import type { KeyName } from '../replica/replica.ts'
+import type { Plan } from '../coordinator/plan.ts'
 import type { Refused } from './acceptor.ts'
 import type { Proposer, ProposerDeps } from './proposer.ts'
 import { Round } from './round.ts'
@@ -26,6 +27,8 @@ export interface RouterDeps extends ProposerDeps {
  */
 const LINGER_MS = 250
 const AVOID_MS = 2000
+/** About what a step takes in a message, without its value. */
+const STEP_BYTES = 32
 
 export class Router {
   readonly #deps: RouterDeps
@@ -43,10 +46,8 @@ export class Router {
 
   /** `heldSince` says since when a pause of this node may have held the command up, if one has. */
   async execute(
-    name: KeyName,
+    { name, deadlineAt, options: { trace = null, asksAll = false } }: Pick<Plan, 'name' | 'deadlineAt' | 'options'>,
     command: Command,
-    deadlineAt: number,
-    trace: string | null,
     heldSince: () => number | null,
   ): Promise<CommandReply> {
     const { clock, clusterView, canAsk, reachGraceMs, clockBoundMs } = this.#deps
@@ -72,10 +73,22 @@ export class Router {
         round = new Round(this.#deps, view, name, deadlineAt, trace)
         return this.#inOrder(round.acceptors)
       },
-      withoutPrimary: () => (isRead && round.isQuorumInReach ? this.#read(round, command) : null),
+      withoutPrimary: () => (isRead && round.isQuorumInReach ? this.#read(round, command, asksAll) : null),
       canAsk,
       ask: (member, budgetMs, mayHaveApplied) => {
-        const request: CommandRequest = { type: 'command', ...round.address, ...current(mayHaveApplied) }
+        const { bucket, key, partition, membersDigest, settingsVersion } = round.address
+        const { steps, token, ageMs } = current(mayHaveApplied)
+        const request: CommandRequest = {
+          type: 'command',
+          bucket,
+          key,
+          partition,
+          membersDigest,
+          settingsVersion,
+          steps,
+          token,
+          ageMs,
+        }
         wasSent = true
         return member === view.self
           ? this.#serve(request, budgetMs, trace, null)
@@ -125,8 +138,8 @@ export class Router {
   }
 
   /** Null if the acceptors disagree or the value has expired. Either needs a round. */
-  async #read(round: Round, command: Command): Promise<CommandReply | null> {
-    const chosen = await round.read()
+  async #read(round: Round, command: Command, asksAll: boolean): Promise<CommandReply | null> {
+    const chosen = await round.read(asksAll)
     if (chosen === null) return null
     const reader = { run: 0, ballot: NO_BALLOT, nowMs: this.#deps.nowMs(), monotonicMs: 0 }
     const { isChange, results } = propose(chosen.register && decodeRegister(chosen.register), [command], reader)
@@ -141,9 +154,17 @@ export class Router {
     budgetMs: number,
     trace: string | null,
   ): Promise<CommandReply | Loss> {
-    const { clock, replicas } = this.#deps
+    const { clock, replicas, clusterView } = this.#deps
+    const { steps, partition, key } = request
+    // Commands share a reply only if they wait for the same acceptors, and if their results are small.
+    const isSmall = steps.every(({ op, content }) => op !== 'get' && !content?.meta.length)
+    const group = isSmall ? `commands ${clusterView().ring.primaries(partition).toSorted().join()}` : null
+    const bytes = steps.reduce(
+      (sum, { content }) => sum + STEP_BYTES + (content ? contentBytesOf(content) : 0),
+      key.length,
+    )
     const answer = await new Promise<CommandReply | Loss>((resolve) => {
-      replicas.call(member, request, { budgetMs, trace }, resolve)
+      replicas.callAtomic(member, { request, trace }, group, bytes, clock.monotonic() + budgetMs, resolve)
     })
     if (answer.type === 'refused' && answer.reason === 'not-serving')
       this.#avoided.set(member, clock.monotonic() + AVOID_MS)

@@ -2,14 +2,8 @@
 // more cheaply: from the local cache if the bucket allows it, or else in a shared fan-out that picks its replicas at
 // random. Reads of other keys pass through unchanged. Buckets are named by their stored names.
 
-import type {
-  GetManyOptions,
-  GetOptions,
-  GetOutcome,
-  KeyOptions,
-  Many,
-  PutManyOptions,
-} from '../coordinator/operations.ts'
+import { type Call, type Method, type OptionsOf, optionsAt, type OutcomeOf } from '../coordinator/calls.ts'
+import type { GetOptions, GetOutcome } from '../coordinator/operations.ts'
 import { planFor } from '../coordinator/plan.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
@@ -72,11 +66,21 @@ export class HotKeys {
   }
 
   get(options: GetOptions): Promise<GetOutcome> {
-    const requests = this.#sketch.count(options.bucket, options.key, 'read', options.times)
-    if (requests < SHARED_REQUESTS_MIN) return this.#deps.read(options)
-    const validity = requests < HOT_REQUESTS_MIN ? null : this.#validityOf(options)
-    if (validity === null && this.#sketch.gapMs <= SHARED_GAP_MS_MAX) return this.#coalescer.get(options)
-    if (validity === null) return this.#deps.read(requests < HOT_REQUESTS_MIN ? options : { ...options, spread: true })
+    return this.share(options, options.key, true) ?? this.#deps.read(options)
+  }
+
+  /** Counts a read. Returns null if the caller should run it as it is. `isAlone`: it is the only operation of its batch. */
+  share(given: GetOptions, key: string, isAlone: boolean, now?: number): Promise<GetOutcome> | null {
+    const requests = this.#sketch.count(given.bucket, key, 'read', given.times, now)
+    if (requests < SHARED_REQUESTS_MIN) return null
+    const isHot = requests >= HOT_REQUESTS_MIN
+    const validity = isHot ? this.#validityOf(given) : null
+    // A read in a batch costs less than its share of a fan-out, unless others are certain to join that.
+    const isJoined = isAlone ? this.#sketch.gapMs <= SHARED_GAP_MS_MAX : isHot && this.#sketch.gapMs <= FAN_OUT_GAP_MS
+    if (validity === null && !isJoined && !(isAlone && isHot)) return null
+    const options = key === given.key ? given : { ...given, key }
+    if (validity === null)
+      return isJoined ? this.#coalescer.get(options) : this.#deps.read({ ...options, spread: true })
     const cached = this.#cache.get(idOf(options), validity.settingsVersion)
     const answer = cached && answerFor(cached, options.context)
     if (answer === null) return options.context && !cached ? this.#fillFor(options) : this.#coalescer.get(options)
@@ -84,42 +88,11 @@ export class HotKeys {
     return Promise.resolve(answer)
   }
 
-  /**
-   * Counts a read of each key. Returns the keys with null in place of those that `get` serves better than a bulk read:
-   * from the local cache, or together with other callers' reads.
-   */
-  countReads(options: GetManyOptions): (string | null)[] {
-    const isCached = this.#validityOf(options) !== null
-    return options.keys.map((key) => {
-      const isHot = this.#sketch.count(options.bucket, key, 'read') >= HOT_REQUESTS_MIN
-      return isHot && (isCached || this.#sketch.gapMs <= FAN_OUT_GAP_MS) ? null : key
-    })
-  }
-
-  /** Like `writing`, for several keys. Only the writes that were started are counted. */
-  async writeMany<Outcome>(options: PutManyOptions, run: () => Promise<Many<Outcome>>): Promise<Many<Outcome>> {
-    const { bucket, entries } = options
-    try {
-      const many = await run()
-      entries.forEach(({ key }, at) => many.outcomes[at] && this.#sketch.count(bucket, key, 'write'))
-      return many
-    } finally {
-      if (!this.#cache.isIdle) for (const { key } of entries) this.#cache.drop(idOf({ bucket, key }))
-    }
-  }
-
-  /** Wraps an operation that may change its key. Every such operation must be wrapped, or the local cache outlives it. */
-  writing<Options extends KeyOptions, Outcome>(
-    run: (options: Options) => Promise<Outcome>,
-  ): (options: Options) => Promise<Outcome> {
-    return async (options) => {
-      this.#sketch.count(options.bucket, options.key, 'write')
-      try {
-        return await run(options)
-      } finally {
-        if (!this.#cache.isIdle) this.#cache.drop(idOf(options))
-      }
-    }
+  /** Counts a call that may change its keys. It must answer through the returned one, or the local cache outlives it. */
+  writing<M extends Exclude<Method, 'list'>>(call: Call<M>, now?: number): Call<M> {
+    const { options, items } = call
+    for (const { key } of items ?? [options]) this.#sketch.count(options.bucket, key, 'write', 1, now)
+    return new Writing(this.#cache, call)
   }
 
   /** Frees memory only: the bucket's next generation has another stored name, so these answers are out of reach. */
@@ -177,5 +150,35 @@ export class HotKeys {
     const clusterView = this.#deps.clusterView()
     const plan = clusterView && planFor(clusterView, options, 0)
     return plan === null || 'badQuorum' in plan || (plan.r === 1 && plan.primaries.includes(plan.self))
+  }
+}
+
+class Writing<M extends Exclude<Method, 'list'>> implements Call<M> {
+  readonly method: M
+  readonly options: OptionsOf<M>
+  readonly items: Call['items']
+  readonly #cache: LocalCache
+  readonly #call: Call<M>
+
+  constructor(cache: LocalCache, call: Call<M>) {
+    this.method = call.method
+    this.options = call.options
+    this.items = call.items
+    this.#cache = cache
+    this.#call = call
+  }
+
+  resolve(outcome: OutcomeOf<M>, at: number = 0): void {
+    this.#drop(at)
+    this.#call.resolve(outcome, at)
+  }
+
+  reject(error: unknown, at: number = 0): void {
+    this.#drop(at)
+    this.#call.reject(error, at)
+  }
+
+  #drop(at: number): void {
+    if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(this, at)))
   }
 }

@@ -45,8 +45,13 @@ export class KeySketch {
   }
 
   /** Counts requests, and returns the key's requests in the window, these included. */
-  count(bucket: string, key: string, access: 'read' | 'write', times = 1): number {
-    const now = this.#clock.monotonic()
+  count(
+    bucket: string,
+    key: string,
+    access: 'read' | 'write',
+    times = 1,
+    now: number = this.#clock.monotonic(),
+  ): number {
     this.#advance(now)
     const { hi, lo } = keyHash(bucket, key)
     const slot = this.#slotOf(lo & (SETS - 1), hi >>> 0)
@@ -114,7 +119,7 @@ export class KeySketch {
   /** Forgets the ticks that have left the window. */
   #advance(nowMs: number): void {
     const now = Math.floor(nowMs / TICK_MS)
-    if (now === this.#tick) return
+    if (now <= this.#tick) return
     const [totals, counts] = [this.#totals, this.#counts]
     for (let tick = Math.max(this.#tick, now - TICKS) + 1; tick <= now; tick++) {
       for (let slot = 0; slot < SLOTS; slot++) {

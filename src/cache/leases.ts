@@ -121,19 +121,18 @@ export class Leases {
     return { type: answer === 'taken' && leaseMs > 0 ? 'lease-lost' : 'renewed', receipt }
   }
 
-  /** Wraps a PUT or DELETE, so that a fill ends its lease. After any other failure the holder may try again. */
-  ending<Options extends KeyOptions & { readonly lease?: Lease }, Outcome extends { readonly type: string }>(
-    run: (options: Options) => Promise<Outcome>,
-  ): (options: Options) => Promise<Outcome> {
-    const fill = async (options: Options, { id }: Lease): Promise<Outcome> => {
-      const outcome = await run(options)
-      if (outcome.type === 'lease-lost') this.#counts.lost++
-      else if (outcome.type !== 'stored' && outcome.type !== 'deleted') return outcome
-      const plan = this.#plan(options, 0)
-      if (!('type' in plan)) this.#confirm(plan, id, 0, null)
-      return outcome
-    }
-    return (options) => (options.lease === undefined ? run(options) : fill(options, options.lease))
+  /** Ends the lease with its fill. After any other failure the holder may try again. */
+  async ending<Outcome extends { readonly type: string }>(
+    options: KeyOptions,
+    { id }: Lease,
+    fill: Promise<Outcome>,
+  ): Promise<Outcome> {
+    const outcome = await fill
+    if (outcome.type === 'lease-lost') this.#counts.lost++
+    else if (outcome.type !== 'stored' && outcome.type !== 'deleted') return outcome
+    const plan = this.#plan(options, 0)
+    if (!('type' in plan)) this.#confirm(plan, id, 0, null)
+    return outcome
   }
 
   #plan(options: KeyOptions, startedAt: number): Plan | Failure {

@@ -19,6 +19,8 @@ export type SharedOptions = Listed<{
   sloppy: 'the same for all'
   spread: 'chosen for the fan-out'
   trace: 'chosen for the fan-out'
+  asksAll: 'chosen for the fan-out'
+  ignoresContext: 'per caller'
   times: 'per caller'
   timeoutMs: 'per caller'
   explain: 'per caller'

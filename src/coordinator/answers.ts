@@ -64,6 +64,14 @@ export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): 
   return { ...answer, removals: { versions: held, judgedAtMs: found.judgedAtMs } }
 }
 
+/** Like `answerOf`, for a caller that ignores contexts. */
+export function valuesOf(plan: Plan, found: ReadResult): Found | NotFound {
+  const receipt = readReceipt(plan, found)
+  const versions = shown(found)
+  if (versions.length === 0) return { type: 'not-found', context: null, receipt }
+  return { type: 'found', versions, context: EMPTY_CONTEXT, etag: '', aliases: undefined, receipt }
+}
+
 /** The ETag of the shown versions. The value of a counter, set or map also depends on the removals in its other versions. */
 export function shownTag(versions: readonly Version[], held: readonly Version[]): string {
   if (held.length === versions.length) return entityTag(versions)

@@ -9,7 +9,17 @@
 
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
-import { type Clock, sleep } from '../ports/clock.ts'
+import type { Clock } from '../ports/clock.ts'
+import {
+  type Call,
+  type Method,
+  type OptionsOf,
+  type OutcomeOf,
+  type Run,
+  singleAt,
+  singlesOf,
+  sizeOf,
+} from './calls.ts'
 import type { Failure, KeyOptions, RetryOptions } from './operations.ts'
 
 const PAUSE_MS = 10
@@ -19,51 +29,103 @@ export interface FinalizingDeps {
   /** Whether the bucket's settings are final, as far as this node knows. */
   readonly isFinalized: (bucket: string) => boolean
   readonly generationOf: (bucket: string) => number
+  /** Reports a change in the number of calls that have not ended. */
+  readonly onInFlight: (change: number) => void
 }
 
 interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryOptions {
   readonly context?: CausalContext | 'latest'
 }
 
-interface AnyOutcome {
-  readonly type: string
-  readonly context?: CausalContext | null
-  readonly outcomes?: readonly (AnyOutcome | null)[]
-}
+type Outcome = OutcomeOf<Method>
 
 /**
- * Calls `ask`, and retries with the remaining time while it fails because the bucket is not finalized. If only other
- * nodes know about the finalization, the retries back off exponentially, because each refused write abandons a dot. A
- * read that fails because the bucket was deleted meanwhile is repeated in the next generation.
+ * Runs calls in their bucket's generation, and retries each with its remaining time while it fails because the bucket is
+ * not finalized.
  */
-export async function onceFinalized<Options extends BucketOptions, Outcome extends AnyOutcome>(
-  { clock, isFinalized, generationOf }: FinalizingDeps,
-  given: Options,
-  ask: (options: Options) => Promise<Outcome>,
-  access: 'read' | 'write' = 'write',
-): Promise<Outcome> {
-  const arrivedAt = clock.monotonic()
-  const options = given.idempotencyKey === undefined ? given : { arrivedAt, ...given }
-  const deadlineAt = arrivedAt + options.timeoutMs
-  let asked = options
-  let generation = generationOf(options.bucket)
-  for (let pauseMs = PAUSE_MS; ; pauseMs *= 2) {
-    while (!isFinalized(options.bucket) && clock.monotonic() + PAUSE_MS < deadlineAt) {
-      await sleep(clock, PAUSE_MS)
-      asked = { ...options, timeoutMs: deadlineAt - clock.monotonic() }
+export function onceFinalized(deps: FinalizingDeps, run: Run): Run {
+  return (calls) => {
+    const bucket = calls[0]?.options.bucket ?? ''
+    const entry = { deps, run, bucket, arrivedAt: deps.clock.monotonic(), generation: deps.generationOf(bucket) }
+    for (const call of calls) deps.onInFlight(sizeOf(call))
+    if (deps.isFinalized(bucket)) run(calls.map((call) => new BoundCall(entry, call)))
+    else for (const call of calls.flatMap(singlesOf)) new BoundCall(entry, call).runOnceFinalized()
+  }
+}
+
+/** What the calls of one batch share. */
+interface Entry {
+  readonly deps: FinalizingDeps
+  readonly run: Run
+  readonly bucket: string
+  readonly arrivedAt: number
+  readonly generation: number
+}
+
+class BoundCall implements Call {
+  readonly method: Method
+  options: OptionsOf<Method>
+  readonly items: Call['items']
+  readonly #entry: Entry
+  readonly #call: Call
+  #generation: number
+  /** If only other nodes know about the finalization, the retries back off, because each refused write abandons a dot. */
+  #pauseMs = PAUSE_MS
+
+  constructor(entry: Entry, call: Call) {
+    this.method = call.method
+    this.items = call.items
+    this.#entry = entry
+    this.#call = call
+    this.#generation = entry.generation
+    this.options = this.#bind(call.options)
+  }
+
+  #bind(given: OptionsOf<Method> & BucketOptions): OptionsOf<Method> {
+    const options = given.idempotencyKey === undefined ? given : { arrivedAt: this.#entry.arrivedAt, ...given }
+    return inGeneration(options, this.#generation)
+  }
+
+  get #leftMs(): number {
+    const { deps, arrivedAt } = this.#entry
+    return arrivedAt + this.#call.options.timeoutMs - deps.clock.monotonic()
+  }
+
+  get #isRead(): boolean {
+    return this.method === 'get' || this.method === 'leaseRead' || this.method === 'list'
+  }
+
+  runOnceFinalized(): void {
+    const { deps, run, bucket } = this.#entry
+    const timeoutMs = this.#leftMs
+    if (!deps.isFinalized(bucket) && timeoutMs > PAUSE_MS)
+      return void deps.clock.after(PAUSE_MS, () => this.runOnceFinalized())
+    if (this.#isRead) this.#generation = deps.generationOf(bucket)
+    this.options = this.#bind({ ...this.#call.options, timeoutMs })
+    run([this])
+  }
+
+  resolve(outcome: Outcome, at: number = 0): void {
+    const { deps } = this.#entry
+    if (isUnanswered(outcome) && this.#isRepeated(outcome) && this.#pauseMs < this.#leftMs) {
+      if (this.items) return new BoundCall(this.#entry, singleAt(this.#call, at)).resolve(outcome)
+      deps.clock.after(this.#pauseMs, () => this.runOnceFinalized())
+      this.#pauseMs *= 2
+      return
     }
-    if (access === 'read') generation = generationOf(options.bucket)
-    const outcome = await ask(inGeneration(asked, generation))
-    const isSameGeneration = generationOf(options.bucket) === generation
-    if (isSameGeneration && outcome.outcomes?.some((one) => one && isNotFinalized(one))) {
-      // The caller retries these alone.
-      const outcomes = outcome.outcomes.map((one) => (one && isNotFinalized(one) ? null : one))
-      return fromGeneration({ ...outcome, outcomes }, generation)
-    }
-    const isRepeated = isSameGeneration ? isNotFinalized(outcome) : access === 'read' && isUnanswered(outcome)
-    if (!isRepeated || clock.monotonic() + pauseMs >= deadlineAt) return fromGeneration(outcome, generation)
-    await sleep(clock, pauseMs)
-    asked = { ...options, timeoutMs: deadlineAt - clock.monotonic() }
+    deps.onInFlight(-1)
+    this.#call.resolve(fromGeneration(outcome, this.#generation), at)
+  }
+
+  reject(error: unknown, at?: number): void {
+    this.#entry.deps.onInFlight(-1)
+    this.#call.reject(error, at)
+  }
+
+  /** A read that has failed because the bucket was deleted meanwhile is repeated in the next generation. */
+  #isRepeated(outcome: Outcome): boolean {
+    const { deps, bucket } = this.#entry
+    return deps.generationOf(bucket) === this.#generation ? isNotFinalized(outcome) : this.#isRead
   }
 }
 
@@ -78,14 +140,12 @@ function inGeneration<Options extends BucketOptions>(options: Options, generatio
   return { ...options, bucket: storedNameOf(bucket, generation), ...(isForeign && { context: EMPTY_CONTEXT }) }
 }
 
-function fromGeneration<Outcome extends AnyOutcome>(outcome: Outcome, generation: number): Outcome {
-  const { context, outcomes } = outcome
-  if (generation > 0 && outcomes)
-    return { ...outcome, outcomes: outcomes.map((one) => one && fromGeneration(one, generation)) }
-  return generation > 0 && context ? { ...outcome, context: { ...context, generation } } : outcome
+function fromGeneration(outcome: Outcome, generation: number): Outcome {
+  if (generation === 0 || !('context' in outcome) || !outcome.context) return outcome
+  return { ...outcome, context: { ...outcome.context, generation } }
 }
 
-function isUnanswered({ type }: AnyOutcome): boolean {
+function isUnanswered({ type }: Outcome): boolean {
   return type === 'quorum-not-met' || type === 'context-not-reached'
 }
 

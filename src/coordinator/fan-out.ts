@@ -8,13 +8,21 @@
 
 import type { Clock, Timer } from '../ports/clock.ts'
 
+/** What a fan-out needs of a round. */
+export interface Timed {
+  /** Sends the first requests. The round must call `release` when it ends. */
+  begin(fanOut: FanOut): void
+  /** The hedge delay or the deadline has passed. */
+  onTime(isHedge: boolean): void
+}
+
 export class FanOut {
   readonly clock: Clock
   /** In monotonic time. */
   readonly deadlineAt: number
   readonly #hedgeMs: number
   #hedgeAt: number
-  #rounds: Round<unknown, unknown>[] = []
+  #rounds: Timed[] = []
   #running = 0
   #timer: Timer | null = null
 
@@ -36,7 +44,7 @@ export class FanOut {
   }
 
   /** All rounds of a fan-out must be started in the same turn of the event loop. */
-  run<Answer, Role>(round: Round<Answer, Role>): void {
+  run(round: Timed): void {
     this.#rounds.push(round)
     this.#running++
     round.begin(this)
@@ -64,7 +72,7 @@ export class FanOut {
 }
 
 /** `Role` is what the round needs to know of a request besides its member, such as whom a fallback stands in for. */
-export abstract class Round<Answer, Role = void> {
+export abstract class Round<Answer, Role = void> implements Timed {
   /** The number of requests that have not been answered. */
   protected open = 0
   protected isOver = false
@@ -111,7 +119,6 @@ export abstract class Round<Answer, Role = void> {
     this.fanOut.release()
   }
 
-  /** Only for `FanOut`. */
   begin(fanOut: FanOut): void {
     this.fanOut = fanOut
     this.#depth++
@@ -119,7 +126,6 @@ export abstract class Round<Answer, Role = void> {
     this.#leave()
   }
 
-  /** Only for `FanOut`. */
   onTime(isHedge: boolean): void {
     if (this.isOver) return
     this.#depth++

@@ -1,16 +1,18 @@
 // Runs a GET, PUT or DELETE of one key as a sequence of steps: plan, read if needed, allocate a dot, write, and build
 // one of the outcomes in `operations.ts`. This file determines which versions a write supersedes. A touch is passed on
-// to `touching.ts`, a lease holder's write to `lease-fill.ts`, and reads of many keys to `bulk-read.ts`.
+// to `touching.ts`, and a lease holder's write to `lease-fill.ts`.
+//
+// A GET, and a PUT that needs no read, begin with an opening (`opening.ts`), which is nearly always all that they need.
 //
 // Invariant: the dot is allocated before anything is sent.
 
 import { areDuplicateAttempts, isObsoleteAttempt } from '../core/causality/attempts.ts'
 import { CONTENT_ENCODING_LEVEL, contentEncodingOf } from '../core/causality/content-encoding.ts'
-import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
+import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
 import { originOf } from '../core/causality/touch.ts'
-import { isLive, type IdempotencyToken } from '../core/causality/version.ts'
+import { isLive } from '../core/causality/version.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
 import {
   contextOf,
@@ -20,39 +22,41 @@ import {
   readReceipt,
   shown,
   answerOf,
+  valuesOf,
   writeReceipt,
 } from './answers.ts'
-import { readInBulk } from './bulk-read.ts'
+import type { Batch } from './batch.ts'
+import { type Call, optionsAt } from './calls.ts'
+import type { Eventually, Item } from '../core/receiver.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
 import { writeFill, writePlaceholder } from './lease-fill.ts'
-import { writeAgain, writeNewVersion } from './new-version.ts'
+import { lifetimeOf, needsPreparing, writeAgain, writeNewVersion, type WrittenVersion } from './new-version.ts'
+import type { HeadStart, Opener } from './opening.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
   Failure,
-  Found,
-  GetManyOptions,
   GetOptions,
   GetOutcome,
   IncrementOptions,
   IncrementOutcome,
   KeyOptions,
-  Many,
-  NotFound,
-  PutManyOptions,
   PutOptions,
   PutOutcome,
   TouchOptions,
   TouchOutcome,
 } from './operations.ts'
-import { baseReadPlan, byPrimaries, defaultLifetimeMs, type Plan, startPlan, startPlans } from './plan.ts'
-import { type Base, readBase } from './put-base.ts'
+import { baseReadPlan, byPrimaries, type Plan, startPlan } from './plan.ts'
+import { readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
-import { readUnderCurrentSettings } from './reading.ts'
+import { ReadOpener } from './read-opening.ts'
+import { agreedResult, readUnderCurrentSettings } from './reading.ts'
+import type { ReadAnswer } from './replica-answers.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
+import { WriteOpener } from './write-opening.ts'
 import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
 import { type Attempt, type Started, unknown, write } from './writing.ts'
 
@@ -76,8 +80,25 @@ export class KeyCoordinator {
     this.#touching = new Touching(deps, this.#reach, this.#expiries)
   }
 
-  async get(options: GetOptions): Promise<GetOutcome> {
-    const started = this.#start(options)
+  /** Null if the call's reads need full rounds. */
+  openReads(call: Call<'get'>, batch: Batch): Opener<Item> | null {
+    const deps = this.#deps
+    const { options } = call
+    const plan = options.explain || options.context || options.spread ? null : batch.plan(options)
+    if (plan === null || 'type' in plan) return null
+    return new ReadOpener(deps, batch, plan, call, {
+      quorum: plan.r,
+      ofVotes: false,
+      outcomeOf: (keyState, nowMs, latestMs) => {
+        const found = agreedResult(deps, plan, batch.startedAt, keyState, nowMs, latestMs)
+        return found && (options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found))
+      },
+      inFull: (at, head) => this.get(optionsAt(call, at), head),
+    })
+  }
+
+  async get(options: GetOptions, head: HeadStart<ReadAnswer> | null = null): Promise<GetOutcome> {
+    const started = head ? { plan: head.batch.plan(options) as Plan, explanation: null } : this.#start(options)
     if ('type' in started) return started
     const { explanation } = started
     const mustInclude = options.context?.seen ?? null
@@ -88,6 +109,7 @@ export class KeyCoordinator {
       unchanged,
       mustInclude,
       explanation,
+      head,
     )
     if (effective.found.type === 'context-not-reached' && effective.plan.settings.eviction) {
       // What the context names may have been evicted, and a miss is never older than it. Fallbacks cannot report one.
@@ -102,66 +124,66 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  /** A key that is null is not read. */
-  async getMany(
-    options: Omit<GetManyOptions, 'keys'>,
-    keys: readonly (string | null)[],
-  ): Promise<Many<Found | NotFound>> {
-    const plans = startPlans(this.#deps, options, keys)
-    const results = await readInBulk(this.#deps, plans)
-    return { type: 'many', outcomes: results.map((found, at) => found && answerOf(plans[at] as Plan, found)) }
+  /** Null if the call's writes need a read or full rounds. */
+  openWrites(call: Call<'put'>, batch: Batch): Opener<Item> | null {
+    const deps = this.#deps
+    const { options } = call
+    const { context = EMPTY_CONTEXT, precondition, idempotencyKey, lease, explain, returnRepresentation } = options
+    if (context === 'latest' || precondition || idempotencyKey !== undefined || lease || explain) return null
+    if (returnRepresentation || contentEncodingOf(options.content) !== undefined) return null
+    const plan = needsPreparing(deps, context) || !deps.replicas.full.isEmpty ? null : batch.plan(options)
+    if (plan === null || 'type' in plan || plan.others !== null) return null
+    return new WriteOpener(deps, this.#reach, batch, plan, call, context)
   }
 
-  async putMany(options: PutManyOptions): Promise<Many<PutOutcome>> {
-    const { entries } = options
-    const plans = startPlans(
-      this.#deps,
-      options,
-      entries.map(({ key }) => key),
-    )
-    const writes = entries.map((entry, at) => {
-      const plan = plans[at]
-      if (!plan || contentEncodingOf(entry.content) !== undefined) return Promise.resolve(null)
-      return this.#putWithBase(entry, blindBase({ plan, explanation: null }, EMPTY_CONTEXT), this.#arrival())
-    })
-    return { type: 'many', outcomes: await Promise.all(writes) }
-  }
-
-  put(options: PutOptions): Promise<PutOutcome> {
+  async put(options: PutOptions): Promise<PutOutcome> {
     const started = this.#start(options)
-    if ('type' in started) return Promise.resolve(started)
-    if (contentEncodingOf(options.content) !== undefined) {
+    if ('type' in started) return started
+    const { content, context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
+    if (contentEncodingOf(content) !== undefined) {
       const members = this.#deps.membersBelow(CONTENT_ENCODING_LEVEL)
       const refusal = { type: 'upgrade-required', feature: 'storing a content encoding', members } as const
-      if (members.length > 0) return Promise.resolve({ ...refusal, ...emptyResult(started.plan, started.plan.w) })
+      if (members.length > 0) return { ...refusal, ...emptyResult(started.plan, started.plan.w) }
     }
     if (options.lease) return this.#fill(started, options, options.lease)
     const arrivedAt = this.#arrival()
-    const idempotencyToken =
-      options.idempotencyKey === undefined
-        ? null
-        : idempotencyTokenOf(options.bucket, options.key, options.idempotencyKey, options.content)
-    const base = this.#base(started, options, idempotencyToken)
-    return base instanceof Promise
-      ? base.then((found) => this.#putWithBase(options, found, arrivedAt))
-      : this.#putWithBase(options, base, arrivedAt)
+    if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined)
+      return this.#putAfterRead(started, options, arrivedAt)
+    const lifetimeMs = this.#lifetimeMs(started.plan, options, arrivedAt)
+    const draft = { content, context, token: null, arrivedAt, lifetimeMs, read: null }
+    return this.#stored(started, options, await writeNewVersion(this.#deps, this.#reach, started, draft))
   }
 
-  #putWithBase(options: Value, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
-    if ('type' in base) return Promise.resolve(base)
-    const { started, attempt, context, token } = base
-    const { plan } = started
+  /** The read determines which versions the PUT supersedes, or finds the earlier attempt that it retries. */
+  async #putAfterRead(first: Started, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
+    const { bucket, key, content, context: given, precondition, idempotencyKey } = options
+    const idempotencyToken =
+      idempotencyKey === undefined ? null : idempotencyTokenOf(bucket, key, idempotencyKey, content)
+    const request = { given, precondition, idempotencyToken, retry: options }
+    const base = await readBase(this.#deps, first, request, this.#reach, this.#expiries)
+    if ('type' in base) return base
+    const { started, attempt, context, token, read } = base
     if (attempt)
-      return writeAgain(this.#deps, this.#reach, started, attempt, context).then((again) =>
-        storedOutcome(this.#deps, started, options, again),
-      )
-    const lifetimeMs = this.#lifetimeMs(plan, options, arrivedAt)
-    const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
-    return writeNewVersion(this.#deps, this.#reach, started, draft).then((written) =>
-      written === 'context-too-large'
-        ? { type: written, ...emptyResult(plan, plan.w) }
-        : storedOutcome(this.#deps, started, options, written),
-    )
+      return this.#stored(started, options, await writeAgain(this.#deps, this.#reach, started, attempt, context))
+    const draft = {
+      content,
+      context,
+      token,
+      arrivedAt,
+      lifetimeMs: this.#lifetimeMs(started.plan, options, arrivedAt),
+      read,
+    }
+    return this.#stored(started, options, await writeNewVersion(this.#deps, this.#reach, started, draft))
+  }
+
+  #stored(
+    started: Started,
+    options: PutOptions,
+    written: WrittenVersion | 'context-too-large',
+  ): Eventually<PutOutcome> {
+    return written === 'context-too-large'
+      ? { type: written, ...emptyResult(started.plan, started.plan.w) }
+      : storedOutcome(this.#deps, started, options, written)
   }
 
   reserve(plan: Plan, lease: Lease): Promise<Lease | undefined> {
@@ -271,42 +293,15 @@ export class KeyCoordinator {
     return 'type' in plan ? plan : { plan, explanation: options.explain ? new Explanation(this.#deps.clock) : null }
   }
 
-  /** Determines which versions a PUT supersedes, or finds the earlier attempt that it retries. */
-  #base(
-    started: Started,
-    options: PutOptions,
-    idempotencyToken: IdempotencyToken | null,
-  ): Base | Promise<Base | Failure> {
-    const { context: given, precondition } = options
-    if (given !== 'latest' && precondition === undefined && idempotencyToken === null)
-      return blindBase(started, given ?? EMPTY_CONTEXT)
-    return readBase(
-      this.#deps,
-      started,
-      { given, precondition, idempotencyToken, retry: options },
-      this.#reach,
-      this.#expiries,
-    )
-  }
-
   /** The arrival time orders a write among others, however long its preliminary read takes. */
   #arrival(): HybridTime {
     const { clock, clockBoundMs, hybrid } = this.#deps
     return hybrid.tick(clock.now(), 0, clockBoundMs)
   }
 
-  #lifetimeMs({ settings }: Plan, { ttlMs, expiresAtMs }: Value, arrivedAt: HybridTime): number | null {
-    if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
-    return ttlMs === undefined ? defaultLifetimeMs(settings, this.#deps.random) : ttlMs
+  #lifetimeMs({ settings }: Plan, { ttlMs, expiresAtMs }: PutOptions, arrivedAt: HybridTime): number | null {
+    return lifetimeOf(this.#deps, settings, ttlMs, expiresAtMs, arrivedAt)
   }
-}
-
-/** The options of a PUT that remain once its base is known. */
-type Value = Pick<PutOptions, 'content' | 'ttlMs' | 'expiresAtMs' | 'returnRepresentation'>
-
-/** The base of a write that needs no read. */
-function blindBase(started: Started, context: CausalContext): Base {
-  return { started, context, attempt: null, token: null, read: null }
 }
 
 function unchanged(plan: Plan): Plan {

@@ -2,16 +2,20 @@
 // and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../core/causality/attempts.ts'
-import type { CausalContext } from '../core/causality/context-token.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { sameDot } from '../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../core/causality/version.ts'
 import { holds, type KeyState, writeKeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
+import type { PartitionId } from '../core/ring/partition.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
-import type { Plan } from './plan.ts'
+import type { Eventually } from '../core/receiver.ts'
+import type { HeadStart } from './opening.ts'
+import { defaultLifetimeMs, type Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadResult } from './reading.ts'
+import type { WriteAnswer } from './replica-answers.ts'
 import {
   checkOrder,
   followFutureContext,
@@ -60,13 +64,12 @@ export async function writeNewVersion(
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { plan } = started
   const { read } = draft
-  const isLww = policyOf(plan.settings).ordersByTimestamp
   let { context } = draft
-  if (isLww && read) context = following(context, latestKnown(read))
+  if (policyOf(plan.settings).ordersByTimestamp && read) context = following(context, latestKnown(read))
   const isFuture = isInFuture(deps, latestTimestampIn(context))
   const prepared = isFuture ? await followFutureContext(deps, reach, plan, context) : null
   if (prepared) context = prepared.context
-  const attempt = allocate(deps, plan, draft, context, prepared?.predecessor)
+  const attempt = allocate(deps, plan.name.partition, draft, context, prepared?.predecessor)
   if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
     deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
     return 'context-too-large'
@@ -76,8 +79,51 @@ export async function writeNewVersion(
   const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
   const first = { result, judgedBy, heldLive, attempt, context, isUnproven }
   // A strict read has seen every earlier strict write, and the timestamp follows what it saw.
-  const followsAll = read?.guarantee === 'strict' && !isFuture
-  if (!isLww || followsAll || result.verdict.state === 'lost' || isProvenLatest(judgedBy, result)) return first
+  return read?.guarantee === 'strict' && !isFuture ? first : inOrder(deps, reach, started, draft, first, sentAt)
+}
+
+/** Goes on from the opening of a write that needed no read or preparation. */
+export async function writeAllocated(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  draft: Draft,
+  attempt: Attempt,
+  head: HeadStart<WriteAnswer>,
+): Promise<WrittenVersion> {
+  const written = await write(deps, reach, started, attempt, head)
+  const first = { ...written, attempt, context: draft.context, isUnproven: false }
+  return inOrder(deps, reach, started, draft, first, head.batch.startedAt)
+}
+
+export function needsPreparing(deps: TimestampDeps, context: CausalContext): boolean {
+  return context !== EMPTY_CONTEXT && (!isSmall(context) || isInFuture(deps, latestTimestampIn(context)))
+}
+
+/** Null if the version never expires. */
+export function lifetimeOf(
+  { random }: TimestampDeps,
+  settings: Plan['settings'],
+  ttlMs: number | null | undefined,
+  expiresAtMs: number | undefined,
+  arrivedAt: HybridTime,
+): number | null {
+  if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
+  return ttlMs === undefined ? defaultLifetimeMs(settings, random) : ttlMs
+}
+
+/** In `lww`, makes sure that the write has not lost to an earlier one. */
+function inOrder(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  draft: Draft,
+  first: WrittenVersion,
+  sentAt: number,
+): Eventually<WrittenVersion> {
+  const { result, judgedBy } = first
+  const isLww = policyOf(started.plan.settings).ordersByTimestamp
+  if (!isLww || result.verdict.state === 'lost' || isProvenLatest(judgedBy, result)) return first
   return reissueIfLost(deps, reach, { ...started, plan: judgedBy }, draft, first, sentAt)
 }
 
@@ -128,7 +174,7 @@ async function reissueIfLost(
   if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
   // The second attempt supersedes the first, wherever that was stored.
   const context = following({ ...first.context, seen: sent.seen }, Math.max(version.timestamp, latestKnown(known)))
-  const attempt = allocate(deps, plan, draft, context, predecessor)
+  const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
   const { result, judgedBy } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   const verdict = result.verdict.state === 'lost' ? unknown(result.verdict) : result.verdict
@@ -153,9 +199,9 @@ function following(context: CausalContext, timestamp: HybridTime): CausalContext
   return timestamp > context.timestamp ? { ...context, timestamp } : context
 }
 
-function allocate(
+export function allocate(
   deps: TimestampDeps,
-  plan: Plan,
+  partition: PartitionId,
   draft: Draft,
   context: CausalContext,
   predecessor: KeyState | undefined,
@@ -167,7 +213,7 @@ function allocate(
   // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
   const expiresAtMs =
     lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
-  const version: Version = { dot: dotAllocator.next(plan.name.partition), timestamp, expiresAtMs, token, content }
+  const version: Version = { dot: dotAllocator.next(partition), timestamp, expiresAtMs, token, content }
   const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
   return { version, keyState, intent: 'client', predecessor }
 }

@@ -23,6 +23,10 @@ export interface KeyOptions {
   readonly explain?: boolean
   /** A read asks the other primary replicas from a random one on, instead of in preference order. */
   readonly spread?: boolean
+  /** A read of an atomic bucket asks all acceptors at once, because one has been slow or differs. */
+  readonly asksAll?: boolean
+  /** The caller uses no context or ETag, so an outcome may have empty ones. */
+  readonly ignoresContext?: boolean
   /** The operation is refused unless the bucket has this mode. */
   readonly expectConflict?: ConflictMode
 }
@@ -106,25 +110,6 @@ export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions
 
 export interface ExecuteOptions extends KeyOptions {
   readonly steps: readonly Step[]
-}
-
-/** Plain reads of several keys. */
-export interface GetManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread' | 'expectConflict'> {
-  readonly keys: readonly string[]
-}
-
-/** Writes without a context or condition, to distinct keys. */
-export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread'> {
-  readonly entries: readonly Pick<PutOptions, 'key' | 'content' | 'ttlMs'>[]
-}
-
-/**
- * One outcome for each key. Null: nothing was done, and the caller must send that operation alone. An empty list means
- * that the call was not tried, so no key has been counted towards its request rate either.
- */
-export interface Many<Outcome> {
-  readonly type: 'many'
-  readonly outcomes: readonly (Outcome | null)[]
 }
 
 export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
@@ -379,12 +364,10 @@ export type ListOutcome =
     }
   | { readonly type: 'not-serving'; readonly detail: string }
 
-export interface Coordinator {
+/** `calls.ts` has the form in which front ends hand these to the coordinator. */
+export interface Operations {
   get(options: GetOptions): Promise<GetOutcome>
   put(options: PutOptions): Promise<PutOutcome>
-  /** Cheaper than a `get` or `put` for each key, but only for the usual case. */
-  getMany(options: GetManyOptions): Promise<Many<Found | NotFound>>
-  putMany(options: PutManyOptions): Promise<Many<PutOutcome>>
   delete(options: DeleteOptions): Promise<DeleteOutcome>
   touch(options: TouchOptions): Promise<TouchOutcome>
   increment(options: IncrementOptions): Promise<IncrementOutcome>

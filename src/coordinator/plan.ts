@@ -65,12 +65,17 @@ export interface StartDeps {
 }
 
 /** The plan for a request that has just arrived, or why this node cannot run it. */
-export function startPlan(
-  { clusterView: clusterViewOf, notServing, clock }: StartDeps,
+export function startPlan({ clusterView, notServing, clock }: StartDeps, options: KeyOptions): Plan | Failure {
+  return planIn(clusterView(), notServing(), options, clock.monotonic())
+}
+
+/** `why` is the reason why this node is not serving, or null. */
+export function planIn(
+  clusterView: ClusterView | null,
+  why: string | null,
   options: KeyOptions,
+  monotonicNow: number,
 ): Plan | Failure {
-  const clusterView = clusterViewOf()
-  const why = notServing()
   if (!clusterView || why !== null) {
     const receipt: Receipt = {
       n: 0,
@@ -84,27 +89,8 @@ export function startPlan(
     }
     return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet', receipt }
   }
-  const plan = planFor(clusterView, options, clock.monotonic())
+  const plan = planFor(clusterView, options, monotonicNow)
   return 'badQuorum' in plan ? { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt } : plan
-}
-
-/** The plans for several keys of one bucket. Null where the key is null, or where `startPlan` would give a failure. */
-export function startPlans(
-  { clusterView: clusterViewOf, notServing, clock }: StartDeps,
-  { bucket, r, w, sloppy, timeoutMs, trace = null }: Omit<KeyOptions, 'key'>,
-  keys: readonly (string | null)[],
-): (Plan | null)[] {
-  const clusterView = notServing() === null ? clusterViewOf() : null
-  const now = clock.monotonic()
-  return keys.map((key) => {
-    if (clusterView === null || key === null) return null
-    const options: { -readonly [K in keyof KeyOptions]: KeyOptions[K] } = { bucket, key, timeoutMs, trace }
-    if (r !== undefined) options.r = r
-    if (w !== undefined) options.w = w
-    if (sloppy !== undefined) options.sloppy = sloppy
-    const plan = planFor(clusterView, options, now)
-    return 'badQuorum' in plan ? null : plan
-  })
 }
 
 /** The lifetime of a value that is written without a TTL; null if it does not expire. */

@@ -8,6 +8,7 @@
 import type { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { type Conflict, EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
+import { sameVersions } from '../core/causality/key-state-digest.ts'
 import { greatestTimestamp } from '../core/causality/version.ts'
 import {
   beginRead,
@@ -22,7 +23,8 @@ import type { RefusalReason } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { Explanation } from './explanation.ts'
 import { Round } from './fan-out.ts'
-import { expectation, NOTHING_MISSING, type ReadAnswer, type ReplicaRead } from './replica-answers.ts'
+import type { HeadStart } from './opening.ts'
+import { type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
 export interface ReadRoundParams {
@@ -42,6 +44,8 @@ export interface ReadRoundParams {
   readonly trace: string | null
   /** Whether a key state has a live version. */
   readonly isLive: (keyState: KeyState) => boolean
+  /** The primaries that it has asked come first in `primaries`. */
+  readonly head?: HeadStart<ReadAnswer> | null
 }
 
 export type Answered = Extract<ReadAnswer, { type: 'answered' }>
@@ -95,8 +99,7 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
    * The first complete primary's answer. Later requests carry its digest, so that replicas in the same state omit the
    * value.
    */
-  #first: { readonly keyState: KeyState | null } | null = null
-  #expect: ReplicaRead['expect'] = null
+  #expect: Expectation | null = null
   #fallbackAnswered = false
   #resyncing = 0
   #hasHedged = false
@@ -203,9 +206,18 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
   protected send(member: string, fallback: boolean, done: (answer: ReadAnswer) => void): void {
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
-    const { name, mustInclude, trace } = this.#params
+    const { name, mustInclude, trace, head } = this.#params
     const { clock, deadlineAt } = this.fanOut
-    const question = { name, fallback, expect: fallback ? null : this.#expected(), mustInclude, trace }
+    const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
+    if (head?.hasAsked(member)) {
+      // `same` refers to the local copy as the opening read it.
+      return head.adopt(member, (answer) => {
+        const expected = question.expect && (question.expect.keyState ?? EMPTY_KEY_STATE)
+        if (answer.type !== 'answered' || !answer.same) done(answer)
+        else if (expected && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expected)) done(answer)
+        else this.#replicas.read(member, question, deadlineAt, done)
+      })
+    }
     if (explanation === null) return this.#replicas.read(member, question, deadlineAt, done)
     const startedAt = clock.monotonic()
     this.#replicas.read(member, question, deadlineAt, (answer) => {
@@ -213,10 +225,6 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
       explanation.note(member, fallback ? 'home' : null, explain(answer), startedAt, keyState)
       done(answer)
     })
-  }
-
-  #expected(): ReplicaRead['expect'] {
-    return this.#first === null ? null : (this.#expect ??= expectation(this.#first.keyState))
   }
 
   protected take(member: string, fallback: boolean, answer: ReadAnswer): void {
@@ -241,7 +249,7 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
     if (this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo)
       this.#keyState = EMPTY_KEY_STATE
     if (!this.#missing.isEmpty) this.#missing = this.#missing.intersect(answer.missing)
-    if (!fallback) this.#first ??= answer
+    if (!fallback) this.#expect ??= { keyState: answer.keyState, digest: null }
   }
 
   /**
@@ -296,7 +304,7 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
 }
 
 /** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */
-export function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
+function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
 }
 

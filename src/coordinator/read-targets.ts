@@ -16,15 +16,15 @@ export interface ReadTargetDeps {
 export function readOrder({ replicas, random }: ReadTargetDeps, plan: Plan): readonly string[] {
   const { primaries, r, options } = plan
   if (options.spread) return rotatedPrimaries(plan, random.next())
-  const peer = replicas.openReads?.peer
+  const peer = replicas.preferredReader
   if (peer === undefined || r === 1 || primaries[0] === peer || !primaries.includes(peer)) return primaries
   return [peer, ...primaries.filter((primary) => primary !== peer)]
 }
 
 export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: Plan): boolean {
   if (r >= n) return false
-  const open = replicas.openReads
-  return (open ? (open.draw ??= random.next()) : random.next()) < readAllRate
+  if (replicas.preferredReader === undefined) replicas.readsAskAll = random.next() < readAllRate
+  return replicas.readsAskAll
 }
 
 /** The primaries with this node first, if it is one, and the others rotated by `fraction` (0..1) of their number. */

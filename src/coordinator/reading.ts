@@ -23,13 +23,14 @@ import { readVerdict } from '../core/quorum/read-tally.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
+import type { HeadStart } from './opening.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { type OtherPrimaries, type Plan, planAgain, receiptOf } from './plan.ts'
 import { type Answered, type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult } from './read-round.ts'
 import { asksAll, readOrder, type ReadTargetDeps } from './read-targets.ts'
 import { quorumCall } from './quorum-call.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
-import type { WriteAnswer } from './replica-answers.ts'
+import type { ReadAnswer, WriteAnswer } from './replica-answers.ts'
 
 export interface ReadingDeps extends ReadTargetDeps {
   readonly clusterView: () => ClusterView | null
@@ -63,13 +64,15 @@ export async function read(
   plan: Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
+  first: HeadStart<ReadAnswer> | null = null,
 ): Promise<ReadResult | Failure> {
   for (let round = 1; ; round++) {
-    const digest = deps.clusterView()?.membersDigest
-    const startedAt = deps.clock.monotonic()
+    const head = round === 1 ? first : null
+    const digest = (head ? head.batch.view : deps.clusterView())?.membersDigest
+    const startedAt = head?.batch.startedAt ?? deps.clock.monotonic()
     const result = await new Promise<ReadRoundResult>((resolve) => {
       const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, startedAt)
-      fanOut.run(readRoundOf(deps, plan, mustInclude, explanation, round > 1, resolve))
+      fanOut.run(readRoundOf(deps, plan, mustInclude, explanation, round > 1, head, resolve))
     })
     const failure = failureOf(plan, result, explanation)
     if (failure) return failure
@@ -134,8 +137,24 @@ export async function read(
   }
 }
 
+/** The result that `read` would reach if R primaries hold `keyState`, or null if a version may have expired. */
+export function agreedResult(
+  deps: ReadingDeps,
+  plan: Plan,
+  startedAt: number,
+  keyState: KeyState,
+  judgedAtMs: number,
+  latestMs: number,
+): ReadResult | null {
+  for (const { expiresAtMs } of keyState.versions) if (expiresAtMs !== null && expiresAtMs <= latestMs) return null
+  const { n, r, bucketW } = plan
+  const primariesHolding = isPrompt(deps, plan, startedAt) ? r : 0
+  const guarantee = readGuarantee({ n, requestR: r, bucketW, primariesCounted: r, fallbackCount: 0, primariesHolding })
+  return { type: 'read', keyState, evictedUpTo: 0, judgedAtMs, guarantee, replied: r, hinted: 0, mayMissWrites: false }
+}
+
 /** Whether the replies that were collected since `startedAt` still prove what their replicas hold. */
-export function isPrompt({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: Plan, startedAt: number): boolean {
+function isPrompt({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: Plan, startedAt: number): boolean {
   return settings.durability !== 'memory' || clock.monotonic() - startedAt <= VOLATILE_QUORUM_MS_MAX
 }
 
@@ -159,36 +178,43 @@ export async function readUnderCurrentSettings(
   question: (plan: Plan) => Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
+  ended: HeadStart<ReadAnswer> | null = null,
 ): Promise<ReadUnderSettings> {
   let plan = first
   for (let round = 1; ; round++) {
-    const reached = reach?.enough(question(plan), plan.r)
+    const begun = round === 1 ? ended : null
+    const reached = begun ? undefined : reach?.enough(question(plan), plan.r)
     if (reached) await reached
-    const found = await read(deps, question(plan), mustInclude, explanation)
+    const found = await read(deps, question(plan), mustInclude, explanation, begun)
     const again = planAgain(plan, deps.clusterView())
     if (again === plan || round === CHANGES_MAX) return { plan, found }
     plan = again
   }
 }
 
-export function readRoundOf(
+function readRoundOf(
   deps: ReadingDeps,
   plan: Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
   again: boolean,
+  head: HeadStart<ReadAnswer> | null,
   resolve: (result: ReadRoundResult) => void,
 ): ReadRound {
   const params: ReadRoundParams = {
     self: plan.self,
     name: plan.name,
     conflict: policyOf(plan.settings).rule,
-    primaries: readOrder(deps, plan),
+    primaries: head
+      ? plan.primaries.toSorted((a, b) => Number(head.hasAsked(b)) - Number(head.hasAsked(a)))
+      : readOrder(deps, plan),
+    head,
     fallbacks: plan.fallbacks,
     required: plan.r,
     sloppy: plan.sloppy,
     overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
-    askAll: again || asksAll(deps, plan),
+    askAll:
+      again || (head ? plan.primaries.every((one) => one === plan.self || head.hasAsked(one)) : asksAll(deps, plan)),
     mustInclude,
     trace: plan.options.trace ?? null,
     isLive: (keyState) => shows(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),

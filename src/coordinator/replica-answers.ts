@@ -8,10 +8,10 @@ import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
-import { decodeKeyState, type KeyState } from '../core/causality/key-state.ts'
+import { decodeKeyState, EMPTY_KEY_STATE, type KeyState } from '../core/causality/key-state.ts'
 import { evictedUpToIn, keyStateDigest } from '../core/causality/key-state-digest.ts'
 import { QuorateError } from '../errors.ts'
-import type { BatchedRead, BatchedWrite } from '../protocol/batch-messages.ts'
+import { type BatchedRead, type BatchedWrite, USUAL_WRITES } from '../protocol/batch-messages.ts'
 import type { ReadReply, RefusalReason } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { Hinted, LocalReadResult } from '../replica/replica-service.ts'
@@ -31,6 +31,8 @@ export interface OutgoingWrite {
   readonly trace?: string | null
   /** For a write with a future timestamp: the stored state that it directly follows (`timestamps.ts`). */
   readonly predecessor?: KeyState | undefined
+  /** The key state as a batch carries it. A write goes to several members, and is encoded once. */
+  encoded?: Uint8Array | undefined
 }
 
 export type WriteAnswer =
@@ -70,16 +72,24 @@ export type ReadAnswer =
 
 export interface ReplicaRead {
   readonly name: KeyName
-  readonly fallback: boolean
+  readonly fallback?: boolean
   /** The state that the caller already has. A replica in the same state answers with `same` and omits the value. */
-  readonly expect: { readonly keyState: KeyState | null; readonly digest: string } | null
-  readonly mustInclude: DotSet | null
+  readonly expect: Expectation | null
+  readonly mustInclude?: DotSet | null
   /** The client's `traceparent`. */
   readonly trace?: string | null
 }
 
+export interface Expectation {
+  readonly keyState: KeyState | null
+  /** Null until `expectedDigest` has computed it. */
+  digest: string | null
+}
+
 export type Refused = { readonly type: 'refused'; readonly reason: RefusalReason }
 export type Loss = { readonly type: 'failed' } | { readonly type: 'unreachable' } | Refused
+
+export const FAILED: Loss = { type: 'failed' }
 
 /** Converts an error into an answer that says whether the request may have been received. */
 export function lossOf(error: unknown): Loss {
@@ -119,7 +129,7 @@ function dotsAmong(keyState: KeyState, named: DotSet): Dot[] {
   return keyState.versions.map(({ dot }) => dot).filter((dot) => named.has(dot))
 }
 
-export function remoteWriteAnswer({ keyState }: OutgoingWrite, reply: BatchedWrite): WriteAnswer {
+export function remoteWriteAnswer({ keyState }: Pick<OutgoingWrite, 'keyState'>, reply: BatchedWrite): WriteAnswer {
   const { durable, heldLive, siblings } = reply
   if (reply.outcome === 'hinted') return { type: 'hinted', durable, heldLive, siblings }
   return {
@@ -135,6 +145,14 @@ export function remoteWriteAnswer({ keyState }: OutgoingWrite, reply: BatchedWri
   }
 }
 
+const USUAL_ANSWERS = USUAL_WRITES.map((reply) => remoteWriteAnswer({ keyState: EMPTY_KEY_STATE }, reply))
+
+export function batchedWriteAnswer(write: OutgoingWrite, result: BatchedWrite | number): WriteAnswer {
+  return typeof result === 'number'
+    ? (USUAL_ANSWERS[result] as WriteAnswer)
+    : orLoss(() => remoteWriteAnswer(write, result))
+}
+
 export function localReadAnswer(localRead: LocalReadResult, time: HybridTime): ReadAnswer {
   if (localRead.type === 'refused') return localRead
   const { keyState, missing, bootstrapping, resyncing, predatesMove, evictedUpTo } = localRead
@@ -142,7 +160,7 @@ export function localReadAnswer(localRead: LocalReadResult, time: HybridTime): R
 }
 
 export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
-  const same = expect !== null && reply.keyState === null && reply.digest === expect.digest
+  const same = expect !== null && reply.keyState === null && reply.digest === expectedDigest(expect)
   return {
     type: 'answered',
     keyState: same ? expect.keyState : reply.keyState && decodeKeyState(reply.keyState),
@@ -180,9 +198,6 @@ export function batchedReadAnswer(
   }
 }
 
-export function expectation(keyState: KeyState | null): {
-  readonly keyState: KeyState | null
-  readonly digest: string
-} {
-  return { keyState, digest: keyStateDigest(keyState) }
+export function expectedDigest(expect: Expectation): string {
+  return (expect.digest ??= keyStateDigest(expect.keyState))
 }

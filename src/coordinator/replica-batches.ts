@@ -1,241 +1,117 @@
-// Collects the plain reads and clients' writes that one turn of the event loop sends to a peer, and sends those of one
-// bucket as one request. A batch costs one frame, checksum, timeout and wait for the peer's fsync, whatever its size.
-// Links send nothing before the end of the turn anyway, so collecting adds no delay.
+// Collects the requests of one kind that a turn of the event loop sends to a member, and sends them as one request. A batch
+// costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing before the
+// end of the turn anyway, so collecting adds no delay.
 //
 // Invariant: every request gets exactly one answer, which is one that it could have got alone. Whatever is unusual
 // (a refusal, a stale member table, a bootstrapping replica) is handled by sending the request alone after all.
 
-import { encodeKeyState } from '../core/causality/key-state.ts'
-import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import type { Schedule } from '../link/outbox.ts'
-import { BATCH_KEYS_MAX, type ReadBatchRequest, type WriteBatchRequest } from '../protocol/batch-messages.ts'
-import type { ReplyOf } from '../protocol/messages.ts'
-import type { KeyName } from '../replica/replica.ts'
-import type { Basis } from '../replica/replica-service.ts'
-import {
-  batchedReadAnswer,
-  type Loss,
-  orLoss,
-  type OutgoingWrite,
-  type ReadAnswer,
-  remoteWriteAnswer,
-  type ReplicaRead,
-  type WriteAnswer,
-} from './replica-answers.ts'
+import { BATCH_KEYS_MAX } from '../protocol/batch-messages.ts'
+import { FAILED, type Loss } from './replica-answers.ts'
 
 export interface Batching {
   readonly schedule: Schedule
   /** Fewer requests than this are sent alone. */
   readonly keysMin: number
-  /** Whether the member's feature level includes batches. */
-  readonly isUnderstoodBy: (member: string) => boolean
+  readonly levelOf: (member: string) => number
+  readonly monotonic: () => number
 }
 
-/** What the reads of one turn share. */
-export interface OpenReads {
-  /** The peer that the first of them asks. */
-  readonly peer: string
-  /** A random number from 0 to 1, drawn by the first read that needs it. */
-  draw: number | undefined
+/** A request that waits for the end of the turn. */
+export interface Queued<Question, Answer> {
+  readonly question: Question
+  readonly deadlineAt: number
+  done(answer: Answer | Loss, member: string): void
 }
 
-/** Sends batches, and the requests that cannot travel in one. */
-export interface ReplicaSender {
-  readAlone(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void
-  writeAlone(member: string, write: OutgoingWrite, deadlineAt: number, done: (answer: WriteAnswer) => void): void
-  /** Null while the bucket is being finalized. */
-  basisOf(bucket: string): Basis | null
-  monotonic(): number
-  send<R extends ReadBatchRequest | WriteBatchRequest>(
+/** How requests of one kind travel. */
+export interface BatchKind<Question, Answer> {
+  /** The feature level that a member needs. */
+  readonly level: number
+  /** Replaces `Batching.keysMin`. */
+  readonly keysMin?: number
+  sendAlone(member: string, request: Queued<Question, Answer>): void
+  /** `done` gets an answer for each question, or null where that one must be sent alone. */
+  sendAll(
     member: string,
-    request: R,
+    questions: readonly Question[],
     budgetMs: number,
-    done: (answer: ReplyOf[R['type']] | Loss, time?: HybridTime) => void,
+    done: (answers: readonly (Answer | Loss | null)[] | Loss) => void,
   ): void
 }
 
 /** The requests of a batch share the latest of their deadlines, so these may differ only by this much. */
 const DEADLINES_APART_MS_MAX = 50
-/** A larger value gains nothing from a batch. */
-const VALUE_BYTES_MAX = 16 << 10
-/** A batch takes no further write beyond this, so that the link need not send it in parts. */
+/** A larger request gains nothing from a batch. */
+const REQUEST_BYTES_MAX = 16 << 10
+/** A batch takes no further request beyond this, so that the link need not send it in parts. */
 const BATCH_BYTES_MAX = 64 << 10
 
-interface Read {
-  readonly question: ReplicaRead
-  readonly deadlineAt: number
-  readonly done: (answer: ReadAnswer) => void
-}
-
-interface Write {
-  readonly write: OutgoingWrite
-  readonly deadlineAt: number
-  readonly done: (answer: WriteAnswer) => void
-}
-
-interface Batch<Item> {
+interface Batch<Request> {
   readonly member: string
-  readonly bucket: string
-  readonly durable: boolean
+  readonly group: string
   /** The deadline of its first request. */
   readonly deadlineAt: number
-  readonly items: Item[]
+  readonly requests: Request[]
   bytes: number
 }
 
-export class ReplicaBatches {
-  /** Null until a read is added in this turn. */
-  openReads: OpenReads | null = null
+export class ReplicaBatches<Question, Answer> {
   readonly #batching: Batching
-  readonly #sender: ReplicaSender
-  #reads: Batch<Read>[] = []
-  #writes: Batch<Write>[] = []
-  #isScheduled = false
+  readonly #kind: BatchKind<Question, Answer>
+  #batches: Batch<Queued<Question, Answer>>[] = []
 
-  constructor(batching: Batching, sender: ReplicaSender) {
+  constructor(batching: Batching, kind: BatchKind<Question, Answer>) {
     this.#batching = batching
-    this.#sender = sender
+    this.#kind = kind
   }
 
-  /** Returns false if the read must be sent alone. */
-  addRead(member: string, question: ReplicaRead, deadlineAt: number, done: Read['done']): boolean {
-    if (question.fallback || question.mustInclude !== null || isSampled(question.trace)) return false
-    this.openReads ??= { peer: member, draw: undefined }
-    this.#batchFor(this.#reads, member, question.name, false, deadlineAt).items.push({ question, deadlineAt, done })
-    return true
+  /** The member that the first request of this turn goes to. */
+  get firstMember(): string | undefined {
+    return this.#batches[0]?.member
   }
 
-  /** Returns false if the write must be sent alone. */
-  addWrite(member: string, write: OutgoingWrite, deadlineAt: number, done: Write['done']): boolean {
-    if (write.intent !== 'client' || write.mergedAway || isSampled(write.trace)) return false
-    const bytes = roughBytesOf(write)
-    if (bytes > VALUE_BYTES_MAX) return false
-    const batch = this.#batchFor(this.#writes, member, write.name, write.durable, deadlineAt)
-    batch.items.push({ write, deadlineAt, done })
-    batch.bytes += bytes
-    return true
-  }
-
-  #batchFor<Item>(
-    batches: Batch<Item>[],
-    member: string,
-    { bucket }: KeyName,
-    durable: boolean,
-    deadlineAt: number,
-  ): Batch<Item> {
-    for (let at = batches.length - 1; at >= 0; at--) {
-      const batch = batches[at] as Batch<Item>
-      if (batch.member !== member || batch.bucket !== bucket || batch.durable !== durable) continue
+  /** Only requests of the same `group`, such as a bucket, travel together. `bytes` is the request's rough size. */
+  add(member: string, group: string, bytes: number, request: Queued<Question, Answer>): void {
+    if (bytes > REQUEST_BYTES_MAX) return this.#kind.sendAlone(member, request)
+    const { deadlineAt } = request
+    for (let at = this.#batches.length - 1; at >= 0; at--) {
+      const batch = this.#batches[at] as Batch<Queued<Question, Answer>>
+      if (batch.member !== member || batch.group !== group) continue
       if (Math.abs(batch.deadlineAt - deadlineAt) > DEADLINES_APART_MS_MAX) continue
-      if (batch.items.length < BATCH_KEYS_MAX && batch.bytes < BATCH_BYTES_MAX) return batch
-      break
+      if (batch.requests.length >= BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX) break
+      batch.bytes += bytes
+      return void batch.requests.push(request)
     }
-    const batch = { member, bucket, durable, deadlineAt, items: [], bytes: 0 }
-    batches.push(batch)
-    if (!this.#isScheduled) this.#batching.schedule(this.#flush)
-    this.#isScheduled = true
-    return batch
+    if (this.#batches.push({ member, group, deadlineAt, requests: [request], bytes }) === 1)
+      this.#batching.schedule(this.#flush)
   }
 
   readonly #flush = (): void => {
-    const [reads, writes] = [this.#reads, this.#writes]
-    this.#reads = []
-    this.#writes = []
-    this.openReads = null
-    this.#isScheduled = false
-    const now = this.#sender.monotonic()
-    for (const batch of reads) this.#sendReads(batch, now)
-    // A write goes to several peers, and is encoded once.
-    const encoded = new Map<OutgoingWrite, Uint8Array>()
-    for (const batch of writes) this.#sendWrites(batch, now, encoded)
+    const batches = this.#batches
+    this.#batches = []
+    const now = this.#batching.monotonic()
+    for (const batch of batches) this.#send(batch, now)
   }
 
-  /** Null if the requests must be sent alone. */
-  #termsOf({ member, bucket, items }: Batch<Read | Write>, now: number): { basis: Basis; budgetMs: number } | null {
-    if (items.length < this.#batching.keysMin || !this.#batching.isUnderstoodBy(member)) return null
-    let budgetMs = 0
-    for (const { deadlineAt } of items) {
-      if (deadlineAt <= now) return null
-      budgetMs = Math.max(budgetMs, deadlineAt - now)
+  #send({ member, requests }: Batch<Queued<Question, Answer>>, now: number): void {
+    const kind = this.#kind
+    const { levelOf } = this.#batching
+    const keysMin = kind.keysMin ?? this.#batching.keysMin
+    if (requests.length < keysMin || levelOf(member) < kind.level || requests.some((one) => one.deadlineAt <= now)) {
+      for (const request of requests) kind.sendAlone(member, request)
+      return
     }
-    const basis = this.#sender.basisOf(bucket)
-    return basis && { basis, budgetMs }
-  }
-
-  #sendReads(batch: Batch<Read>, now: number): void {
-    const { member, bucket, items } = batch
-    const alone = ({ question, deadlineAt, done }: Read): void =>
-      this.#sender.readAlone(member, question, deadlineAt, done)
-    const terms = this.#termsOf(batch, now)
-    if (terms === null) return items.forEach(alone)
-    const request: ReadBatchRequest = {
-      type: 'read-batch',
-      bucket,
-      ...terms.basis,
-      keys: items.map(({ question }) => question.name.key),
-      partitions: items.map(({ question }) => question.name.partition),
-      expectDigests: items.map(({ question }) => question.expect?.digest ?? null),
-    }
-    this.#sender.send(member, request, terms.budgetMs, (reply, time = 0) => {
-      if (reply.type !== 'read-batch' || reply.results.length !== items.length) return failAll(items, reply)
-      items.forEach((item, at) => {
-        const result = reply.results[at] ?? null
-        if (result === null) alone(item)
-        else item.done(batchedReadAnswer(item.question.expect, result, time))
+    const budgetMs = requests.reduce((latest, { deadlineAt }) => Math.max(latest, deadlineAt), now) - now
+    const questions = requests.map(({ question }) => question)
+    kind.sendAll(member, questions, budgetMs, (answers) => {
+      // A reply with the wrong number of results says nothing about any request.
+      const loss = 'type' in answers ? answers : answers.length === requests.length ? null : FAILED
+      requests.forEach((request, at) => {
+        const answer = loss ?? (answers as readonly (Answer | null)[])[at] ?? null
+        if (answer === null) kind.sendAlone(member, request)
+        else request.done(answer, member)
       })
     })
   }
-
-  #sendWrites(batch: Batch<Write>, now: number, encoded: Map<OutgoingWrite, Uint8Array>): void {
-    const { member, bucket, durable, items } = batch
-    const alone = ({ write, deadlineAt, done }: Write): void => this.#sender.writeAlone(member, write, deadlineAt, done)
-    const terms = this.#termsOf(batch, now)
-    if (terms === null) return items.forEach(alone)
-    const encode = ({ write }: Write): Uint8Array => {
-      let bytes = encoded.get(write)
-      if (bytes === undefined) encoded.set(write, (bytes = encodeKeyState(write.keyState)))
-      return bytes
-    }
-    const request: WriteBatchRequest = {
-      type: 'write-batch',
-      bucket,
-      ...terms.basis,
-      keys: items.map(({ write }) => write.name.key),
-      partitions: items.map(({ write }) => write.name.partition),
-      durable,
-      keyStates: items.map(encode),
-    }
-    this.#sender.send(member, request, terms.budgetMs, (reply) => {
-      if (reply.type !== 'write-batch' || reply.results.length !== items.length) return failAll(items, reply)
-      items.forEach((item, at) => {
-        const result = reply.results[at] ?? null
-        if (result === null) alone(item)
-        else item.done(orLoss(() => remoteWriteAnswer(item.write, result)))
-      })
-    })
-  }
-}
-
-function roughBytesOf({ name, keyState: { versions, seen, tokenTombstones } }: OutgoingWrite): number {
-  let bytes = name.key.length + 32 * (versions.length + seen.intervalCount + tokenTombstones.length)
-  for (const { content } of versions) {
-    if (content === null) continue
-    bytes += content.bytes.length + content.contentType.length
-    for (const [name, value] of content.meta) bytes += name.length + value.length
-  }
-  return bytes
-}
-
-/** A batch carries no `traceparent`, so a request that is being traced travels alone. */
-function isSampled(trace: string | null | undefined): boolean {
-  return typeof trace === 'string' && /^..-.{32}-.{16}-.[13579bdf]/.test(trace)
-}
-
-/** A reply with the wrong number of results says nothing about any key. */
-function failAll(
-  items: readonly { readonly done: (loss: Loss) => void }[],
-  reply: Loss | ReplyOf['read-batch' | 'write-batch'],
-): void {
-  const loss: Loss = 'results' in reply ? { type: 'failed' } : reply
-  for (const { done } of items) done(loss)
 }

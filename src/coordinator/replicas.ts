@@ -1,6 +1,6 @@
 // Sends a read or write to one replica: the local one through `ReplicaService`, a remote one over its link. After a
 // refusal for a stale member table or bucket settings, it synchronizes them and retries. A reply from a storage that
-// has since been replaced counts as a failure. Most remote requests travel in batches (`replica-batches.ts`).
+// has since been replaced counts as a failure. Most requests travel in batches (`replica-batches.ts`).
 //
 // Answers are delivered by callback, because a promise per replica costs more than the request itself. Every outcome,
 // including an error, is delivered as an answer.
@@ -10,10 +10,16 @@ import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { splitKeyState } from '../core/causality/key-state.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { Peers, RequestOptions } from '../link/peers.ts'
+import { type AtomicReply, type AtomicRequest, BATCH_EXTENSION_LEVEL, BATCH_LEVEL } from '../protocol/batch-messages.ts'
 import type { ReadRequest, RefusalReason, ReplyOf, Request, WriteRequest } from '../protocol/messages.ts'
-import type { Basis, ReplicaService } from '../replica/replica-service.ts'
+import type { Basis, Reader, ReaderOptions, ReplicaService } from '../replica/replica-service.ts'
+import { readBatchOf, roughBytesOf, tracesOf, writeBatchOf } from './batch-requests.ts'
 import { FullReplicas } from './full-replicas.ts'
 import {
+  batchedReadAnswer,
+  batchedWriteAnswer,
+  expectedDigest,
+  FAILED,
   failWith,
   isStale,
   localReadAnswer,
@@ -28,11 +34,24 @@ import {
   type WriteAnswer,
   remoteWriteAnswer,
 } from './replica-answers.ts'
-import { type Batching, type OpenReads, ReplicaBatches } from './replica-batches.ts'
+import { type Batching, type BatchKind, type Queued, ReplicaBatches } from './replica-batches.ts'
 
 /** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */
 export interface TableSync {
   sync(member: string, what: 'members' | 'settings', correction: Uint8Array | null, budgetMs: number): Promise<void>
+}
+
+export interface ReplicasDeps extends Batching {
+  readonly clusterView: () => ClusterView
+  readonly peers: Peers
+  readonly service: ReplicaService
+  readonly corrections: TableSync
+  readonly hybridNow: () => HybridTime
+}
+
+interface AtomicQuestion {
+  readonly request: AtomicRequest
+  readonly trace: string | null
 }
 
 // One retry is normally enough after a sync. The others cover several changes that race.
@@ -46,46 +65,69 @@ export class Replicas {
     () => this.#clusterView().self,
     () => this.#service.isFull,
   )
+  /** Whether this turn's reads ask all primaries; see `read-targets.ts`. */
+  readsAskAll = false
   readonly #clusterView: () => ClusterView
   readonly #peers: Peers
   readonly #service: ReplicaService
   readonly #corrections: TableSync
   readonly #monotonic: () => number
   readonly #hybridNow: () => HybridTime
-  readonly #batches: ReplicaBatches | null
+  readonly #levelOf: (member: string) => number
+  readonly #reads: ReplicaBatches<ReplicaRead, ReadAnswer>
+  readonly #votes: ReplicaBatches<ReplicaRead, ReadAnswer>
+  readonly #writes: ReplicaBatches<OutgoingWrite, WriteAnswer>
+  readonly #atomic: ReplicaBatches<AtomicQuestion, AtomicReply>
   #lastBasis: Basis | null = null
   #lastWrite: { readonly write: OutgoingWrite; readonly basis: Basis; readonly request: WriteRequest } | null = null
 
-  constructor(deps: {
-    clusterView: () => ClusterView
-    peers: Peers
-    service: ReplicaService
-    corrections: TableSync
-    monotonic: () => number
-    hybridNow: () => HybridTime
-    /** Absent: every request is sent alone. */
-    batching?: Batching
-  }) {
+  constructor(deps: ReplicasDeps) {
     this.#clusterView = deps.clusterView
     this.#peers = deps.peers
     this.#service = deps.service
     this.#corrections = deps.corrections
     this.#monotonic = deps.monotonic
     this.#hybridNow = deps.hybridNow
-    this.#batches = deps.batching
-      ? new ReplicaBatches(deps.batching, {
-          readAlone: (member, question, deadlineAt, done) => this.#readAlone(member, question, deadlineAt, done),
-          writeAlone: (member, write, deadlineAt, done) => this.#writeAlone(member, write, null, deadlineAt, done),
-          basisOf: (bucket) => this.#basisOf(bucket),
-          monotonic: deps.monotonic,
-          send: (member, request, budgetMs, done) => this.call(member, request, { budgetMs }, done),
+    this.#levelOf = deps.levelOf
+    this.#reads = new ReplicaBatches<ReplicaRead, ReadAnswer>(deps, {
+      level: BATCH_LEVEL,
+      sendAlone: (member, read) =>
+        this.#readAlone(member, read.question, read.deadlineAt, (answer) => read.done(answer, member)),
+      sendAll: (member, reads, budgetMs, done) => this.#readAll(member, reads, false, budgetMs, done),
+    })
+    this.#votes = new ReplicaBatches<ReplicaRead, ReadAnswer>(deps, {
+      level: BATCH_EXTENSION_LEVEL,
+      keysMin: 1,
+      sendAlone: (member, read) => read.done(NOT_SENT, member),
+      sendAll: (member, reads, budgetMs, done) => this.#readAll(member, reads, true, budgetMs, done),
+    })
+    this.#writes = new ReplicaBatches<OutgoingWrite, WriteAnswer>(deps, {
+      level: BATCH_LEVEL,
+      sendAlone: (member, write) =>
+        this.#writeAlone(member, write.question, null, write.deadlineAt, (answer) => write.done(answer, member)),
+      sendAll: this.#writeAll,
+    })
+    this.#atomic = new ReplicaBatches(deps, {
+      level: BATCH_EXTENSION_LEVEL,
+      sendAlone: (member, { question: { request, trace }, deadlineAt, done }) => {
+        const budgetMs = deadlineAt - this.#monotonic()
+        if (budgetMs > 0) this.call(member, request, { budgetMs, trace }, (answer) => done(answer, member))
+        else done(NOT_SENT, member)
+      },
+      sendAll: (member, questions, budgetMs, done) => {
+        const requests = questions.map(({ request }) => request)
+        const batch = { type: 'atomic-batch', requests, extension: { traces: tracesOf(questions) } } as const
+        this.call(member, batch, { budgetMs }, (reply) => {
+          if (reply.type !== 'atomic-batch') return done(reply)
+          done(reply.results.map((one, at) => (one === null || one.type === requests[at]?.type ? one : FAILED)))
         })
-      : null
+      },
+    })
   }
 
-  /** Null unless reads are waiting for the end of this turn. */
-  get openReads(): OpenReads | null {
-    return this.#batches?.openReads ?? null
+  /** The peer that this turn's first read asks. Later ones prefer it, so that they make one batch. */
+  get preferredReader(): string | undefined {
+    return this.#reads.firstMember ?? this.#votes.firstMember
   }
 
   reachable(member: string): boolean {
@@ -107,13 +149,15 @@ export class Replicas {
     deadlineAt: number,
     done: (answer: WriteAnswer) => void,
   ): void {
-    if (member === this.#clusterView().self) {
-      const budgetMs = deadlineAt - this.#monotonic()
-      const basis = this.#basisOf(write.name.bucket)
-      if (budgetMs <= 0 || basis === null) done(budgetMs <= 0 ? NOT_SENT : NOT_FINAL)
-      else this.#writeLocal(write, hintFor, basis, budgetMs, done)
-    } else if (hintFor !== null || !this.#batches?.addWrite(member, write, deadlineAt, done))
+    if (hintFor !== null || write.intent !== 'client' || write.mergedAway)
       this.#writeAlone(member, write, hintFor, deadlineAt, done)
+    else this.#writes.add(member, write.name.bucket, roughBytesOf(write), { question: write, deadlineAt, done })
+  }
+
+  /** Sends a client's write to primaries, with the others of this turn. */
+  queueWrite(members: readonly string[], write: Queued<OutgoingWrite, WriteAnswer>): void {
+    const bytes = roughBytesOf(write.question)
+    for (const member of members) this.#writes.add(member, write.question.name.bucket, bytes, write)
   }
 
   #writeAlone(
@@ -124,8 +168,26 @@ export class Replicas {
     done: (answer: WriteAnswer) => void,
   ): void {
     this.#attempt(write.name.bucket, deadlineAt, done, (basis, budgetMs, take) =>
-      this.#writeRemote(member, write, hintFor, basis, budgetMs, take),
+      member === this.#clusterView().self
+        ? this.#writeLocal(write, hintFor, basis, budgetMs, take)
+        : this.#writeRemote(member, write, hintFor, basis, budgetMs, take),
     )
+  }
+
+  readonly #writeAll: BatchKind<OutgoingWrite, WriteAnswer>['sendAll'] = (member, writes, budgetMs, done) => {
+    const basis = this.#basisOf(writes[0]?.name.bucket ?? '')
+    if (basis === null) return done(NOT_FINAL)
+    if (member === this.#clusterView().self) {
+      const durable = writes.some((write) => write.durable)
+      const written = orLoss(() => this.#service.writeAll(member, writes, basis, { durable }))
+      return written instanceof Promise ? void written.then(done, failWith(done)) : done(written)
+    }
+    const request = writeBatchOf(writes, basis, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL)
+    this.call(member, request, { budgetMs }, (reply) => {
+      if (reply.type !== 'write-batch') return done(reply)
+      if (reply.results.length !== writes.length) return done(FAILED)
+      done(reply.results.map((one, at) => (one === null ? null : batchedWriteAnswer(writes[at] as OutgoingWrite, one))))
+    })
   }
 
   #writeLocal(
@@ -194,8 +256,38 @@ export class Replicas {
       const basis = this.#basisOf(question.name.bucket)
       if (budgetMs <= 0 || basis === null) done(budgetMs <= 0 ? NOT_SENT : NOT_FINAL)
       else this.#readLocal(question, basis, budgetMs, done)
-    } else if (!this.#batches?.addRead(member, question, deadlineAt, done))
-      this.#readAlone(member, question, deadlineAt, done)
+    } else if (question.fallback || question.mustInclude) this.#readAlone(member, question, deadlineAt, done)
+    else this.#reads.add(member, question.name.bucket, question.name.key.length, { question, deadlineAt, done })
+  }
+
+  /** Sends a plain read to a peer, with the others of this turn. Returns false if the peer cannot be asked. */
+  queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, ofVotes: boolean): boolean {
+    if (!this.#peers.reachable(member) || (ofVotes && this.#levelOf(member) < BATCH_EXTENSION_LEVEL)) return false
+    const { bucket, key } = read.question.name
+    ;(ofVotes ? this.#votes : this.#reads).add(member, bucket, key.length, read)
+    return true
+  }
+
+  /** See `ReplicaService.reader`. */
+  localReader(bucket: string, options: ReaderOptions): Reader | null {
+    const basis = this.#basisOf(bucket)
+    return basis && this.#service.reader(bucket, basis, options)
+  }
+
+  #readAll(
+    member: string,
+    reads: readonly ReplicaRead[],
+    ofVotes: boolean,
+    budgetMs: number,
+    done: (answers: readonly (ReadAnswer | null)[] | Loss) => void,
+  ): void {
+    const basis = this.#basisOf(reads[0]?.name.bucket ?? '')
+    if (basis === null) return done(NOT_FINAL)
+    const request = readBatchOf(reads, basis, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL, ofVotes)
+    this.call(member, request, { budgetMs }, (reply, time = 0) => {
+      if (reply.type !== 'read-batch') return done(reply)
+      done(reply.results.map((one, at) => one && batchedReadAnswer(reads[at]?.expect ?? null, one, time)))
+    })
   }
 
   #readAlone(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
@@ -205,7 +297,7 @@ export class Replicas {
   }
 
   #readLocal(question: ReplicaRead, basis: Basis, budgetMs: number, take: (answer: ReadAnswer) => void): void {
-    const { name, fallback, mustInclude } = question
+    const { name, fallback, mustInclude = null } = question
     const time = this.#hybridNow()
     const localRead = fallback
       ? this.#service.readHints(name, basis, mustInclude, budgetMs)
@@ -221,13 +313,13 @@ export class Replicas {
     budgetMs: number,
     take: (answer: ReadAnswer) => void,
   ): void {
-    const { name, fallback, expect, mustInclude, trace = null } = question
+    const { name, fallback = false, expect, mustInclude = null, trace = null } = question
     const request: ReadRequest = {
       type: 'read',
       bucket: name.bucket,
       key: name.key,
       partition: name.partition,
-      expectDigest: expect?.digest ?? null,
+      expectDigest: expect && expectedDigest(expect),
       mustInclude: mustInclude && encodeDotSet(mustInclude),
       fallback,
       membersDigest: basis.membersDigest,
@@ -236,6 +328,22 @@ export class Replicas {
     this.call(member, request, { budgetMs, trace, time: this.#hybridNow() }, (reply, time = 0) =>
       take(reply.type === 'read' ? orLoss(() => remoteReadAnswer(expect, reply, time)) : reply),
     )
+  }
+
+  /**
+   * Like `call`, for a request of an atomic bucket. It shares a frame with those of the same type and `group`, and the
+   * reply waits for all of them. With a `group` of null it travels alone.
+   */
+  callAtomic<R extends AtomicRequest>(
+    member: string,
+    question: { readonly request: R; readonly trace: string | null },
+    group: string | null,
+    bytes: number,
+    deadlineAt: number,
+    done: (answer: ReplyOf[R['type']] | Loss) => void,
+  ): void {
+    const queued = { question, deadlineAt, done: done as (answer: AtomicReply | Loss) => void }
+    this.#atomic.add(member, group ?? '', group === null ? Infinity : bytes, queued)
   }
 
   /** Sends one request to another member, without a retry. `done` runs once, possibly synchronously. */

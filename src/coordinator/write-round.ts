@@ -21,6 +21,8 @@ import type { Clock } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
 import { Round } from './fan-out.ts'
+import type { HeadStart } from './opening.ts'
+import type { Plan } from './plan.ts'
 import { bringsValue } from '../replica/write-limits.ts'
 import type { PriorState, Written } from '../replica/written.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
@@ -35,6 +37,8 @@ export interface WriteRoundParams {
   readonly sloppy: boolean
   /** Too few replicas are reachable. Nothing is sent, so that the write is certainly not applied. */
   readonly nothingToSend: boolean
+  /** It has sent the write to all primaries already. */
+  readonly head?: HeadStart<WriteAnswer> | null
 }
 
 export interface Acknowledgement extends Written {
@@ -76,7 +80,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   readonly #write: OutgoingWrite
   readonly #params: WriteRoundParams
   readonly #explanation: Explanation | null
-  readonly #onComplete: (everywhere: boolean) => void
+  readonly #onComplete: (fullyReplicatedMs: number | null) => void
   readonly #written: Acknowledgement[] = []
   readonly #hinted: PriorState[] = []
   /** The next position in the list of fallbacks. */
@@ -92,19 +96,23 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   /** Null once the verdict has been delivered. */
   #verdict: ((result: WriteRoundResult) => void) | null
   readonly #startedAt: number
+  #judgedAt = 0
   /** Null unless a resyncing replica has acknowledged. */
   #resyncing: string[] | null = null
   /** The wait for an acknowledgement in place of a resyncing replica's. */
   #strictWait: 'running' | 'elapsed' | null = null
 
-  /** `onComplete` runs after all requests have ended and hints are stored. `everywhere`: every primary acknowledged. */
+  /**
+   * `onComplete` runs after all requests have ended and hints are stored. It gets the time from the verdict until every
+   * primary had acknowledged, or null if one has not.
+   */
   constructor(
     deps: RoundDeps,
     write: OutgoingWrite,
     params: WriteRoundParams,
     explanation: Explanation | null,
     verdict: (result: WriteRoundResult) => void,
-    onComplete: (everywhere: boolean) => void,
+    onComplete: (fullyReplicatedMs: number | null) => void,
   ) {
     super()
     this.#deps = deps
@@ -117,12 +125,17 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     const { primaries, fallbacks, required, sloppy, moving } = params
     const quorum = { primaries, fallbacks, required, sloppy, durable: false }
     this.#tally = beginWrite(moving ? { ...quorum, moving } : quorum)
-    this.#startedAt = write.durable ? 0 : deps.clock.monotonic()
+    this.#startedAt = write.durable ? 0 : (params.head?.batch.startedAt ?? deps.clock.monotonic())
   }
 
   protected start(): void {
+    const { primaries, head } = this.#params
+    if (head) {
+      for (const primary of primaries) this.ask(primary, null)
+      return
+    }
     if (this.#needsRoom && this.#needsFullReplica()) this.#waiting = []
-    for (const primary of this.#params.primaries) this.#ask(primary, null)
+    for (const primary of primaries) this.#ask(primary, null)
   }
 
   #needsFullReplica(): boolean {
@@ -155,6 +168,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   protected send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
+    if (hintFor === null && this.#params.head) return this.#params.head.adopt(member, done)
     if (explanation === null && hintFor === null) return this.#send(member, hintFor, done)
     const startedAt = this.#deps.clock.monotonic()
     const timeout =
@@ -289,7 +303,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     this.end()
     const everywhere = writeCounts(this.#tally).primaries === this.#params.primaries.length
     if (!everywhere) this.#keepHints()
-    this.#onComplete(everywhere)
+    this.#onComplete(everywhere ? this.#deps.clock.monotonic() - this.#judgedAt : null)
   }
 
   #deliver(callback: (result: WriteRoundResult) => void): void {
@@ -305,7 +319,8 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     this.#verdict = null
     const notAsked = this.#notAsked ?? NONE
     const written = this.#written.slice()
-    const isSlow = !this.#write.durable && this.#deps.clock.monotonic() - this.#startedAt > VOLATILE_QUORUM_MS_MAX
+    this.#judgedAt = this.#deps.clock.monotonic()
+    const isSlow = !this.#write.durable && this.#judgedAt - this.#startedAt > VOLATILE_QUORUM_MS_MAX
     const doubted = isSlow ? written.map(({ member }) => member) : (this.#resyncing ?? NO_MEMBERS)
     callback({ verdict: final, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
   }
@@ -359,8 +374,28 @@ function isClockAhead(answer: WriteAnswer): boolean {
   return answer.type === 'refused' && answer.reason === 'clock-ahead'
 }
 
+/** The result of a round that primaries have met without a fallback or any doubt. Its tally lists no replicas. */
+export function metBy(
+  { primaries, w: required }: Pick<Plan, 'primaries' | 'w'>,
+  written: readonly Acknowledgement[],
+): WriteRoundResult {
+  const { length } = written
+  const durable = written.reduce((count, one) => count + Number(one.durable), 0)
+  const counts = {
+    acknowledged: length,
+    primaries: length,
+    fallbackCount: 0,
+    replied: length,
+    hinted: 0,
+    durable,
+    durablePrimaries: durable,
+  }
+  const tally = beginWrite<RefusalReason>({ primaries, fallbacks: NO_MEMBERS, required, sloppy: false, durable: false })
+  return { verdict: { state: 'met', counts }, written, hinted: [], tally, doubted: NO_MEMBERS, notAsked: NONE }
+}
+
 /** A spread that adds a property is several times slower. */
-function acknowledgementOf(member: string, written: Written): Acknowledgement {
+export function acknowledgementOf(member: string, written: Written): Acknowledgement {
   const { type, stored, durable, heldLive, siblings, context, refused, bootstrapping, resyncing } = written
   return { member, type, stored, durable, heldLive, siblings, context, refused, bootstrapping, resyncing }
 }

@@ -13,9 +13,10 @@ import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
+import type { HeadStart } from './opening.ts'
 import { type Plan, planAgain } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
-import type { OutgoingWrite } from './replica-answers.ts'
+import type { WriteAnswer } from './replica-answers.ts'
 import { type RoundDeps, WriteRound, type WriteRoundResult } from './write-round.ts'
 
 export interface Started {
@@ -68,31 +69,57 @@ export function write(
   reach: QuorumReachability,
   started: Started,
   attempt: Attempt,
+  first: HeadStart<WriteAnswer> | null = null,
 ): Promise<WriteResult> {
   // Count the write before its first round and between rounds too.
   const end = deps.inProgress(attempt.version.dot)
-  const written = writeInRounds(deps, reach, started, attempt)
+  const written = writeInRounds(deps, reach, started, attempt, first)
   void written.then(end, end)
   return written
+}
+
+/** Goes on from the opening of a write that has met W, for the hints of the other primaries. */
+export function finishInBackground(
+  deps: WritingDeps,
+  started: Started,
+  attempt: Attempt,
+  head: HeadStart<WriteAnswer>,
+): void {
+  void writeRound(deps, started, attempt, attempt.keyState, false, head)
+}
+
+function writeRound(
+  deps: WritingDeps,
+  { plan, explanation }: Started,
+  { version, intent, predecessor }: Attempt,
+  keyState: KeyState,
+  nothingToSend: boolean,
+  head: HeadStart<WriteAnswer> | null,
+): Promise<WriteRoundResult> {
+  const { name, settings, options, writeTargets: primaries, fallbacks, w: required, sloppy, others } = plan
+  const durable = settings.durability === 'durable'
+  const outgoing = { name, keyState, intent, durable, trace: options.trace ?? null, predecessor, encoded: undefined }
+  const moving = others && { readers: plan.primaries, others: others.primaries, othersRequired: others.w }
+  const params = { primaries, fallbacks, required, sloppy, nothingToSend, moving, head }
+  const end = deps.inProgress(version.dot)
+  const onComplete = (fullyReplicatedMs: number | null): void => {
+    end()
+    if (fullyReplicatedMs !== null) deps.onFullyReplicated(fullyReplicatedMs)
+  }
+  const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, head?.batch.startedAt)
+  return new Promise((resolve) => fanOut.run(new WriteRound(deps, outgoing, params, explanation, resolve, onComplete)))
 }
 
 async function writeInRounds(
   deps: WritingDeps,
   reach: QuorumReachability,
-  { plan: first, explanation }: Started,
+  started: Started,
   attempt: Attempt,
+  first: HeadStart<WriteAnswer> | null,
 ): Promise<WriteResult> {
-  let plan = first
-  const { inProgress, hedgeMs, clock, onFullyReplicated } = deps
-  let outgoing: OutgoingWrite = {
-    name: plan.name,
-    keyState: attempt.keyState,
-    intent: attempt.intent,
-    durable: plan.settings.durability === 'durable',
-    trace: plan.options.trace ?? null,
-    predecessor: attempt.predecessor,
-  }
-  const reached = reach.enoughToWrite(plan)
+  let { plan } = started
+  let { keyState } = attempt
+  const reached = first ? undefined : reach.enoughToWrite(plan)
   if (reached) await reached
   // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
   const isQuorumUnreachable = reached !== undefined && !reach.canWrite(plan)
@@ -100,29 +127,9 @@ async function writeInRounds(
   const newTo: string[] = []
   for (let round = 1; ; round++) {
     if (round > 1) await reach.enoughToWrite(plan)
-    const { writeTargets: primaries, fallbacks, w: required, sloppy, deadlineAt, others } = plan
-    const moving = others && { readers: plan.primaries, others: others.primaries, othersRequired: others.w }
-    const params = {
-      primaries,
-      fallbacks,
-      required,
-      sloppy,
-      nothingToSend: isQuorumUnreachable,
-      moving,
-    }
-    const digest = deps.clusterView()?.membersDigest
-    let answeredAt: number | null = null
-    const resumes = inProgress(attempt.version.dot)
-    const onComplete = (everywhere: boolean): void => {
-      resumes()
-      if (everywhere) onFullyReplicated(answeredAt === null ? 0 : clock.monotonic() - answeredAt)
-    }
-    const result = await new Promise<WriteRoundResult>((resolve) =>
-      new FanOut(clock, deadlineAt, hedgeMs).run(
-        new WriteRound(deps, outgoing, params, explanation, resolve, onComplete),
-      ),
-    )
-    answeredAt = clock.monotonic()
+    const head = round === 1 ? first : null
+    const digest = (head ? head.batch.view : deps.clusterView())?.membersDigest
+    const result = await writeRound(deps, { ...started, plan }, attempt, keyState, isQuorumUnreachable, head)
     for (const { member, stored } of result.written) if (stored) newTo.push(member)
     heldLive = heldLive === true || heldLiveIn(result, newTo)
     // If a storage was replaced meanwhile, its acknowledgement is void. If the bucket settings changed, W may differ.
@@ -137,7 +144,7 @@ async function writeInRounds(
     if (round < ROUNDS_MAX && isRefusedAs(TOO_LATE, result) && isRetiredResend(attempt, deps.clusterView())) {
       // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
       // Anti-entropy delivers those; send an empty state just to collect the acknowledgements.
-      outgoing = { ...outgoing, keyState: EMPTY_KEY_STATE }
+      keyState = EMPTY_KEY_STATE
       continue
     }
     if (round === 1 && (isCurrent || result.verdict.state === 'lost')) {
@@ -167,12 +174,12 @@ export function priorState({ written, hinted }: Pick<WriteRoundResult, 'written'
 
 /**
  * Computes `WriteResult.heldLive`. Only a replica that received the write for the first time can report that nothing
- * preceded it.
+ * preceded it. `newTo` are those that did in earlier rounds.
  */
-function heldLiveIn({ written, hinted, tally }: WriteRoundResult, newTo: readonly string[]): boolean | null {
-  if (priorState({ written, hinted }).some((answer) => answer.heldLive)) return true
-  const counted = tally.replicas.filter(({ state }) => state === 'acknowledged')
-  return counted.length > 0 && counted.every(({ replica }) => newTo.includes(replica)) ? false : null
+function heldLiveIn(result: WriteRoundResult, newTo: readonly string[]): boolean | null {
+  if (priorState(result).some((answer) => answer.heldLive)) return true
+  const { written } = result
+  return written.length > 0 && written.every(({ member, stored }) => stored || newTo.includes(member)) ? false : null
 }
 
 function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: WriteRoundResult): boolean {

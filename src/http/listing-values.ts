@@ -63,7 +63,7 @@ export async function pageWithValues(
       expectConflict,
       arrivedBeforeDrain: true,
     }
-    let read = itemOf(bucket, key, await service.get(options))
+    let read = itemOf(bucket, key, await service.call('get', options))
     if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
     if (Buffer.isBuffer(read)) bytesRead += read.length
     else if (read !== 'gone') hasFailed = true

@@ -1,7 +1,7 @@
 // The link counters behind the metrics.
 // Invariant: labels come from closed lists, never from a peer.
 
-import { weightOf } from '../protocol/batch-messages.ts'
+import { carriedTypeOf, weightOf } from '../protocol/batch-messages.ts'
 import type { Frame, Reply, Request } from '../protocol/messages.ts'
 
 export interface Traffic {
@@ -32,9 +32,9 @@ class TrafficCounter {
   }
 }
 
-/** A batch counts as the reads or writes that it carries, and a scan as one listing request. */
-function countedAs({ type }: Request | Reply): string {
-  return type === 'read-batch' ? 'read' : type === 'write-batch' ? 'write' : type === 'scan' ? 'list' : type
+/** A batch counts as the messages that it carries, and a scan as one listing request. */
+function countedAs(message: Request | Reply): string {
+  return message.type === 'scan' ? 'list' : carriedTypeOf(message)
 }
 
 function add(byType: Map<string, Traffic>, type: string, frames: number, bytes: number): void {

@@ -10,7 +10,8 @@ import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { BucketState } from '../cluster/bucket-catalog.ts'
 import type { BucketDeletion } from '../cluster/bucket-deletion.ts'
 import type { ReachableFrom } from '../cluster/reachability.ts'
-import type { Coordinator, UpgradeRequired } from '../coordinator/operations.ts'
+import type { Coordinator } from '../coordinator/calls.ts'
+import type { UpgradeRequired } from '../coordinator/operations.ts'
 import type { KeyRate } from '../protocol/messages.ts'
 import type { Vitals } from '../protocol/vitals-messages.ts'
 
@@ -255,6 +256,10 @@ export interface NodeApi {
   readonly name: string
   readonly version: string
   readonly coordinator: Coordinator
+  /** Runs `flush` after the I/O of this turn of the event loop, and before the links send. */
+  endOfTurn(flush: () => void): void
+  /** A power of two that no value on this node exceeds, and at least 64 KiB. */
+  readonly largestValueBytes: number
   /** Known once the cluster is formed (`ready`). */
   readonly clusterId: string | null
   readonly sealer: Sealer

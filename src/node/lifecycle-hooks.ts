@@ -27,6 +27,5 @@ export interface LifecycleHooks {
   readonly onStorageFailed: (error: Error) => void
   /** The number of client requests in flight. */
   readonly inFlight: () => number
-  /** Counts a client request as in flight until it completes. */
-  readonly counted: <T>(work: Promise<T>) => Promise<T>
+  readonly onInFlight: (change: number) => void
 }

@@ -218,8 +218,6 @@ export class NodeLifecycle {
     await components?.storage.close()
   }
 
-  readonly #ended = (): void => void this.#inFlight--
-
   #hooks(): LifecycleHooks {
     return {
       hybrid: this.#hybrid,
@@ -235,11 +233,7 @@ export class NodeLifecycle {
       fail: (error) => this.#fail(error),
       onStorageFailed: (error) => this.#fail(diskFailure(error)),
       inFlight: () => this.#inFlight,
-      counted: (work) => {
-        this.#inFlight++
-        work.then(this.#ended, this.#ended)
-        return work
-      },
+      onInFlight: (change) => void (this.#inFlight += change),
     }
   }
 

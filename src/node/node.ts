@@ -10,7 +10,9 @@ import { type BucketSettings, cacheSettingIn, changesNothing } from '../core/mem
 import { type Change, isChange } from '../core/membership/changes.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
-import type { Coordinator } from '../coordinator/operations.ts'
+import { TAIL_BYTES_MIN } from '../core/bytes.ts'
+import { afterMicrotasks } from '../link/outbox.ts'
+import type { Coordinator } from '../coordinator/calls.ts'
 import { sleep } from '../ports/clock.ts'
 import type {
   AllBuckets,
@@ -72,6 +74,14 @@ export class QuorateNode implements NodeApi {
     const { coordinator } = this.#opened()
     const { tracer } = this.#options
     return tracer === undefined ? coordinator : (this.#traced ??= tracedCoordinator(coordinator, tracer, this.name))
+  }
+
+  endOfTurn(flush: () => void): void {
+    ;(this.#options.schedule ?? afterMicrotasks)(flush)
+  }
+
+  get largestValueBytes(): number {
+    return this.lifecycle.components?.storage.memtable.largestValueBytes ?? TAIL_BYTES_MIN
   }
 
   get clusterId(): string | null {

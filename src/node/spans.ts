@@ -1,16 +1,13 @@
 // Wraps the coordinator and the handler of peer requests in spans. An operation's span is the parent of a span on each
 // replica that it asks over a link. Invariant: a span names the bucket, and never a key, value or context.
 
-import type { Coordinator, Receipt } from '../coordinator/operations.ts'
+import { type Call, type Coordinator, coordinatorOf, singlesOf } from '../coordinator/calls.ts'
+import type { Receipt } from '../coordinator/operations.ts'
 import { QuorateError } from '../errors.ts'
 import type { RequestHandler } from '../link/peers.ts'
+import { carriedTypeOf } from '../protocol/batch-messages.ts'
 import type { Reply } from '../protocol/messages.ts'
 import type { Span, SpanAttributes, Tracer } from '../telemetry/tracer.ts'
-
-interface Traceable {
-  readonly bucket: string
-  readonly trace?: string | null
-}
 
 interface Outcome {
   readonly type: string
@@ -26,62 +23,44 @@ const FAILURES: ReadonlySet<string> = new Set([
   'not-serving',
 ])
 
-export function tracedCoordinator(coordinator: Coordinator, tracer: Tracer, node: string): Coordinator {
-  function traced<Options extends Traceable, Result extends Outcome>(
-    operation: string,
-    run: (options: Options) => Promise<Result>,
-  ): (options: Options) => Promise<Result> {
-    return async (options) => {
-      const span = tracer.start(`quorate.${operation}`, options.trace ?? null, {
-        'quorate.node': node,
-        'quorate.bucket': options.bucket,
-      })
-      try {
-        const outcome = await run({ ...options, trace: span.trace })
+/** Each operation has a span of its own, and stays in its batch. */
+export function tracedCoordinator({ run }: Coordinator, tracer: Tracer, node: string): Coordinator {
+  const traced = (call: Call): Call => {
+    const { method, options } = call
+    const name = `quorate.${method.replace(/[A-Z]/, (letter) => `_${letter.toLowerCase()}`)}`
+    const span = tracer.start(name, options.trace ?? null, { 'quorate.node': node, 'quorate.bucket': options.bucket })
+    return {
+      method,
+      options: { ...options, trace: span.trace },
+      resolve: (outcome) => {
         span.end(attributesOf(outcome), FAILURES.has(outcome.type) ? outcome.type : null)
-        return outcome
-      } catch (error) {
-        throw ended(span, error)
-      }
+        call.resolve(outcome)
+      },
+      reject: (error) => call.reject(ended([span], error)),
     }
   }
-  return {
-    get: traced('get', (options) => coordinator.get(options)),
-    put: traced('put', (options) => coordinator.put(options)),
-    // Every key gets a span of its own when it is sent alone.
-    getMany: () => Promise.resolve({ type: 'many', outcomes: [] }),
-    putMany: () => Promise.resolve({ type: 'many', outcomes: [] }),
-    delete: traced('delete', (options) => coordinator.delete(options)),
-    touch: traced('touch', (options) => coordinator.touch(options)),
-    increment: traced('increment', (options) => coordinator.increment(options)),
-    execute: traced('execute', (options) => coordinator.execute(options)),
-    leaseRead: traced('lease_read', (options) => coordinator.leaseRead(options)),
-    renewLease: traced('renew_lease', (options) => coordinator.renewLease(options)),
-    update: traced('update', (options) => coordinator.update(options)),
-    list: traced('list', (options) => coordinator.list(options)),
-  }
+  return coordinatorOf((calls) => run(calls.flatMap(singlesOf).map(traced)))
 }
 
-/** Background work, such as gossip and anti-entropy, carries no trace and gets no span. */
+/** Background work, such as gossip and anti-entropy, carries no trace and gets no span. A batch gets one for each trace. */
 export function tracedHandler(handler: RequestHandler, tracer: Tracer, node: string): RequestHandler {
   return (from, request, context) => {
-    if (context.trace === null) return handler(from, request, context)
-    const span = tracer.start(`quorate.replica.${request.type}`, context.trace, {
-      'quorate.node': node,
-      'quorate.coordinator': from.name,
-    })
+    const traces = context.trace !== null ? [context.trace] : 'extension' in request && request.extension?.traces
+    if (!traces || traces.length === 0) return handler(from, request, context)
+    const attributes = { 'quorate.node': node, 'quorate.coordinator': from.name }
+    const spans = traces.map((trace) => tracer.start(`quorate.replica.${carriedTypeOf(request)}`, trace, attributes))
     const replied = (reply: Reply): Reply => {
-      span.end({}, reply.type === 'refused' ? reply.reason : null)
+      for (const span of spans) span.end({}, reply.type === 'refused' ? reply.reason : null)
       return reply
     }
     try {
       const reply = handler(from, request, context)
       if (!(reply instanceof Promise)) return replied(reply)
       return reply.then(replied, (error: unknown) => {
-        throw ended(span, error)
+        throw ended(spans, error)
       })
     } catch (error) {
-      throw ended(span, error)
+      throw ended(spans, error)
     }
   }
 }
@@ -98,8 +77,8 @@ function attributesOf({ type, receipt }: Outcome): SpanAttributes {
   }
 }
 
-/** Ends the span as failed, and returns the error for rethrowing. */
-function ended(span: Span, error: unknown): unknown {
-  span.end({}, error instanceof QuorateError ? error.code : 'internal')
+/** Ends the spans as failed, and returns the error for rethrowing. */
+function ended(spans: readonly Span[], error: unknown): unknown {
+  for (const span of spans) span.end({}, error instanceof QuorateError ? error.code : 'internal')
   return error
 }

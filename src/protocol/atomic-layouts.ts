@@ -33,6 +33,7 @@ import {
   listOf,
   nullable,
   oneOf,
+  optional,
   textOf,
   tuple,
 } from './layout.ts'
@@ -44,10 +45,7 @@ interface Layouts<Request, Reply> {
 
 /** A ballot, a revision, a counter or a time. The limit leaves room to count on from it. */
 const WHOLE: Field<number> = { parse: (fields, at) => integer(fields, at, BALLOT_MAX) }
-export const OPTIONAL_BALLOT: Field<number | undefined> = {
-  parse: WHOLE.parse,
-  optional: { isPresent: (fields, at) => fields.length === at + 1 },
-}
+export const OPTIONAL_BALLOT: Field<number | undefined> = optional(WHOLE)
 const LABEL = textOf(LABEL_BYTES_MAX)
 /** The service has stricter limits. */
 const TEXT_BYTES_MAX = 2 ** 24

@@ -1,14 +1,39 @@
-// The messages that carry many plain reads, or many clients' writes, of one bucket to a primary replica. Feature level 1.
-// Each list has one entry per key, in the same order.
+// The messages that carry many plain reads, clients' writes or requests of atomic buckets to a primary replica. Each list
+// has one entry per key, in the same order.
 //
 // A batch has no refusals. Where the replica cannot answer a key with the others, its entry is null: nothing was done
-// with that key, and the coordinator sends it again in a `read` or `write` of its own.
+// with that key, and the coordinator sends it again in a request of its own.
 
 import type { PartitionId } from '../core/ring/partition.ts'
+import type {
+  AcceptReply,
+  AcceptRequest,
+  CommandReply,
+  CommandRequest,
+  PrepareReply,
+  PrepareRequest,
+} from './atomic-messages.ts'
 import type { ReadReply, Reply, Request, WriteReply } from './messages.ts'
 
 export const BATCH_LEVEL = 1
+/** Members of this level also know `extension`, `USUAL_WRITES` and `atomic-batch`. */
+export const BATCH_EXTENSION_LEVEL = 2
 export const BATCH_KEYS_MAX = 256
+
+export interface Traced {
+  /** The sampled traces of the requests in the batch. */
+  readonly traces: readonly string[]
+}
+
+export interface ReadExtension extends Traced {
+  /**
+   * For each key, a counter as a varint and, unless that is 0, an actor. A replica that holds only the version with this
+   * dot and no token tombstones answers `true`. That costs much less than a digest.
+   */
+  readonly expectDots: Uint8Array
+  /** The bucket is atomic, and a key's result is null unless the replica holds a vote or nothing. */
+  readonly ofVotes: boolean
+}
 
 interface Batch {
   readonly bucket: string
@@ -22,6 +47,7 @@ export interface ReadBatchRequest extends Batch {
   readonly type: 'read-batch'
   /** See `ReadRequest.expectDigest`. */
   readonly expectDigests: readonly (string | null)[]
+  readonly extension?: ReadExtension | undefined
 }
 
 export interface WriteBatchRequest extends Batch {
@@ -29,6 +55,7 @@ export interface WriteBatchRequest extends Batch {
   readonly durable: boolean
   /** Encoded `KeyState`s. */
   readonly keyStates: readonly Uint8Array[]
+  readonly extension?: Traced | undefined
 }
 
 /** The answer of a complete replica, for a partition that is not moving. */
@@ -38,19 +65,59 @@ export interface BatchedRead extends Pick<ReadReply, 'digest'> {
 
 export interface ReadBatchReply {
   readonly type: 'read-batch'
-  /** True: the digest is the expected one. */
+  /** True: the digest or the dot is the expected one. Only the digest of a missing key has a meaning. */
   readonly results: readonly (BatchedRead | true | null)[]
 }
 
 export type BatchedWrite = Omit<WriteReply, 'type'>
 
+/** A write that was new and left no sibling, refused dot or context is answered by its index in this list. */
+export const USUAL_WRITES: readonly BatchedWrite[] = [0, 1, 2, 3].map((index) => ({
+  outcome: 'stored',
+  durable: index >= 2,
+  heldLive: index % 2 === 1,
+  siblings: 1,
+  context: null,
+  refusedDots: null,
+  bootstrapping: false,
+}))
+
 export interface WriteBatchReply {
   readonly type: 'write-batch'
-  readonly results: readonly (BatchedWrite | null)[]
+  readonly results: readonly (BatchedWrite | number | null)[]
 }
+
+export type AtomicRequest = PrepareRequest | AcceptRequest | CommandRequest
+export type AtomicReply = PrepareReply | AcceptReply | CommandReply
+
+/** Requests of one type. The reply is sent when all have been answered. */
+export interface AtomicBatchRequest {
+  readonly type: 'atomic-batch'
+  readonly requests: readonly AtomicRequest[]
+  readonly extension: Traced
+}
+
+export interface AtomicBatchReply {
+  readonly type: 'atomic-batch'
+  readonly results: readonly (AtomicReply | null)[]
+}
+
+export type BatchType = 'read-batch' | 'write-batch' | 'atomic-batch'
 
 /** The number of requests or replies that a message stands for in limits and metrics. */
 export function weightOf(message: Request | Reply): number {
-  if (message.type !== 'read-batch' && message.type !== 'write-batch') return 1
-  return Math.max(1, 'keys' in message ? message.keys.length : message.results.length)
+  const { type } = message
+  if (type !== 'read-batch' && type !== 'write-batch' && type !== 'atomic-batch') return 1
+  return Math.max(
+    1,
+    ('keys' in message ? message.keys : 'requests' in message ? message.requests : message.results).length,
+  )
+}
+
+/** The type of the requests or replies that a message stands for in metrics and spans. */
+export function carriedTypeOf(message: Request | Reply): Exclude<Reply['type'], BatchType> {
+  if (message.type === 'read-batch') return 'keys' in message && message.extension?.ofVotes ? 'prepare' : 'read'
+  if (message.type === 'write-batch') return 'write'
+  if (message.type !== 'atomic-batch') return message.type
+  return ('requests' in message ? message.requests[0] : message.results.find(Boolean))?.type ?? 'prepare'
 }

@@ -38,10 +38,7 @@ export const BINARY: Field<Uint8Array> = { parse: binary }
 export const SPLIT_BINARY: Field<Uint8Array | Split> = {
   parse: (fields, at) => (fields[at] instanceof Split ? fields[at] : binary(fields, at)),
 }
-export const OPTIONAL_BINARY: Field<Uint8Array | undefined> = {
-  parse: binary,
-  optional: { isPresent: (fields, at) => fields.length === at + 1 },
-}
+export const OPTIONAL_BINARY: Field<Uint8Array | undefined> = optional(BINARY)
 export const OPTIONAL_FLAG: Field<boolean> = {
   parse: boolean,
   optional: { isPresent: (fields, at) => fields[at] === true, otherwise: false },
@@ -67,6 +64,19 @@ export function trueOr<T extends object>(field: Field<T>): Field<T | true> {
     parse: (fields, at) => fields[at] === true || field.parse(fields, at),
     pack: (value) => value === true || packed(field, value),
   }
+}
+
+/** An object, or the index of one in `usual`. */
+export function indexOr<T extends object>(usual: readonly T[], field: Field<T>): Field<T | number> {
+  return {
+    parse: (fields, at) =>
+      Array.isArray(fields[at]) ? field.parse(fields, at) : integer(fields, at, usual.length - 1),
+    pack: (value) => (typeof value === 'number' ? value : packed(field, value)),
+  }
+}
+
+export function optional<T>(field: Field<T>): Field<T | undefined> {
+  return { ...(field as Field<T | undefined>), optional: { isPresent: (fields, at) => fields.length === at + 1 } }
 }
 
 export function listOf<T>({ parse, pack }: Field<T>): Field<readonly T[]> {

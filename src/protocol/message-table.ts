@@ -4,10 +4,20 @@
 // messages.
 
 import { ACCEPT, COMMAND, FLOOR, OPTIONAL_BALLOT, PREPARE } from './atomic-layouts.ts'
-import type { BatchedRead, BatchedWrite } from './batch-messages.ts'
+import {
+  type AtomicReply,
+  type AtomicRequest,
+  type BatchedRead,
+  type BatchedWrite,
+  type ReadExtension,
+  type Traced,
+  USUAL_WRITES,
+} from './batch-messages.ts'
 import { INCREMENT } from './increment-messages.ts'
 import {
+  arrayOf,
   STORED_NAME_BYTES_MAX,
+  TRACE_BYTES_MAX,
   type Fields,
   integer,
   KEY_BYTES_MAX,
@@ -20,12 +30,14 @@ import {
   BINARY,
   BOOLEAN,
   HASH,
+  indexOr,
   INTEGER,
   type Field,
   type Layout,
   listOf,
   nullable,
   oneOf,
+  optional,
   OPTIONAL_BINARY,
   OPTIONAL_FLAG,
   packFields,
@@ -97,6 +109,22 @@ const BATCH = {
 const POSITION = nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY }))
 const LISTING = { prefix: KEY_OR_EMPTY, after: POSITION, limit: INTEGER, membersDigest: LABEL, settingsVersion: AMOUNT }
 const LISTED_KEYS = listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN }))
+
+const TRACED = { traces: listOf(textOf(TRACE_BYTES_MAX)) }
+
+/** A `prepare`, `accept` or `command` as a nested array, with its code. */
+function atomic<Message extends Request | Reply>(codec: () => MessageCodec<Request | Reply>): Field<Message> {
+  return {
+    parse: (fields, at) => {
+      const message = codec().parse(arrayOf(fields, at), 0)
+      const { type } = message
+      return type === 'prepare' || type === 'accept' || type === 'command'
+        ? (message as Message)
+        : reject(at, 'a message of atomic buckets')
+    },
+    pack: (message) => codec().pack([], message),
+  }
+}
 
 type Table = {
   readonly [Type in keyof ReplyOf]: {
@@ -220,18 +248,27 @@ const MESSAGES: Table = {
   vitals: { code: 64, ...VITALS },
   'write-batch': {
     code: 66,
-    request: { ...BATCH, durable: BOOLEAN, keyStates: listOf(BINARY) },
-    reply: { results: listOf(nullable(tuple(WRITTEN))) },
+    request: { ...BATCH, durable: BOOLEAN, keyStates: listOf(BINARY), extension: optional(tuple<Traced>(TRACED)) },
+    reply: { results: listOf(nullable(indexOr(USUAL_WRITES, tuple(WRITTEN)))) },
   },
   'read-batch': {
     code: 67,
-    request: { ...BATCH, expectDigests: listOf(nullable(LABEL)) },
+    request: {
+      ...BATCH,
+      expectDigests: listOf(nullable(LABEL)),
+      extension: optional(tuple<ReadExtension>({ ...TRACED, expectDots: BINARY, ofVotes: BOOLEAN })),
+    },
     reply: { results: listOf(nullable(trueOr(tuple<BatchedRead>({ digest: LABEL, keyState: nullable(BINARY) })))) },
   },
   prepare: { code: 70, ...PREPARE },
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },
   floor: { code: 73, ...FLOOR },
+  'atomic-batch': {
+    code: 74,
+    request: { requests: listOf(atomic<AtomicRequest>(() => REQUESTS)), extension: tuple<Traced>(TRACED) },
+    reply: { results: listOf(nullable(atomic<AtomicReply>(() => REPLIES))) },
+  },
   scan: {
     code: 80,
     request: { bucket: BUCKET, partitions: listOf(INTEGER), ...LISTING },

@@ -14,7 +14,14 @@ import type {
   PrepareReply,
   PrepareRequest,
 } from './atomic-messages.ts'
-import type { ReadBatchReply, ReadBatchRequest, WriteBatchReply, WriteBatchRequest } from './batch-messages.ts'
+import type {
+  AtomicBatchReply,
+  AtomicBatchRequest,
+  ReadBatchReply,
+  ReadBatchRequest,
+  WriteBatchReply,
+  WriteBatchRequest,
+} from './batch-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
 import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
@@ -229,6 +236,7 @@ export type Request =
   | ReadRequest
   | WriteBatchRequest
   | ReadBatchRequest
+  | AtomicBatchRequest
   | ListRequest
   | ScanRequest
   | MembersRequest
@@ -419,6 +427,7 @@ export type Reply =
   | ReadReply
   | WriteBatchReply
   | ReadBatchReply
+  | AtomicBatchReply
   | ListReply
   | ScanReply
   | MembersReply

@@ -1,18 +1,21 @@
-// Answers the batches of reads and writes that coordinators send (protocol/batch-messages.ts).
+// Answers the batches of requests that coordinators send (protocol/batch-messages.ts).
 //
-// Invariants: a key whose result is null was left unchanged. No key waits for another, except that the writes of a
-// batch share one fsync.
+// Invariants: a key whose result is null was left unchanged. No key waits for another, except that a batch
+// shares one fsync, and the commands of an atomic bucket one reply.
 
-import { MalformedBytes, Split } from '../core/bytes.ts'
+import { ByteReader, MalformedBytes, Split } from '../core/bytes.ts'
 import { decodeKeyState, splitKeyState } from '../core/causality/key-state.ts'
 import {
+  type AtomicReply,
+  type AtomicRequest,
   BATCH_KEYS_MAX,
   type ReadBatchReply,
   type ReadBatchRequest,
   type WriteBatchReply,
   type WriteBatchRequest,
 } from '../protocol/batch-messages.ts'
-import type { PeerRequests } from '../protocol/peer-requests.ts'
+import type { Reply } from '../protocol/messages.ts'
+import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
 import { acknowledgementOf, digestOfRead } from './replies.ts'
 import type { KeyName } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
@@ -27,12 +30,18 @@ export function registerBatchHandlers(
   knowsResync: (member: string) => boolean,
 ): void {
   requests.registerDirect('read-batch', (_from, request) => {
+    const dots = request.extension && new ByteReader(request.extension.expectDots)
+    const ofVotes = request.extension?.ofVotes === true
+    const reader = service.reader(request.bucket, request, { ofVotes, withSeen: true, copies: false })
     let bytes = 0
     const results = namesOf(request, request.expectDigests).map((name, at): ReadBatchReply['results'][number] => {
-      const read = service.peek(name, request)
-      if (read === null || read.bootstrapping || read.predatesMove) return null
-      const digest = digestOfRead(read)
-      if (digest === request.expectDigests[at]) return true
+      const counter = dots?.varint()
+      const dot = dots && counter ? { actor: dots.actor(), counter } : null
+      const read = reader && reader(name, dot)
+      if (read === null || read === true) return read
+      const expected = request.expectDigests[at]
+      const digest = expected === null && read.keyState ? '' : digestOfRead(read)
+      if (digest === expected) return true
       const keyState = read.keyState && splitKeyState(read.keyState)
       if (keyState instanceof Split || bytes > REPLY_BYTES_MAX) return null
       bytes += keyState?.length ?? 0
@@ -49,14 +58,48 @@ export function registerBatchHandlers(
     }))
     const written = service.writeAll(from.name, writes, request, { durable: request.durable, budgetMs })
     const knows = (): boolean => knowsResync(from.name)
-    return written instanceof Promise
-      ? written.then((all) => writeBatchReply(all, knows))
-      : writeBatchReply(written, knows)
+    const resultOf = (one: Written | null): WriteBatchReply['results'][number] =>
+      one &&
+      (request.extension && isUsual(one)
+        ? 2 * Number(one.durable) + Number(one.heldLive)
+        : acknowledgementOf(one, knows))
+    const replyOf = (all: readonly (Written | null)[]): WriteBatchReply => ({
+      type: 'write-batch',
+      results: all.map(resultOf),
+    })
+    return written instanceof Promise ? written.then(replyOf) : replyOf(written)
+  })
+
+  requests.registerDirect('atomic-batch', async (from, batch, budgetMs, time) => {
+    if (batch.requests.length > BATCH_KEYS_MAX) return refusalFor(new MalformedBytes('a batch is too long'))
+    const context = { budgetMs, time }
+    const replyTo = (request: AtomicRequest): Reply | Promise<Reply> => {
+      try {
+        return requests.handle(from, request, context)
+      } catch (error) {
+        // Throwing would leave the promises of the earlier requests without a handler.
+        return Promise.reject(error)
+      }
+    }
+    const started = batch.requests.map(replyTo)
+    const replies = started.some((reply) => reply instanceof Promise)
+      ? await Promise.all(started.map((reply) => Promise.resolve(reply)))
+      : (started as Reply[])
+    let bytes = 0
+    const results = replies.map((reply, at) => {
+      const request = batch.requests[at]
+      const isRead = request?.type === 'prepare' && request.purpose === 'read'
+      if (isRead && reply.type === 'prepare' && reply.register && (bytes += reply.register.length) > REPLY_BYTES_MAX)
+        return null
+      return reply.type === 'refused' ? null : (reply as AtomicReply)
+    })
+    return { type: 'atomic-batch', results }
   })
 }
 
-function writeBatchReply(written: readonly (Written | null)[], knowsResync: () => boolean): WriteBatchReply {
-  return { type: 'write-batch', results: written.map((one) => one && acknowledgementOf(one, knowsResync)) }
+/** See `USUAL_WRITES`. */
+function isUsual({ stored, siblings, context, refused, bootstrapping, resyncing }: Written): boolean {
+  return stored && siblings === 1 && context === null && refused.length === 0 && !bootstrapping && !resyncing
 }
 
 function namesOf(

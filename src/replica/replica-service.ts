@@ -4,6 +4,7 @@
 // Invariants: a refused request changes nothing, and no new dot is acknowledged for an actor whose epoch no longer
 // admits it (core/membership/actor-epochs.ts).
 
+import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
@@ -14,7 +15,7 @@ import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
-import type { KeyName, LocalRead, Replica, WriteOptions, WriteResult } from './replica.ts'
+import type { KeyName, LocalRead, PeekOptions, Replica, WriteOptions, WriteResult } from './replica.ts'
 import { bringsValue } from './write-limits.ts'
 import type { PriorState, Written } from './written.ts'
 
@@ -32,7 +33,18 @@ export interface Hinted extends PriorState {
   readonly durable: boolean
 }
 
-export type HintResult = Hinted | { readonly type: 'refused'; readonly reason: RefusalReason }
+type Refused = { readonly type: 'refused'; readonly reason: RefusalReason }
+
+interface Admitted {
+  readonly type: 'admitted'
+  readonly clusterView: ClusterView
+  readonly settings: BucketSettings
+}
+
+export type ReaderOptions = Omit<PeekOptions, 'durable'>
+export type Reader = (name: KeyName, expected: Dot | null) => LocalRead | true | null
+
+export type HintResult = Hinted | Refused
 
 export type LocalReadResult =
   | ({
@@ -41,7 +53,7 @@ export type LocalReadResult =
       readonly missing: DotSet
       readonly resyncing: boolean
     } & LocalRead)
-  | { readonly type: 'refused'; readonly reason: RefusalReason }
+  | Refused
 
 // Shared between answers, which are never mutated.
 const NO_PRIOR_STATE: PriorState = { heldLive: false, siblings: 0 }
@@ -86,16 +98,20 @@ export class ReplicaService {
     name: KeyName,
     keyState: KeyState,
     basis: Basis,
-    {
-      intent,
-      durable,
-      budgetMs = Infinity,
-      mergedAway,
-      isBatched = false,
-    }: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'isBatched'>,
+    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway'>,
   ): WriteResult | Promise<WriteResult> {
     const admitted = this.#admit(name, basis)
-    if (admitted.type === 'refused') return admitted
+    return admitted.type === 'refused' ? admitted : this.#write(admitted, asker, name, keyState, options)
+  }
+
+  #write(
+    admitted: Admitted,
+    asker: string,
+    name: KeyName,
+    keyState: KeyState,
+    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'isBatched'>,
+  ): WriteResult | Promise<WriteResult> {
+    const { intent, durable, budgetMs = Infinity, mergedAway, isBatched = false } = options
     const { settings, clusterView } = admitted
     const primaries = clusterView.ring.primaries(name.partition)
     if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
@@ -122,14 +138,17 @@ export class ReplicaService {
   writeAll(
     asker: string,
     writes: readonly { readonly name: KeyName; readonly keyState: KeyState }[],
-    basis: Basis & { readonly bucket: string },
+    basis: Basis,
     { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
   ): (Written | null)[] | Promise<(Written | null)[]> {
-    if (this.#storage.isFull) return writes.map(() => null)
+    const bucket = writes[0]?.name.bucket ?? ''
+    const admitted = this.#admitBucket(bucket, basis, false)
+    if (admitted.type === 'refused' || this.#storage.isFull) return writes.map(() => null)
     const options = { intent: 'client', durable, budgetMs, isBatched: true } as const
     const results = writes.map(({ name, keyState }) => {
       try {
-        const result = this.write(asker, name, keyState, basis, options)
+        if (this.#whyNotKey(admitted, name) !== null) return null
+        const result = this.#write(admitted, asker, name, keyState, options)
         return 'stored' in result ? result : null
       } catch (error) {
         // The storage has changed nothing for this key. Throwing would refuse the keys that it has taken.
@@ -139,7 +158,7 @@ export class ReplicaService {
     })
     if (results.every((result) => result === null)) return results
     const isDurable = results.some((result) => result?.durable)
-    return this.#replica.whenWritten(basis.bucket, this.#storage.lastLsn, results, { durable: isDurable, budgetMs })
+    return this.#replica.whenWritten(bucket, this.#storage.lastLsn, results, { durable: isDurable, budgetMs })
   }
 
   /** Stores a hint for the primary `target`. A client's write is subject to the same limits as on the primary. */
@@ -201,17 +220,18 @@ export class ReplicaService {
       : localReadResult(localRead, missing, resyncing)
   }
 
-  /**
-   * Like `localRead`, but null instead of a refusal, a wait or a resyncing replica's answer. The values are valid only
-   * until the next change.
-   */
-  peek(name: KeyName, basis: Basis): LocalRead | null {
-    const admitted = this.#admit(name, basis)
+  /** Reads keys of one bucket with `Replica.peek`, until anything is awaited. Null stands for any refusal, too. */
+  reader(bucket: string, basis: Basis, { ofVotes, withSeen, copies }: ReaderOptions): Reader | null {
+    const admitted = this.#admitBucket(bucket, basis, ofVotes)
     if (admitted.type === 'refused') return null
-    const { ring, self } = admitted.clusterView
-    return ring.isPrimary(name.partition, self) && !this.isResyncing(name.partition, admitted.settings)
-      ? this.#replica.peek(name, admitted.settings.durability === 'durable')
-      : null
+    const { clusterView, settings } = admitted
+    const how = { ofVotes, withSeen, copies, durable: ofVotes || settings.durability === 'durable' }
+    return (name, expected) =>
+      this.#whyNotKey(admitted, name) === null &&
+      clusterView.ring.isPrimary(name.partition, clusterView.self) &&
+      !this.isResyncing(name.partition, settings)
+        ? this.#replica.peek(name, how, expected)
+        : null
   }
 
   /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */
@@ -273,39 +293,31 @@ export class ReplicaService {
     return false
   }
 
-  #admit(
-    name: KeyName,
-    basis: Basis,
-    isAtomic = false,
-  ):
-    | { type: 'admitted'; clusterView: ClusterView; settings: BucketSettings }
-    | { type: 'refused'; reason: RefusalReason } {
+  #admit(name: KeyName, basis: Basis, isAtomic = false): Admitted | Refused {
+    const admitted = this.#admitBucket(name.bucket, basis, isAtomic)
+    const reason = admitted.type === 'refused' ? null : this.#whyNotKey(admitted, name)
+    return reason === null ? admitted : { type: 'refused', reason }
+  }
+
+  #admitBucket(bucket: string, basis: Basis, isAtomic: boolean): Admitted | Refused {
     const clusterView = this.#clusterView()
     // The caller knows that this node is a member before this node does. The refusal triggers a member table sync and a
     // retry.
     if (!clusterView) return { type: 'refused', reason: 'stale-members' }
     if (!this.#serving()) return { type: 'refused', reason: 'not-serving' }
-    if (this.#replica.isLeaving(name.partition)) return { type: 'refused', reason: 'not-serving' }
     if (basis.membersDigest !== clusterView.membersDigest) return { type: 'refused', reason: 'stale-members' }
-    const { settings, version } = clusterView.settingsOf(name.bucket)
-    if (
-      version === NOT_FINALIZED ||
-      basis.settingsVersion !== version ||
-      settings.n !== replicationOf(name.partition)
-    ) {
-      return { type: 'refused', reason: 'stale-settings' }
-    }
+    const { settings, version } = clusterView.settingsOf(bucket)
     // An atomic bucket takes no plain reads, writes or hints. Their sender planned them before the bucket was configured.
-    if ((settings.conflict === 'atomic') !== isAtomic) return { type: 'refused', reason: 'stale-settings' }
-    // Check that the key belongs to the partition, which also rejects partitions that do not exist. A stored key has
-    // passed this check before and never changes partition, so its hash need not be computed.
-    if (
-      !this.#storage.memtable.has(name.partition, name.bucket, name.key) &&
-      clusterView.ring.partitionIdOf(name.bucket, name.key, settings.n) !== name.partition
-    ) {
-      return { type: 'refused', reason: 'not-home' }
-    }
+    if (version === NOT_FINALIZED || basis.settingsVersion !== version || (settings.conflict === 'atomic') !== isAtomic)
+      return { type: 'refused', reason: 'stale-settings' }
     return { type: 'admitted', clusterView, settings }
+  }
+
+  #whyNotKey({ clusterView, settings }: Admitted, { partition, bucket, key }: KeyName): RefusalReason | null {
+    if (this.#replica.isLeaving(partition)) return 'not-serving'
+    if (settings.n !== replicationOf(partition)) return 'stale-settings'
+    // This also rejects partitions that do not exist.
+    return clusterView.ring.partitionIdOf(bucket, key, settings.n) === partition ? null : 'not-home'
   }
 }
 

@@ -4,6 +4,7 @@
 // Invariants: a record and its clock change in a single WAL entry, and nothing is acknowledged or returned before it is
 // as durable as its bucket promises.
 
+import { isCopy } from '../core/atomic/register.ts'
 import { Split } from '../core/bytes.ts'
 import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../core/causality/attempts.ts'
 import type { Dot } from '../core/causality/dot.ts'
@@ -23,7 +24,7 @@ import {
 } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
-import type { Conflict, KeyState } from '../core/causality/key-state.ts'
+import { type Conflict, EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-state.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { invariant } from '../errors.ts'
@@ -33,7 +34,6 @@ import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
-import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import { SyncWaits } from './sync-waits.ts'
@@ -93,6 +93,16 @@ export interface LocalRead {
   readonly predatesMove: boolean
   /** Where there is no record: the partition's eviction mark, if it has one. */
   readonly evictedUpTo?: HybridTime | undefined
+}
+
+export interface PeekOptions {
+  readonly durable: boolean
+  /** Without it, values are valid only until the next change. */
+  readonly copies: boolean
+  /** Without it, the key state's `seen` is empty, so it must not be merged or sent. */
+  readonly withSeen: boolean
+  /** The bucket is atomic, and a copy of a register is no answer. */
+  readonly ofVotes: boolean
 }
 
 export class Replica {
@@ -242,36 +252,53 @@ export class Replica {
     // Use `get`, which copies: the value may still be in use after later writes.
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
     // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
-    const localRead = this.#readOf(name, entry)
+    const localRead = this.#readOf(name, entry, this.#recordRead(name, entry))
     return entry && durable && entry.lsn > this.#storage.syncedLsn
       ? this.waits.synced(entry.lsn, localRead, budgetMs)
       : localRead
   }
 
-  /** Like `localRead`, but null instead of waiting. The values are not copied, and are valid only until the next change. */
-  peek(name: KeyName, durable: boolean): LocalRead | null {
-    const entry = this.#entry(name)
-    return entry && durable && entry.lsn > this.#storage.syncedLsn ? null : this.#readOf(name, entry)
+  /**
+   * Like `localRead`, but null instead of waiting or of an answer that needs a flag, and true if the record has only the
+   * `expected` version.
+   */
+  peek(name: KeyName, how: PeekOptions, expected: Dot | null): LocalRead | true | null {
+    const entry = how.copies ? this.#storage.memtable.get(name.partition, name.bucket, name.key) : this.#entry(name)
+    if (this.isBootstrapping(name.partition)) return null
+    if (entry && ((how.durable && entry.lsn > this.#storage.syncedLsn) || this.#bootstrap.predatesMove(entry.lsn)))
+      return null
+    const record = this.#recordRead(name, entry)
+    if (record === undefined) return this.#readOf(name, entry, record)
+    const { versions, tokenTombstones } = record
+    if (how.ofVotes && (versions.length > 1 || versions.some(({ content }) => content && isCopy(content.bytes))))
+      return null
+    if (expected && versions.length === 1 && tokenTombstones.length === 0 && holds(versions, expected)) return true
+    if (how.withSeen) return this.#readOf(name, entry, record)
+    const keyState = { versions, seen: EMPTY_KEY_STATE.seen, tokenTombstones }
+    return { keyState, bootstrapping: false, predatesMove: false, evictedUpTo: undefined }
   }
 
-  #readOf(name: KeyName, entry: MemtableEntry | undefined): LocalRead {
+  /** Decodes the record for a read, and counts that read. */
+  #recordRead({ bucket }: KeyName, entry: MemtableEntry | undefined): KeyRecord | undefined {
     this.#served++
-    const bootstrapping = this.isBootstrapping(name.partition)
-    const cache = this.evictor.of(name.bucket)
-    if (!entry) {
-      if (cache) cache.reads.misses++
-      const evictedUpTo = cache?.marks.timestampOf(name.partition) || undefined
-      return { keyState: null, bootstrapping, predatesMove: false, evictedUpTo }
-    }
-    const keyState = keyStateOf(decodeRecord(entry.bytes), this.#storage.clockOf(name.partition))
-    if (cache) this.#noteRead(cache, entry, keyState)
-    return { keyState, bootstrapping, predatesMove: this.#bootstrap.predatesMove(entry.lsn), evictedUpTo: undefined }
-  }
-
-  #noteRead(cache: CacheBucket, { hash }: MemtableEntry, { versions: [version] }: KeyState): void {
+    const record = entry && decodeRecord(entry.bytes)
+    const cache = this.evictor.of(bucket)
+    if (cache === undefined) return record
+    const version = record?.versions[0]
     if (version && isLive(version, this.#nowMs())) cache.reads.hits++
     else cache.reads.misses++
-    if (version?.content) this.evictor.noteUse(cache, hash.hi)
+    if (entry && version?.content) this.evictor.noteUse(cache, entry.hash.hi)
+    return record
+  }
+
+  #readOf({ partition, bucket }: KeyName, entry: MemtableEntry | undefined, record: KeyRecord | undefined): LocalRead {
+    const bootstrapping = this.isBootstrapping(partition)
+    if (!entry || !record) {
+      const evictedUpTo = this.evictor.of(bucket)?.marks.timestampOf(partition) || undefined
+      return { keyState: null, bootstrapping, predatesMove: false, evictedUpTo }
+    }
+    const keyState = keyStateOf(record, this.#storage.clockOf(partition))
+    return { keyState, bootstrapping, predatesMove: this.#bootstrap.predatesMove(entry.lsn), evictedUpTo: undefined }
   }
 
   /**

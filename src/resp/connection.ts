@@ -8,13 +8,13 @@ import { type Admission, OVERLOADED } from '../service/admission.ts'
 import type { Reader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
 import type { Shared } from './commands/command.ts'
-import type { Job } from './execution.ts'
+import { type Job, jobOf } from './execution.ts'
 import { errorOfRejected, isFailure } from './failures.ts'
-import type { Target } from './key-operation.ts'
 import { KeyQueues } from './key-queues.ts'
 import { REPLY_BYTES_MAX, WINDOW_BYTES, WINDOW_OPERATIONS } from './limits.ts'
 import { ForeignProtocol, Parser, ProtocolError } from './parser.ts'
-import { encodeReply, type Protocol, type Reply, ReplyError } from './reply.ts'
+import { type Plain, plainOf, planOf } from './plain-commands.ts'
+import { bulkBytes, encodeReply, type Protocol, type Reply, ReplyError, writeBulk } from './reply.ts'
 import { type Action, Session } from './session.ts'
 
 export interface ConnectionHooks {
@@ -27,10 +27,17 @@ export interface ConnectionHooks {
   readonly onServed?: ((isFailed: boolean, elapsedMs: number) => void) | undefined
 }
 
-/** The place of one reply in the output. */
+/** A command, and the place of its reply in the output. */
 interface Slot {
   readonly operations: number
-  encoded: Buffer | null
+  readonly protocol: Protocol
+  readonly startedAt: number
+  /** Its shares of the window while it runs. */
+  bytes: number
+  readonly reservedBytes: number
+  /** Null until it has ended. With `isValue`, the bytes are written as a bulk string. */
+  reply: Uint8Array | null
+  isValue: boolean
 }
 
 /** Closing a socket with unread input resets it, and the client may lose the last replies. So it gets this long to leave. */
@@ -57,10 +64,10 @@ export class Connection implements Caller, Reader {
   readonly #hooks: ConnectionHooks
   readonly #parser: Parser
   readonly #session: Session
-  readonly #queues: KeyQueues
+  readonly #queues: KeyQueues<Slot>
   readonly #slots: Slot[] = []
   /** A command that waits for admission control, or an exclusive one that waits for the earlier ones. */
-  #waiting: Action | null = null
+  #waiting: Action | Plain | null = null
   #running = 0
   #isExclusive = false
   /** The operations whose replies are not written yet. */
@@ -71,6 +78,8 @@ export class Connection implements Caller, Reader {
   /** `finishing`: only the input that has been read is still served. `closing`: no further command starts. */
   #state: 'open' | 'finishing' | 'closing' = 'open'
   #isScheduled = false
+  /** Read once for the commands that start together, and once for those that end together. */
+  #now = 0
   /** `running`: admission control has let it start the commands that it has. */
   #turn: 'none' | 'paused' | 'running' = 'none'
   /** The operations that started in its last turn, which predict those of the next. */
@@ -82,7 +91,10 @@ export class Connection implements Caller, Reader {
     this.#hooks = hooks
     this.#parser = new Parser(shared.limits.valueBytesMax)
     this.#session = new Session(id, this, shared)
-    this.#queues = new KeyQueues(shared.service, shared.databases)
+    this.#queues = new KeyQueues(shared.service, shared.databases, {
+      resolve: (reply, slot) => this.#end(slot, reply),
+      reject: (error, slot) => this.#fail(slot, error),
+    })
     this.finished = new Promise((resolve) => socket.once('finish', resolve).once('close', () => resolve()))
     socket.on('error', () => this.destroy()).on('close', () => this.destroy())
     socket.on('data', (chunk: Buffer) => {
@@ -122,6 +134,7 @@ export class Connection implements Caller, Reader {
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
+    this.#now = performance.now()
     // Commands that end together share one write.
     process.nextTick(() => {
       this.#isScheduled = false
@@ -132,8 +145,10 @@ export class Connection implements Caller, Reader {
   #advance(): void {
     const socket = this.#socket
     if (socket.destroyed || socket.writableEnded) return
-    do this.#startCommands()
-    while (this.#writeReplies())
+    do {
+      this.#startCommands()
+      this.#queues.flush()
+    } while (this.#writeReplies())
     if (this.#turn === 'running') this.#turn = 'none'
     const hasInput = this.#state !== 'closing' && (this.#parser.hasUnreadInput || this.#waiting !== null)
     if (hasInput) socket.pause()
@@ -144,7 +159,7 @@ export class Connection implements Caller, Reader {
   }
 
   #startCommands(): void {
-    const { client } = this.#session
+    if (this.#parser.hasUnreadInput || this.#waiting !== null) this.#now = performance.now()
     while (
       this.#state !== 'closing' &&
       this.#turn !== 'paused' &&
@@ -154,17 +169,18 @@ export class Connection implements Caller, Reader {
     ) {
       const action = this.#waiting ?? this.#nextAction()
       if (action === null) return
-      this.#waiting = 'job' in action && this.#mustWait(action.job) ? action : null
+      this.#waiting = !('reply' in action) && this.#mustWait('job' in action && action.job.isExclusive) ? action : null
       if (this.#waiting !== null) return
-      if ('job' in action) this.#run(action.job, action.bytes, client.target, client.protocol)
+      if ('key' in action) this.#runPlain(action)
+      else if ('job' in action) this.#run(action.job, action.bytes)
       else {
-        this.#fill(this.#addSlot(1), encodeReply(action.reply, client.protocol))
+        this.#fill(this.#addSlot(1, 0, 0), action.reply)
         if (action.isLast) this.#state = 'closing'
       }
     }
   }
 
-  #mustWait({ isExclusive }: Job): boolean {
+  #mustWait(isExclusive: boolean): boolean {
     if (isExclusive && this.#running > 0) return true
     if (this.#turn === 'none') {
       this.#turn = this.#hooks.admission.pauses(this, RUN_WEIGHT + this.#turnOperations) ? 'paused' : 'running'
@@ -173,78 +189,98 @@ export class Connection implements Caller, Reader {
     return this.#turn === 'paused'
   }
 
-  #nextAction(): Action | null {
+  #nextAction(): Action | Plain | null {
     try {
       // A client whose token was revoked keeps the usual limits, so that it gets NOAUTH and not a protocol error.
       const isKnown = this.#session.client.target.principal.name !== null || this.#session.isAuthenticated
-      const parsed = this.#parser.next(isKnown)
-      return parsed && this.#session.accept(parsed)
+      const parsed = this.#parser.next(isKnown, this.#session.takesPlain ? plainOf : null)
+      return parsed === null || parsed.type === 'plain' ? parsed : this.#session.accept(parsed)
     } catch (error) {
       if (!(error instanceof ProtocolError)) return { reply: this.#hooks.onError(error), isLast: true }
       if (!(error instanceof ForeignProtocol))
         return { reply: new ReplyError(`ERR Protocol error: ${error.message}`), isLast: true }
-      this.#fill(this.#addSlot(1), FOREIGN)
+      this.#addSlot(1, 0, 0).reply = FOREIGN
+      this.#bytes += FOREIGN.length
       this.#state = 'closing'
       return null
     }
   }
 
-  #run(job: Job, commandBytes: number, target: Target, protocol: Protocol): void {
-    const slot = this.#addSlot(Math.max(1, job.operations))
-    this.#turnOperations += slot.operations
-    if (this.waited === 'too-long' && this.#hooks.admission.refusesAll(true)) {
-      this.#hooks.onServed?.(true, 0)
-      return this.#fill(slot, encodeReply(REFUSED, protocol))
-    }
+  #runPlain(plain: Plain): void {
+    const slot = this.#begin(1, plain.bytes, plain.content ? 0 : this.#shared.node.largestValueBytes)
+    if (slot !== null && !this.#queues.gather(this.#session.client.target, plain, slot))
+      this.#execute(jobOf(planOf(plain), this.#shared), slot)
+  }
+
+  #run(job: Job, commandBytes: number): void {
+    const slot = this.#begin(Math.max(1, job.operations), commandBytes, job.reservedBytes)
+    if (slot !== null) this.#execute(job, slot)
+  }
+
+  /** Null if the command is refused. */
+  #begin(operations: number, commandBytes: number, reservedBytes: number): Slot | null {
+    const slot = this.#addSlot(operations, commandBytes, reservedBytes)
+    this.#turnOperations += operations
     this.#running++
-    this.#isExclusive = job.isExclusive
     this.#bytes += commandBytes
-    this.#reservedBytes += job.reservedBytes
+    this.#reservedBytes += reservedBytes
+    if (this.waited !== 'too-long' || !this.#hooks.admission.refusesAll(true)) return slot
+    this.#end(slot, REFUSED)
+    return null
+  }
+
+  #execute(job: Job, slot: Slot): void {
+    this.#isExclusive = job.isExclusive
     let replyBytes = 0
     const hold = (bytes: number): boolean => {
       if (replyBytes + bytes > REPLY_BYTES_MAX) return false
       replyBytes += bytes
+      slot.bytes += bytes
       this.#bytes += bytes
       this.#schedule()
       return true
     }
-    const startedAt = performance.now()
-    const end = (reply: Reply): void => {
-      this.#hooks.onServed?.(isFailure(reply), performance.now() - startedAt)
-      this.#running--
-      this.#isExclusive = false
-      this.#bytes -= commandBytes + replyBytes
-      this.#reservedBytes -= job.reservedBytes
-      if (this.presence === 'gone') return
-      this.#fill(slot, encodeReply(reply, protocol))
-      this.#schedule()
-    }
-    // The frame of an async function would double what this class allocates for a command.
-    job
-      .run({ shared: this.#shared, target, queues: this.#queues, hold })
-      .then(end, (error: unknown) => end(error instanceof ReplyError ? error : this.#hooks.onError(error)))
+    job.run(
+      { shared: this.#shared, target: this.#session.client.target, queues: this.#queues, hold },
+      { resolve: (reply) => this.#end(slot, reply), reject: (error) => this.#fail(slot, error) },
+    )
   }
 
-  #addSlot(operations: number): Slot {
-    const slot = { operations, encoded: null }
+  #fail(slot: Slot, error: unknown): void {
+    this.#end(slot, error instanceof ReplyError ? error : this.#hooks.onError(error))
+  }
+
+  #end(slot: Slot, reply: Reply): void {
+    this.#schedule()
+    this.#hooks.onServed?.(isFailure(reply), this.#now - slot.startedAt)
+    this.#running--
+    this.#isExclusive = false
+    this.#bytes -= slot.bytes
+    this.#reservedBytes -= slot.reservedBytes
+    if (this.presence !== 'gone') this.#fill(slot, reply)
+  }
+
+  #addSlot(operations: number, bytes: number, reservedBytes: number): Slot {
+    const { protocol } = this.#session.client
+    const slot = { operations, protocol, startedAt: this.#now, bytes, reservedBytes, reply: null, isValue: false }
     this.#slots.push(slot)
     this.#window += operations
     return slot
   }
 
-  #fill(slot: Slot, encoded: Buffer): void {
-    slot.encoded = encoded
-    this.#bytes += encoded.length
+  #fill(slot: Slot, reply: Reply): void {
+    slot.isValue = reply instanceof Uint8Array
+    slot.reply = reply instanceof Uint8Array ? reply : encodeReply(reply, slot.protocol)
+    this.#bytes += sizeOf(slot)
   }
 
   /** True if it wrote any. */
   #writeReplies(): boolean {
-    const end = this.#slots.findIndex(({ encoded }) => encoded === null)
+    const end = this.#slots.findIndex(({ reply }) => reply === null)
+    if (end === 0 || this.#slots.length === 0) return false
     const ready = this.#slots.splice(0, end < 0 ? this.#slots.length : end)
-    if (ready.length === 0) return false
     for (const { operations } of ready) this.#window -= operations
-    const parts = ready.map(({ encoded }) => encoded as Buffer)
-    const output = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts)
+    const output = outputOf(ready)
     this.#bytes += WRITE_OVERHEAD_BYTES
     const charged = output.length + WRITE_OVERHEAD_BYTES
     this.#socket.write(output, () => {
@@ -259,4 +295,21 @@ export class Connection implements Caller, Reader {
     this.heldBytes = this.presence === 'gone' ? 0 : this.#bytes + this.#parser.heldBytes + this.#session.heldBytes
     if (this.heldBytes !== before) this.#hooks.onHeld(this.heldBytes - before)
   }
+}
+
+function sizeOf({ reply, isValue }: Slot): number {
+  const { length } = reply as Uint8Array
+  return isValue ? bulkBytes(length) : length
+}
+
+function outputOf(slots: readonly Slot[]): Uint8Array {
+  const [first] = slots as [Slot]
+  if (slots.length === 1 && !first.isValue) return first.reply as Uint8Array
+  const output = Buffer.allocUnsafe(slots.reduce((sum, slot) => sum + sizeOf(slot), 0))
+  let at = 0
+  for (const { reply, isValue } of slots as (Slot & { reply: Uint8Array })[]) {
+    if (!isValue) output.set(reply, at)
+    at = isValue ? writeBulk(output, at, reply) : at + reply.length
+  }
+  return output
 }

@@ -52,6 +52,13 @@ export class Databases {
     throw unusable(bucket, conflict)
   }
 
+  /** For a bucket that was not configured when a read began, and in which that read has found a key. */
+  whyUnusable(bucket: string): ReplyError | null {
+    const conflict = this.conflictOf(bucket)
+    if (conflict === null) return holdsOtherKeys(bucket)
+    return conflict === 'atomic' || conflict === 'lww' ? null : unusable(bucket, conflict)
+  }
+
   /** Fails with a `ReplyError`. The token is checked first, so that an error tells nothing about others' buckets. */
   open(bucket: string, principal: Principal, permission: 'read' | 'write'): Mode | Promise<Mode> {
     const { access } = this.#service

@@ -1,6 +1,7 @@
 // Runs the operations of a plan. Those of a command with few keys enter their queues at once, which orders them among
 // the connection's other commands. A command with more keys runs in groups, so it needs the connection to itself.
 
+import { answer, type Receiver } from '../core/receiver.ts'
 import type { Execution, Plan, Shared } from './commands/command.ts'
 import { PartlyApplied, REPLY_TOO_LARGE, UnknownOutcome } from './failures.ts'
 import { isRead, type Result } from './key-operation.ts'
@@ -15,27 +16,66 @@ export interface Job {
   readonly reservedBytes: number
   /** Whether no other command of the connection may run at the same time. */
   readonly isExclusive: boolean
-  /** Rejects instead of throwing. */
-  readonly run: (execution: Execution) => Promise<Reply>
+  run(execution: Execution, receiver: Receiver<Reply>): void
 }
 
-export function exclusiveJob(run: Job['run']): Job {
-  return { operations: 1, reservedBytes: 0, isExclusive: true, run: async (execution) => run(execution) }
+export type Task = (execution: Execution) => Promise<Reply>
+
+export function exclusiveJob(task: Task): Job {
+  const run: Job['run'] = (execution, receiver) => answer(receiver, Promise.try(task, execution))
+  return { operations: 1, reservedBytes: 0, isExclusive: true, run }
 }
 
-export function groupSizeOf({ limits }: Shared): number {
-  return Math.min(GROUP_KEYS_MAX, Math.ceil(WINDOW_BYTES / limits.valueBytesMax))
+export function groupSizeOf({ node }: Shared): number {
+  return Math.min(GROUP_KEYS_MAX, Math.ceil(WINDOW_BYTES / node.largestValueBytes))
 }
 
-export function jobOf({ operations, reply }: Plan, shared: Shared): Job {
-  const only = operations.length === 1 ? operations[0] : undefined
-  const run: Job['run'] = only
-    ? ({ queues, target, hold }) => queues.submit(target, only).then((results) => reply(kept(only, results, hold)))
-    : async (execution) => reply(await runOperations(operations, execution))
-  if (operations.length > groupSizeOf(shared)) return exclusiveJob(run)
+export function jobOf(plan: Plan, shared: Shared): Job {
+  const { operations } = plan
+  if (operations.length > 1 && operations.length > groupSizeOf(shared))
+    return exclusiveJob(async (execution) => plan.reply(await runOperations(operations, execution)))
   let gets = 0
   for (const { steps } of operations) for (const { op } of steps) if (op === 'get') gets++
-  return { operations: operations.length, reservedBytes: gets * shared.limits.valueBytesMax, isExclusive: false, run }
+  return new PlanJob(plan, gets === 0 ? 0 : gets * shared.node.largestValueBytes)
+}
+
+/** A command on one key, which is the usual one, needs no promise. */
+class PlanJob implements Job, Receiver<readonly Result[]> {
+  readonly operations: number
+  readonly reservedBytes: number
+  readonly isExclusive = false
+  readonly #plan: Plan
+  #execution!: Execution
+  #receiver!: Receiver<Reply>
+
+  constructor(plan: Plan, reservedBytes: number) {
+    this.operations = plan.operations.length
+    this.reservedBytes = reservedBytes
+    this.#plan = plan
+  }
+
+  run(execution: Execution, receiver: Receiver<Reply>): void {
+    const { operations, reply } = this.#plan
+    if (operations.length !== 1) return answer(receiver, runOperations(operations, execution).then(reply))
+    this.#execution = execution
+    this.#receiver = receiver
+    execution.queues.submit(execution.target, operations[0] as KeyOperation, this)
+  }
+
+  resolve(results: readonly Result[]): void {
+    let reply: Reply
+    try {
+      hold(this.#plan.operations[0] as KeyOperation, results, this.#execution)
+      reply = this.#plan.reply(results)
+    } catch (error) {
+      return this.reject(error)
+    }
+    this.#receiver.resolve(reply)
+  }
+
+  reject(error: unknown): void {
+    this.#receiver.reject(error)
+  }
 }
 
 /** Resolves with the results of all steps in order. After a failure, no further group starts. */
@@ -43,12 +83,14 @@ export async function runOperations(
   operations: readonly KeyOperation[],
   execution: Execution,
 ): Promise<readonly Result[]> {
-  const { queues, target, shared, hold } = execution
+  const { queues, target, shared } = execution
+  const submit = (operation: KeyOperation): Promise<readonly Result[]> =>
+    new Promise((resolve, reject) => queues.submit(target, operation, { resolve, reject }))
   const results: Result[] = []
   const size = groupSizeOf(shared)
   for (let start = 0; start < operations.length; start += size) {
     const group = operations.slice(start, start + size)
-    const outcomes = await Promise.allSettled(group.map((operation) => queues.submit(target, operation)))
+    const outcomes = await Promise.allSettled(group.map(submit))
     const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [asReply(outcome.reason)] : []))
     const error = errors.find((one) => one instanceof UnknownOutcome) ?? errors[0]
     const isWrite = group.some(({ steps }) => !steps.every(isRead))
@@ -56,24 +98,17 @@ export async function runOperations(
       throw isWrite && (start > 0 || errors.length < group.length) ? new PartlyApplied(error) : error
     for (const [at, outcome] of outcomes.entries()) {
       if (outcome.status === 'rejected') continue
-      for (const result of kept(group[at] as KeyOperation, outcome.value, hold, isWrite)) results.push(result)
+      hold(group[at] as KeyOperation, outcome.value, execution, isWrite)
+      results.push(...outcome.value)
     }
   }
   return results
 }
 
 /** Charges the values in `results` to the connection. Throws if the reply becomes too large. */
-function kept(
-  { steps }: KeyOperation,
-  results: readonly Result[],
-  hold: Execution['hold'],
-  isWrite: boolean = !steps.every(isRead),
-): readonly Result[] {
-  return results.map((result, at) => {
-    if (result.content === null) return result
-    // A shared read also brings the value to steps that only measure it, and they must not keep it alive.
-    if (steps[at]?.op !== 'get') return { ...result, content: null }
-    if (!hold(result.content.bytes.length)) throw isWrite ? new PartlyApplied(REPLY_TOO_LARGE) : REPLY_TOO_LARGE
-    return result
-  })
+function hold({ steps }: KeyOperation, results: readonly Result[], execution: Execution, isWrite?: boolean): void {
+  for (const { content } of results) {
+    if (content !== null && !execution.hold(content.bytes.length))
+      throw (isWrite ?? !steps.every(isRead)) ? new PartlyApplied(REPLY_TOO_LARGE) : REPLY_TOO_LARGE
+  }
 }

@@ -1,10 +1,20 @@
 // Runs steps on one key through `KvService`. An atomic bucket takes them as one command. Reads, and the steps that an
 // `lww` bucket allows, become the service's plain operations.
 
+import { answer, type Item, type Receiver } from '../core/receiver.ts'
 import type { Step, StepResult } from '../core/atomic/steps.ts'
 import type { Principal } from '../service/access-control.ts'
 import type { KvService } from '../service/kv-service.ts'
-import type { Caller, GetResult, KeyRequest, ManyRequest, PutResult } from '../service/requests.ts'
+import type {
+  Caller,
+  ExecuteResult,
+  FoundResult,
+  GetResult,
+  KeyRequest,
+  NotFoundResult,
+  PutResult,
+} from '../service/requests.ts'
+import type { Mode } from './databases.ts'
 import { errorOf } from './failures.ts'
 
 export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'content' | 'sum'>
@@ -19,54 +29,76 @@ export interface Target {
 const ABSENT: Result = { status: 'absent', existed: false, expiresAtMs: null, content: null, sum: null }
 const DONE: Result = { ...ABSENT, status: 'done', existed: true }
 
+/** A draining connection reads no more input, so every command arrived before. */
+const arrivedBeforeDrain = true
+const ignoresContext = true
+
 export function isRead({ op }: Step): boolean {
   return op === 'get' || op === 'measure'
 }
 
-export function requestOf({ principal, bucket, caller }: Target): ManyRequest {
-  // A draining connection reads no more input, so every command arrived before.
-  return { principal, bucket, caller, arrivedBeforeDrain: true, ignoresContext: true }
-}
-
-/** The result answers both `get` and `measure`. */
-export async function read(service: KvService, request: KeyRequest): Promise<Result> {
-  return resultOfRead(await service.get(request))
-}
-
-/** Throws a `ReplyError` for a failure. */
-export function resultOfRead(outcome: GetResult): Result {
-  if (outcome.type === 'not-found') return ABSENT
-  if (outcome.type !== 'found') throw errorOf(outcome)
-  const { content = null, expiresAtMs = null } = outcome.versions[0] ?? {}
-  return { status: 'done', existed: true, expiresAtMs, content, sum: BigInt(content?.bytes.length ?? 0) }
-}
-
-/** Throws a `ReplyError` for a failure. */
-export function resultOfPut(outcome: PutResult): Result {
-  if (outcome.type !== 'stored') throw errorOf(outcome)
-  return DONE
-}
-
-export async function runAtomic(
+/**
+ * The receiver gets one result for each step, or a `ReplyError`. `mode` is null for steps that only read, which share one
+ * read.
+ */
+export function runSteps(
   service: KvService,
-  request: KeyRequest,
+  { principal, bucket, caller }: Target,
+  key: string,
   steps: readonly Step[],
-): Promise<readonly Result[]> {
-  const outcome = await service.execute({ ...request, steps })
-  if (outcome.type !== 'executed') throw errorOf(outcome)
-  return outcome.results
+  mode: Mode | null,
+  receiver: Receiver<readonly Result[]>,
+): void {
+  const request = { principal, bucket, key, caller, arrivedBeforeDrain, ignoresContext }
+  const resolve = (outcome: GetResult | ExecuteResult): void => {
+    if (outcome.type === 'executed') receiver.resolve(outcome.results)
+    else if (outcome.type !== 'found' && outcome.type !== 'not-found') receiver.reject(errorOf(outcome))
+    else receiver.resolve(steps.map((step) => resultOfRead(outcome, step)))
+  }
+  const reject = (error: unknown): void => receiver.reject(error)
+  if (mode === 'atomic')
+    service.run('execute', { principal, bucket, key, caller, arrivedBeforeDrain, steps }, { resolve, reject })
+  else if (mode === null) service.run('get', request, { resolve, reject })
+  else answer(receiver, runLww(service, request, steps))
+}
+
+/** `items` are all GETs or all SETs, of different keys. */
+export function runPlain(
+  service: KvService,
+  { principal, bucket, caller }: Target,
+  expectConflict: 'lww' | 'atomic',
+  items: readonly Item[],
+  receiver: Receiver<GetResult | PutResult>,
+): void {
+  const { key, content, ttlMs } = items[0] as Item
+  if (content === undefined)
+    return service.run('get', { principal, bucket, key, caller, arrivedBeforeDrain, ignoresContext, items }, receiver)
+  service.run(
+    'put',
+    { principal, bucket, key, caller, arrivedBeforeDrain, ignoresContext, items, content, ttlMs, expectConflict },
+    receiver,
+  )
+}
+
+function resultOfRead(outcome: FoundResult | NotFoundResult, { op }: Step): Result {
+  const version = outcome.type === 'found' ? outcome.versions[0] : undefined
+  if (!version?.content) return ABSENT
+  const { content, expiresAtMs } = version
+  const sum = op === 'measure' ? BigInt(content.bytes.length) : null
+  return { status: 'done', existed: true, expiresAtMs, content: op === 'get' ? content : null, sum }
 }
 
 /** Runs the steps one after another. The only condition that they may have is `expiring`, which costs a read. */
-export async function runLww(
-  service: KvService,
-  request: KeyRequest,
-  steps: readonly Step[],
-): Promise<readonly Result[]> {
+async function runLww(service: KvService, request: KeyRequest, steps: readonly Step[]): Promise<readonly Result[]> {
+  const read = async (step: Step): Promise<Result> => {
+    const outcome = await service.call('get', request)
+    if (outcome.type !== 'found' && outcome.type !== 'not-found') throw errorOf(outcome)
+    return resultOfRead(outcome, step)
+  }
   const results: Result[] = []
   for (const step of steps) {
-    if (isRead(step)) results.push(await read(service, request))
-    else if (step.condition === 'expiring' && (await read(service, request)).expiresAtMs === null) results.push(ABSENT)
+    if (isRead(step)) results.push(await read(step))
+    else if (step.condition === 'expiring' && (await read(step)).expiresAtMs === null) results.push(ABSENT)
     else results.push(await write(service, { ...request, expectConflict: 'lww' }, step))
   }
   return results
@@ -78,10 +110,10 @@ async function write(service: KvService, request: KeyRequest, step: Step): Promi
   // An expiry that has passed while the step waited means that the key is gone.
   const isGone = op === 'delete' || (expiresAtMs !== null && expiresAtMs <= Date.now() + 1)
   const outcome = await (isGone
-    ? service.delete(request)
+    ? service.call('delete', request)
     : content === null
-      ? service.touch(expiring)
-      : service.put({ ...expiring, content }))
+      ? service.call('touch', expiring)
+      : service.call('put', { ...expiring, content }))
   switch (outcome.type) {
     case 'deleted':
       return { ...DONE, existed: (outcome.receipt.superseded ?? 0) > 0 }

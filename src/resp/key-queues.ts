@@ -1,26 +1,17 @@
 // Orders the key operations of one connection: those on one key run in the order of `submit`, and others concurrently.
-// Operations that queue up behind one another share a read or, in an atomic bucket, a round. In an `lww` bucket, the
-// plain reads and writes of different keys that arrive together go to the service in one call.
+// Operations that queue up behind one another share a read or, in an atomic bucket, a round.
 //
 // Invariant: one call to the service at a time is in progress for a key.
 
+import type { Receiver } from '../core/receiver.ts'
 import type { Step } from '../core/atomic/steps.ts'
-import type { Content } from '../core/causality/version.ts'
 import type { KvService } from '../service/kv-service.ts'
-import { MANY_KEYS_MAX, SMALL_VALUE_BYTES } from '../service/limits.ts'
-import { type Databases, holdsOtherKeys, type Mode, needsAtomic } from './databases.ts'
-import { tryAgain, UnknownOutcome } from './failures.ts'
-import {
-  isRead,
-  read,
-  requestOf,
-  type Result,
-  resultOfPut,
-  resultOfRead,
-  runAtomic,
-  runLww,
-  type Target,
-} from './key-operation.ts'
+import type { GetResult, PutResult } from '../service/requests.ts'
+import { type Databases, type Mode, needsAtomic } from './databases.ts'
+import { errorOf, tryAgain, UnknownOutcome } from './failures.ts'
+import { isRead, type Result, runPlain, runSteps, type Target } from './key-operation.ts'
+import type { Plain } from './plain-commands.ts'
+import { OK, type Reply } from './reply.ts'
 
 export interface KeyOperation {
   readonly key: string
@@ -29,11 +20,11 @@ export interface KeyOperation {
   readonly atomicFeature?: string | undefined
 }
 
-interface Waiter extends KeyOperation {
+interface Waiter {
+  readonly operation: KeyOperation
   readonly target: Target
   readonly isWrite: boolean
-  readonly resolve: (results: readonly Result[]) => void
-  readonly reject: (error: unknown) => void
+  readonly receiver: Receiver<readonly Result[]>
 }
 
 /** Well within the service's limits on one atomic command, whatever the largest value is. */
@@ -43,135 +34,141 @@ const SHARED_GETS_MAX = 1
 
 const GONE = tryAgain('the connection is closed')
 
-export class KeyQueues {
+/** Gets the reply to a plain command, or what it has thrown. */
+export interface PlainEnds<Tag> {
+  resolve(reply: Reply, tag: Tag): void
+  reject(error: unknown, tag: Tag): void
+}
+
+/** Plain commands of one method that are not sent yet. */
+interface Gathered<Tag> {
+  readonly target: Target
+  readonly mode: 'lww' | 'atomic'
+  readonly items: Plain[]
+  readonly tags: Tag[]
+}
+
+export class KeyQueues<Tag = unknown> {
   readonly #service: KvService
   readonly #databases: Databases
-  /** By key alone: ordering equal keys of different databases too does no harm. */
-  readonly #queues = new Map<string, Waiter[]>()
-  /** Plain operations that are first in their queues, and start when the input at hand has been read. */
-  #gathered: Waiter[] = []
+  /**
+   * For each key with a call in progress, the operations behind it, or null if there are none. Ordering equal keys of
+   * different databases too does no harm.
+   */
+  readonly #queues = new Map<string, Waiter[] | null>()
 
-  constructor(service: KvService, databases: Databases) {
+  readonly #ends: PlainEnds<Tag>
+  readonly #gathered: Record<'get' | 'put', Gathered<Tag> | null> = { get: null, put: null }
+
+  constructor(service: KvService, databases: Databases, ends: PlainEnds<Tag>) {
     this.#service = service
     this.#databases = databases
+    this.#ends = ends
   }
 
-  /** Resolves with one result for each step, or rejects with a `ReplyError`. */
-  submit(target: Target, operation: KeyOperation): Promise<readonly Result[]> {
-    return new Promise((resolve, reject) => {
-      const { key, steps, atomicFeature } = operation
-      const waiter = { key, steps, atomicFeature, target, isWrite: !steps.every(isRead), resolve, reject }
-      const queue = this.#queues.get(key)
-      if (queue !== undefined) return void queue.push(waiter)
-      this.#queues.set(key, [])
-      if (!isPlain(waiter)) void this.#drain(waiter)
-      else if (this.#gathered.push(waiter) === 1) queueMicrotask(() => this.#startGathered())
-    })
-  }
-
-  #startGathered(): void {
-    const gathered = this.#gathered
-    this.#gathered = []
-    while (gathered.length > 0) {
-      const { target } = gathered[0] as Waiter
-      const end = gathered.findIndex((waiter, at) => waiter.target !== target || at === MANY_KEYS_MAX)
-      const group = gathered.splice(0, end < 0 ? gathered.length : end)
-      if (
-        group.length > 1 &&
-        target.caller.presence !== 'gone' &&
-        this.#databases.conflictOf(target.bucket) === 'lww'
-      ) {
-        this.#readAll(
-          target,
-          group.filter(({ isWrite }) => !isWrite),
-        )
-        this.#writeAll(
-          target,
-          group.filter(({ isWrite }) => isWrite),
-        )
-      } else for (const waiter of group) void this.#drain(waiter)
+  /** Adds a command to those that `flush` sends. Returns false if its key is busy or its database is not ready. */
+  gather(target: Target, plain: Plain, tag: Tag): boolean {
+    if (this.#queues.has(plain.key)) return false
+    const method = plain.content ? 'put' : 'get'
+    let gathered = this.#gathered[method]
+    if (gathered?.target !== target) {
+      const mode = this.#databases.conflictOf(target.bucket)
+      if (mode !== 'lww' && mode !== 'atomic') return false
+      if (!this.#service.access.allows(target.principal, plain.content ? 'write' : 'read', target.bucket)) return false
+      this.#send(method)
+      gathered = this.#gathered[method] = { target, mode, items: [], tags: [] }
     }
+    this.#queues.set(plain.key, null)
+    gathered.items.push(plain)
+    gathered.tags.push(tag)
+    return true
   }
 
-  #readAll(target: Target, group: readonly Waiter[]): void {
-    if (group.length === 0) return
-    const keys = group.map(({ key }) => key)
-    void this.#answerAll(group, this.#service.getMany(requestOf(target), keys), resultOfRead)
+  flush(): void {
+    this.#send('get')
+    this.#send('put')
   }
 
-  #writeAll(target: Target, group: readonly Waiter[]): void {
-    if (group.length === 0) return
-    const entries = group.map(({ key, steps }) => {
-      const { content, ttlMs } = steps[0] as Step
-      return { key, content: content as Content, ttlMs }
-    })
-    const request = { ...requestOf(target), expectConflict: 'lww' } as const
-    void this.#answerAll(group, this.#service.putMany(request, entries), resultOfPut)
-  }
-
-  async #answerAll<Outcome>(
-    group: readonly Waiter[],
-    call: Promise<readonly Outcome[]>,
-    resultOf: (outcome: Outcome) => Result,
-  ): Promise<void> {
-    const outcomes = await call.catch((error: unknown) => {
-      for (const { reject } of group) reject(error)
-      return []
-    })
-    outcomes.forEach((outcome, at) => {
-      const { resolve, reject } = group[at] as Waiter
-      try {
-        resolve([resultOf(outcome)])
-      } catch (error) {
-        reject(error)
-      }
-    })
-    for (const { key } of group) {
-      const next = this.#queues.get(key)?.shift()
-      if (next === undefined) this.#queues.delete(key)
-      else void this.#drain(next)
+  #send(method: 'get' | 'put'): void {
+    const gathered = this.#gathered[method]
+    if (gathered === null) return
+    this.#gathered[method] = null
+    const { target, mode, items, tags } = gathered
+    const reject = (error: unknown, at: number = 0): void => {
+      this.#ends.reject(method === 'get' ? asReadError(error) : error, tags[at] as Tag)
+      this.#next((items[at] as Plain).key)
     }
+    const resolve = (outcome: GetResult | PutResult, at: number = 0): void => {
+      if (outcome.type !== 'found' && outcome.type !== 'not-found' && outcome.type !== 'stored')
+        return reject(errorOf(outcome), at)
+      const value = outcome.type === 'found' ? outcome.versions[0]?.content?.bytes : null
+      this.#ends.resolve(outcome.type === 'stored' ? OK : (value ?? null), tags[at] as Tag)
+      this.#next((items[at] as Plain).key)
+    }
+    runPlain(this.#service, target, mode, items, { resolve, reject })
   }
 
-  /** Runs `head`, and then the operations that are queued behind it. */
-  async #drain(head: Waiter): Promise<void> {
-    const queue = this.#queues.get(head.key) as Waiter[]
-    for (let first: Waiter | undefined = head; first !== undefined; first = queue.shift()) {
-      let run = [first]
-      try {
-        const { target, key, isWrite } = first
-        if (target.caller.presence === 'gone') throw GONE
-        const opened = this.#databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
-        const mode = typeof opened === 'string' ? opened : await opened
-        if (mode === 'lww' && first.atomicFeature !== undefined) throw needsAtomic(first.atomicFeature, target.bucket)
-        if (queue.length > 0) run = [first, ...queue.splice(0, countSharing(first, queue, mode))]
-        const request = { ...requestOf(target), key }
-        if (isWrite) {
-          const steps = run.length === 1 ? first.steps : run.flatMap((waiter) => waiter.steps)
-          const results = await (mode === 'lww' ? runLww : runAtomic)(this.#service, request, steps)
-          let at = 0
-          for (const waiter of run) waiter.resolve(results.slice(at, (at += waiter.steps.length)))
-        } else {
-          const result = await read(this.#service, request)
-          if (mode === 'absent' && result.existed && this.#databases.modeOf(target.bucket) === 'absent')
-            throw holdsOtherKeys(target.bucket)
-          for (const { steps, resolve } of run) resolve(steps.map(() => result))
-        }
-      } catch (error) {
-        for (const { isWrite, reject } of run)
-          reject(!isWrite && error instanceof UnknownOutcome ? tryAgain(error.why) : error)
-      }
+  /** The receiver gets one result for each step, or a `ReplyError`. */
+  submit(target: Target, operation: KeyOperation, receiver: Waiter['receiver']): void {
+    const waiter = { operation, target, isWrite: !operation.steps.every(isRead), receiver }
+    const queue = this.#queues.get(operation.key)
+    if (queue) return void queue.push(waiter)
+    this.#queues.set(operation.key, queue === null ? [waiter] : null)
+    if (queue === undefined) this.#start(waiter)
+  }
+
+  #start(first: Waiter): void {
+    const { target, isWrite } = first
+    let mode: Mode | Promise<Mode>
+    try {
+      if (target.caller.presence === 'gone') throw GONE
+      mode = this.#databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
+    } catch (error) {
+      return this.#fail([first], error)
     }
-    this.#queues.delete(head.key)
+    if (typeof mode === 'string') return this.#run(first, mode)
+    mode.then(
+      (created) => this.#run(first, created),
+      (error: unknown) => this.#fail([first], error),
+    )
+  }
+
+  /** Runs `first` together with the operations behind it that can share its call. */
+  #run(first: Waiter, mode: Mode): void {
+    const { target, operation, isWrite } = first
+    const { key, atomicFeature } = operation
+    if (mode === 'lww' && atomicFeature !== undefined)
+      return this.#fail([first], needsAtomic(atomicFeature, target.bucket))
+    const queue = this.#queues.get(key)
+    const run = queue ? [first, ...queue.splice(0, countSharing(first, queue, mode))] : [first]
+    const steps = run.length === 1 ? operation.steps : run.flatMap((waiter) => waiter.operation.steps)
+    runSteps(this.#service, target, key, steps, isWrite ? mode : null, {
+      resolve: (results) => {
+        const refusal = mode === 'absent' && results[0]?.existed ? this.#databases.whyUnusable(target.bucket) : null
+        if (refusal) return this.#fail(run, refusal)
+        let at = 0
+        for (const { operation: one, receiver } of run)
+          receiver.resolve(run.length === 1 ? results : results.slice(at, (at += one.steps.length)))
+        this.#next(key)
+      },
+      reject: (error) => this.#fail(run, error),
+    })
+  }
+
+  #fail(run: readonly Waiter[], error: unknown): void {
+    for (const { isWrite, receiver } of run) receiver.reject(isWrite ? error : asReadError(error))
+    this.#next((run[0] as Waiter).operation.key)
+  }
+
+  #next(key: string): void {
+    const next = this.#queues.get(key)?.shift()
+    if (next === undefined) this.#queues.delete(key)
+    else this.#start(next)
   }
 }
 
-function isPlain({ steps, isWrite, atomicFeature }: Waiter): boolean {
-  const step = steps[0]
-  if (step === undefined || steps.length > 1 || atomicFeature !== undefined) return false
-  if (!isWrite) return true
-  const isSmall = step.content !== null && step.content.bytes.length <= SMALL_VALUE_BYTES
-  return isSmall && step.op === 'put' && step.condition === 'always' && step.expiresAtMs === null
+function asReadError(error: unknown): unknown {
+  return error instanceof UnknownOutcome ? tryAgain(error.why) : error
 }
 
 /** How many operations at the head of the queue can run in one call with `first`. */
@@ -181,7 +178,7 @@ function countSharing(first: Waiter, queue: readonly Waiter[], mode: Mode): numb
   const end = [first, ...queue].findIndex((waiter) => {
     if (waiter.target !== first.target) return true
     if (!first.isWrite) return waiter.isWrite
-    for (const { op, content } of waiter.steps) {
+    for (const { op, content } of waiter.operation.steps) {
       steps++
       bytes += content?.bytes.length ?? 0
       if (op === 'get') gets++

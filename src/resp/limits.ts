@@ -24,8 +24,8 @@ export const REPLY_BYTES_MAX: number = 64 * MIB
 /** The key operations of one connection that have started and whose replies are not written yet. */
 export const WINDOW_OPERATIONS = 256
 /**
- * A connection starts no command while its running commands and unsent replies take this much. A read counts as a value
- * of the largest size until it ends. It is large because some clients write a whole pipeline before they read.
+ * A connection starts no command while its running commands and unsent replies take this much. A read counts as the
+ * largest value on this node until it ends. It is large because some clients write a whole pipeline before they read.
  */
 export const WINDOW_BYTES: number = 32 * MIB
 /** The keys of one command that are in progress together. */

@@ -26,8 +26,12 @@ export type Parsed =
   | { readonly type: 'command'; readonly words: Words; readonly bytes: number }
   | { readonly type: 'too-large'; readonly detail: string }
 
+/** Gets a whole command as the start and end of each word in a chunk. Returns null to have it parsed as usual. */
+export type Shortcut<Short> = (chunk: Buffer, bounds: Int32Array, count: number, valueBytesMax: number) => Short | null
+
 const [LF, CR, ASTERISK, DOLLAR, ZERO, TLS_HANDSHAKE] = [10, 13, 42, 36, 48, 22]
 const WHOLE_WORDS_MAX = 64
+const bounds = new Int32Array(2 * WHOLE_WORDS_MAX)
 const NOTHING: Buffer = Buffer.alloc(0)
 const COUNT_MAX = 2 ** 31 - 1
 const REQUEST_LINE = /^\S+ \S+ HTTP\/\d(?:\.\d)?$/
@@ -71,9 +75,9 @@ export class Parser {
   }
 
   /** Null if more bytes are needed. Throws `ProtocolError`. */
-  next(isAuthenticated: boolean): Parsed | null {
+  next<Short = never>(isAuthenticated: boolean, shortcut: Shortcut<Short> | null = null): Parsed | Short | null {
     while (this.hasUnreadInput) {
-      const whole = isAuthenticated ? this.#readWhole() : null
+      const whole = isAuthenticated ? this.#readWhole(shortcut) : null
       if (whole !== null) return whole
       if (this.#bulkLeft !== null && this.#bulkLeft > 0) {
         this.#readBulk(this.#bulkLeft)
@@ -100,27 +104,30 @@ export class Parser {
    * Reads the usual command in one go: an array of bulk strings, far below every limit, that lies whole in the chunk.
    * For anything else it consumes nothing and returns null.
    */
-  #readWhole(): Parsed | null {
+  #readWhole<Short>(shortcut: Shortcut<Short> | null): Parsed | Short | null {
     if (this.isInsideCommand) return null
     const chunk = this.#chunk
     const start = this.#at
     const count = this.#readLength(ASTERISK)
-    const words: Buffer[] = []
-    let bytes = 0
-    while (words.length < count && count <= WHOLE_WORDS_MAX) {
+    let found = 0
+    for (; found < count && count <= WHOLE_WORDS_MAX; found++) {
       const length = this.#readLength(DOLLAR)
       const end = this.#at + length
       if (length < 0 || length > LINE_BYTES_MAX || chunk[end] !== CR || chunk[end + 1] !== LF) break
-      words.push(copyOf(chunk, this.#at, end))
-      bytes += length + ARGUMENT_OVERHEAD_BYTES
+      bounds[2 * found] = this.#at
+      bounds[2 * found + 1] = end
       this.#at = end + 2
     }
-    if (count > 0 && words.length === count) {
-      this.#isFirstLine = false
-      return { type: 'command', words: words as [Buffer], bytes }
+    if (count <= 0 || found < count) {
+      this.#at = start
+      return null
     }
-    this.#at = start
-    return null
+    this.#isFirstLine = false
+    const short = shortcut && shortcut(chunk, bounds, count, this.#valueBytesMax)
+    if (short !== null) return short
+    for (let at = 0; at < 2 * count; at += 2)
+      this.#addWord(copyOf(chunk, bounds[at] as number, bounds[at + 1] as number))
+    return this.#take()
   }
 
   /** Reads a line of `prefix` and a number without a sign or leading zeros. Returns −1 for any other input. */
@@ -239,7 +246,7 @@ export class Parser {
 }
 
 /** A word is a copy, so that it does not keep the whole chunk alive. A loop copies a few bytes faster than a call. */
-function copyOf(chunk: Buffer, from: number, to: number): Buffer {
+export function copyOf(chunk: Buffer, from: number, to: number): Buffer {
   const word = Buffer.allocUnsafe(to - from)
   if (word.length > 64) chunk.copy(word, 0, from, to)
   else for (let at = from; at < to; at++) word[at - from] = chunk[at] as number

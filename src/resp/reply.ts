@@ -24,17 +24,27 @@ export const OK: Reply = { status: 'OK' }
 const ENCODED_OK = Buffer.from('+OK\r\n')
 
 export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
-  if (reply === OK) return ENCODED_OK
-  return reply instanceof Uint8Array ? encodeBulk(reply) : encodeAny(reply, protocol)
+  return reply === OK ? ENCODED_OK : encodeAny(reply, protocol)
 }
 
-function encodeBulk(bytes: Uint8Array): Buffer {
-  const head = `$${bytes.length}\r\n`
-  const encoded = Buffer.allocUnsafe(head.length + bytes.length + 2)
-  for (let at = 0; at < head.length; at++) encoded[at] = head.charCodeAt(at)
-  encoded.set(bytes, head.length)
-  encoded.writeUInt16BE(0x0d0a, head.length + bytes.length)
-  return encoded
+/** The size of a bulk string with this many bytes. */
+export function bulkBytes(length: number): number {
+  let digits = 1
+  for (let rest = length; rest >= 10; rest = Math.floor(rest / 10)) digits++
+  return length + digits + 5
+}
+
+/** Writes a bulk string, and returns the offset after it. */
+export function writeBulk(output: Buffer, from: number, bytes: Uint8Array): number {
+  const end = from + bulkBytes(bytes.length)
+  const start = end - 2 - bytes.length
+  output[from] = 0x24
+  for (let at = start - 3, rest = bytes.length; at > from; at--, rest = Math.floor(rest / 10))
+    output[at] = 0x30 + (rest % 10)
+  output[start - 2] = output[end - 2] = 0x0d
+  output[start - 1] = output[end - 1] = 0x0a
+  output.set(bytes, start)
+  return end
 }
 
 function encodeAny(reply: Reply, protocol: Protocol): Buffer {

@@ -32,6 +32,11 @@ export class Session {
     return this.#shared.service.access.allows(this.client.target.principal, 'authenticated')
   }
 
+  /** Whether a command may bypass `accept` if it is plain (`plain-commands.ts`). */
+  get takesPlain(): boolean {
+    return this.#transaction === null && this.isAuthenticated
+  }
+
   get heldBytes(): number {
     return this.#transaction?.heldBytes ?? 0
   }

@@ -7,7 +7,7 @@
 import { STEPS_MAX } from '../service/limits.ts'
 import type { ClientState, Execution, KeyCommand, LocalCommand, Plan, ScanCommand, Shared } from './commands/command.ts'
 import { needsAtomic } from './databases.ts'
-import { exclusiveJob, groupSizeOf, type Job, jobOf, runOperations } from './execution.ts'
+import { exclusiveJob, groupSizeOf, type Job, jobOf, runOperations, type Task } from './execution.ts'
 import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
 import type { Words } from './parser.ts'
 import { asReply, type Reply, ReplyError } from './reply.ts'
@@ -116,7 +116,7 @@ export class Transaction {
   }
 }
 
-type Part = Plan | Job['run']
+type Part = Plan | Task
 
 /** Each command has its own outcome. Neighbors with few keys run together, and the key queues keep their order. */
 async function runBatch(parts: readonly Part[], execution: Execution): Promise<Reply> {

@@ -42,23 +42,23 @@ export interface EventLoop {
   nextTurn(callback: () => void): void
 }
 
-export interface Work<Outcome> {
+export interface Work {
   /** Undefined counts as a caller of its own that never leaves. */
   readonly caller: Caller | undefined
-  /** The number of operations that it counts as; 1 if absent. */
-  readonly weight?: number
-  /**
-   * For a bulk call: the outcome that makes the caller send its operations one by one. A bulk call waits for the
-   * replicas of all its keys, so it gets this outcome instead of waiting in a stalled lane.
-   */
-  readonly splitOutcome?: Outcome
+  /** The number of operations. Several have only small values. */
+  readonly size: number
   /** The size of the value that it sends to replicas. */
   readonly bytes: number
   /** How long it may wait for replicas that are busy with others, or in an overloaded queue. */
   readonly timeoutMs: number
   /** Equal for operations that wait for the same replicas. Called only if the shared pool is full. */
   lane(): string
-  start(hasWaited: boolean): Promise<Outcome | Rejected>
+  /** Its operations one by one. Called only if there are several, and the shared pool is full. */
+  split(): readonly Work[]
+  /** `release` must be called once for each operation that has ended, and not before `start` has returned. */
+  start(release: () => void): void
+  /** Called instead of `start`. The work's result is `OVERLOADED`. */
+  refuse(): void
 }
 
 /** `cpu` and `replicas` name the gate whose queue was overloaded. */
@@ -78,11 +78,9 @@ interface Usage {
 }
 
 interface Waiter {
-  readonly work: Work<unknown>
+  readonly work: Work
   /** In running time. */
   readonly queuedAtMs: number
-  readonly start: (usage: Usage, lane: Lane | null) => void
-  readonly answer: (outcome: unknown) => void
 }
 
 interface Lane {
@@ -91,8 +89,6 @@ interface Lane {
   readonly queue: WaitQueue<Waiter>
   /** In running time: when an operation last left the queue, or 0. */
   movedAtMs: number
-  /** In running time: when one of its operations last started, with or without waiting. */
-  startedAtMs: number
 }
 
 export class Admission {
@@ -146,23 +142,16 @@ export class Admission {
     return true
   }
 
-  run<Outcome>(work: Work<Outcome>): Promise<Outcome | Rejected> {
-    if (this.refusesAll()) return Promise.resolve(OVERLOADED)
+  run(work: Work): void {
+    if (this.refusesAll()) return work.refuse()
     this.#enter(work)
     const hasTurn = !this.#budget.isSpent && this.#turnQueue.length === 0
-    if (hasTurn) this.#budget.spend(weightOf(work))
-    if (hasTurn && fits(work, this.#shared, SHARED_POOL)) return this.#start(work, this.#shared, null, false)
-    return new Promise((resolve) => {
-      const waiter: Waiter = {
-        work,
-        queuedAtMs: this.#now().runningMs,
-        start: (usage, lane) => resolve(this.#start(work, usage, lane, true)),
-        answer: resolve as Waiter['answer'],
-      }
-      if (hasTurn) return this.#toReplicas(waiter)
-      this.#turnQueue.push(waiter)
-      this.#scheduleTurn()
-    })
+    if (hasTurn) this.#budget.spend(work.size)
+    if (hasTurn && fits(work, this.#shared, SHARED_POOL)) return this.#start(work, null)
+    const waiter = { work, queuedAtMs: this.#now().runningMs }
+    if (hasTurn) return this.#toReplicas(waiter)
+    this.#turnQueue.push(waiter)
+    this.#scheduleTurn()
   }
 
   stats(): AdmissionStats {
@@ -208,7 +197,7 @@ export class Admission {
       if (this.#dropIfGone(waiter, isOverloaded)) continue
       if (isOverloaded && hasExpired(waiter, now)) this.#refuse(waiter, 'cpu')
       else {
-        this.#budget.spend(weightOf(waiter.work))
+        this.#budget.spend(waiter.work.size)
         this.#toReplicas(waiter)
       }
     }
@@ -220,57 +209,38 @@ export class Admission {
 
   #toReplicas(waiter: Waiter): void {
     const { work } = waiter
-    if (fits(work, this.#shared, SHARED_POOL)) return waiter.start(this.#shared, null)
+    if (fits(work, this.#shared, SHARED_POOL)) return this.#start(work, null)
+    if (work.size > 1) return work.split().forEach((one) => this.#toReplicas({ ...waiter, work: one }))
     const name = `${work.lane()} ${bytesOf(work) > 0}`
     const lane = this.#lanes.get(name) ?? {
       name,
       usage: { operations: 0, bytes: 0 },
       queue: new WaitQueue(),
       movedAtMs: 0,
-      startedAtMs: 0,
     }
     this.#lanes.set(name, lane)
-    const now = this.#now()
-    if (fits(work, lane.usage, LANE_RESERVE)) {
-      lane.startedAtMs = now.runningMs
-      return waiter.start(lane.usage, lane)
-    }
-    if (this.#splitIfStalled(waiter, lane, now)) return
-    if (lane.queue.refuses(now, this.#isModest)) return this.#refuse(waiter, 'replicas')
+    if (fits(work, lane.usage, LANE_RESERVE)) return this.#start(work, lane)
+    if (lane.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
     lane.queue.push(waiter)
     this.#blocked.add(lane)
     this.#scheduleSweep()
   }
 
-  #start<Outcome>(
-    work: Work<Outcome>,
-    usage: Usage,
-    lane: Lane | null,
-    hasWaited: boolean,
-  ): Promise<Outcome | Rejected> {
-    const weight = weightOf(work)
-    usage.operations += weight
+  /** The work takes its slot from the reserve of `lane`, or else from the shared pool. */
+  #start(work: Work, lane: Lane | null): void {
+    const usage = lane?.usage ?? this.#shared
+    usage.operations += work.size
     usage.bytes += bytesOf(work)
-    this.#running += weight
-    const finish = (): void => {
-      usage.operations -= weight
+    this.#running += work.size
+    work.start(() => {
+      usage.operations--
       usage.bytes -= bytesOf(work)
-      this.#running -= weight
-      this.#leave(work)
-      if (lane === null) this.#fillSharedPool()
-      else {
-        while (this.#startNext(lane, usage, LANE_RESERVE));
-        this.#tidy(lane)
-      }
-    }
-    let outcome: Promise<Outcome | Rejected>
-    try {
-      outcome = work.start(hasWaited)
-    } catch (error) {
-      outcome = Promise.reject(error)
-    }
-    outcome.then(finish, finish)
-    return outcome
+      this.#running--
+      this.#leave(work, 1)
+      if (lane === null) return this.#fillSharedPool()
+      while (this.#startNext(lane, usage, LANE_RESERVE));
+      this.#tidy(lane)
+    })
   }
 
   /** Round robin: a lane that gets a slot moves to the end of the set, where the loop meets it again. */
@@ -291,8 +261,9 @@ export class Admission {
     if (waiter === undefined || !fits(waiter.work, usage, max)) return false
     lane.queue.shift()
     const now = this.#now()
-    lane.movedAtMs = lane.startedAtMs = now.runningMs
-    if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(now))) waiter.start(usage, usage === lane.usage ? lane : null)
+    lane.movedAtMs = now.runningMs
+    if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(now)))
+      this.#start(waiter.work, usage === lane.usage ? lane : null)
     return true
   }
 
@@ -311,7 +282,6 @@ export class Admission {
       const now = this.#now()
       for (const lane of this.#blocked) {
         lane.queue.remove((waiter) => {
-          if (this.#splitIfStalled(waiter, lane, now)) return true
           const isStalled = now.runningMs - lane.movedAtMs >= Math.max(QUEUE_INTERVAL_MS, waiter.work.timeoutMs / 2)
           if (!hasExpired(waiter, now) || (this.#isModest && !isStalled))
             return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
@@ -333,42 +303,31 @@ export class Admission {
   }
 
   #refuse(waiter: Waiter, reason: ShedReason): void {
-    this.#shed[reason]++
-    this.#leave(waiter.work)
-    waiter.answer(OVERLOADED)
+    this.#shed[reason] += waiter.work.size
+    this.#leave(waiter.work, waiter.work.size)
+    waiter.work.refuse()
   }
 
-  #splitIfStalled({ work, answer }: Waiter, lane: Lane, now: Times): boolean {
-    if (work.splitOutcome === undefined || now.runningMs - lane.startedAtMs < SWEEP_MS) return false
-    this.#leave(work)
-    answer(work.splitOutcome)
-    return true
+  #enter({ caller, size }: Work): void {
+    this.#operations += size
+    if (caller === undefined) this.#callers += size
+    else if ((caller.operations += size) === size) this.#callers++
   }
 
-  #enter(work: Work<unknown>): void {
-    const { caller } = work
-    this.#operations += weightOf(work)
-    if (caller === undefined || caller.operations++ === 0) this.#callers++
+  #leave({ caller }: Work, operations: number): void {
+    this.#operations -= operations
+    if (caller === undefined) this.#callers -= operations
+    else if ((caller.operations -= operations) === 0) this.#callers--
   }
-
-  #leave(work: Work<unknown>): void {
-    const { caller } = work
-    this.#operations -= weightOf(work)
-    if (caller === undefined || --caller.operations === 0) this.#callers--
-  }
-}
-
-function weightOf({ weight = 1 }: Work<unknown>): number {
-  return weight
 }
 
 /** Small values count as operations only, and have lanes of their own, so large ones never hold them up. */
-function bytesOf({ bytes }: Work<unknown>): number {
+function bytesOf({ bytes }: Work): number {
   return bytes > SMALL_VALUE_BYTES ? bytes : 0
 }
 
-function fits(work: Work<unknown>, usage: Usage, max: Usage): boolean {
-  return usage.operations < max.operations && (bytesOf(work) === 0 || usage.bytes < max.bytes)
+function fits(work: Work, usage: Usage, max: Usage): boolean {
+  return usage.operations + work.size <= max.operations && (bytesOf(work) === 0 || usage.bytes < max.bytes)
 }
 
 function hasExpired({ work, queuedAtMs }: Waiter, now: Times): boolean {

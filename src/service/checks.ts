@@ -27,6 +27,16 @@ export function checkNames(bucket: string, key?: string): Rejected | null {
   return checkName('bucket', bucket, BUCKET_BYTES_MAX) ?? (key === undefined ? null : checkKey(key))
 }
 
+export function checkReady(
+  node: Pick<NodeApi, 'readiness' | 'clusterId'>,
+  arrivedBeforeDrain = false,
+): Rejected | null {
+  const readiness = node.readiness()
+  if (!readiness.ready && !(arrivedBeforeDrain && readiness.finishes)) return rejected('not-ready', readiness.reason)
+  // The key that seals contexts is derived from the cluster id.
+  return node.clusterId === null ? rejected('not-ready', 'the cluster is not formed yet') : null
+}
+
 export function checkKey(key: string): Rejected | null {
   return checkName('key', key, KEY_BYTES_MAX)
 }

@@ -37,7 +37,5 @@ export const LIST_LIMIT_MAX = 1000
 export const LIST_OFFSETS: number = 2 ** 52
 export const CURSOR_CHARS_MAX = 8192
 
-/** The keys of one `getMany` or `putMany`. */
-export const MANY_KEYS_MAX = 64
-/** Admission control counts values up to this size as operations only, and only these are written in bulk. */
+/** Admission control counts values up to this size as operations only. */
 export const SMALL_VALUE_BYTES = 4096

@@ -2,6 +2,7 @@
 // causal context is the sealed token that a client holds, and that a request can be rejected before it reaches the
 // coordinator.
 
+import type { Item } from '../core/receiver.ts'
 import type {
   Deleted,
   ExecuteOutcome,
@@ -69,12 +70,11 @@ export interface KeyRequest extends BucketRequest {
   readonly arrivedBeforeDrain?: boolean | undefined
   /** The protocol has no contexts, so none is sealed: the outcome's token is empty. */
   readonly ignoresContext?: boolean | undefined
+  /** For `get` and `put` with `ignoresContext`: see `Call.items`. The request's own fields are those of any item. */
+  readonly items?: readonly Item[] | undefined
   /** For a read: how many equal reads of the client it stands for, so that all count towards the key's rate. */
   readonly times?: number | undefined
 }
-
-/** Several plain operations at the bucket's levels. The limit is `MANY_KEYS_MAX`. */
-export type ManyRequest = Pick<KeyRequest, 'principal' | 'bucket' | 'caller' | 'arrivedBeforeDrain' | 'ignoresContext'>
 
 export interface DeleteRequest extends KeyRequest {
   readonly precondition?: Precondition | undefined

@@ -3,7 +3,7 @@
 //
 // It runs in a cluster without other faults, because during a partition a client's retry may count twice beyond the window.
 
-import type { Coordinator, GetOutcome, KeyOptions, RetryOptions } from '../coordinator/operations.ts'
+import type { Operations, GetOutcome, KeyOptions, RetryOptions } from '../coordinator/operations.ts'
 import { RESULTS_MAX } from '../core/atomic/result-window.ts'
 import { TOKEN_TOMBSTONES_MAX } from '../core/causality/attempts.ts'
 import { UPDATES_REMEMBERED } from '../core/data-types/collection.ts'
@@ -30,7 +30,7 @@ export function holdsOf(conflict: ConflictMode | undefined): readonly Hold[] {
 }
 
 type Options = KeyOptions & RetryOptions
-type Write = (coordinator: Coordinator, options: Options) => Promise<{ readonly type: string }>
+type Write = (coordinator: Operations, options: Options) => Promise<{ readonly type: string }>
 
 interface Mode {
   readonly write: Write
@@ -158,7 +158,7 @@ export async function checkHeldUpWrites(
   }
 }
 
-function coordinatorOf({ node }: Host): Coordinator {
+function coordinatorOf({ node }: Host): Operations {
   invariant(node !== null, 'no node fails while a write is held up')
   return node.coordinator
 }

@@ -3,6 +3,7 @@
 import { DotSet } from '../core/causality/dot-set.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { Failure } from '../coordinator/operations.ts'
+import type { OutgoingWrite } from '../coordinator/replica-answers.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import { checkAvailability } from './checkers/availability.ts'
 import { isRecycled } from './checkers/bucket-deletion.ts'
@@ -66,10 +67,9 @@ export class Observation {
   /** Intercepts a coordinator's outgoing writes, which is the only way to learn the dot of an interrupted write. */
   #listenTo(replicas: Replicas): void {
     const { history, cluster } = this.#world
-    const write = replicas.write.bind(replicas)
-    replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
+    const note = (member: string, outgoing: OutgoingWrite, hintFor: string | null): void => {
       const { name, keyState, intent } = outgoing
-      if (isRecycled(name.bucket)) return write(member, outgoing, hintFor, deadlineAt, done)
+      if (isRecycled(name.bucket)) return
       const [first] = keyState.versions
       if (first?.touch) {
         const key = history.of(name.bucket, name.key)
@@ -86,7 +86,15 @@ export class Observation {
         if (record && isNew) checkTimestamp(this.#world, key, record, keyState)
         for (const sent of keyState.versions) this.dots.note(key, sent)
       } else if (intent === 'repair') noteExpiryTombstones(history.of(name.bucket, name.key), keyState)
+    }
+    const [write, queueWrite] = [replicas.write.bind(replicas), replicas.queueWrite.bind(replicas)]
+    replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
+      note(member, outgoing, hintFor)
       write(member, outgoing, hintFor, deadlineAt, done)
+    }
+    replicas.queueWrite = (members, queued) => {
+      for (const member of members) note(member, queued.question, null)
+      queueWrite(members, queued)
     }
   }
 

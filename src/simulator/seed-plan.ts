@@ -176,7 +176,7 @@ export interface SeedPlan {
   readonly files: Pick<NodeLimits, 'segmentBytesMax' | 'checkpointBytesMin'>
   /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
-  /** Plain requests take the bulk path, and even a single read or write travels to a replica as a batch. */
+  /** Plain requests are the items of calls, and even a single read or write travels to a replica as a batch. */
   readonly pipelined: boolean
   /**
    * A negative value retires actors even when there are few. At 1000 none is ever retired, as in a newly formed

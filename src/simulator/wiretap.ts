@@ -173,7 +173,12 @@ function describeReply(reply: Reply): Description {
       }
     }
     case 'write-batch':
-      return { kind: 'reply', text: reply.results.map((one) => one?.outcome ?? 'send alone').join('; ') }
+      return {
+        kind: 'reply',
+        text: reply.results
+          .map((one) => (typeof one === 'number' ? 'stored' : (one?.outcome ?? 'send alone')))
+          .join('; '),
+      }
     case 'read-batch': {
       const describe = (one: BatchedRead | true | null): string =>
         one === null

@@ -46,6 +46,8 @@ export interface Memtable {
   readonly totalBytes: number
   /** Allocated memory: live items, dead items, unused space and the index. */
   readonly memoryBytes: number
+  /** A power of two that no value exceeds, and at least `TAIL_BYTES_MIN`. */
+  readonly largestValueBytes: number
   /** The size of the partition's live items. */
   bytesOf(partition: PartitionId): number
   /** Partitions that hold records, ascending. */

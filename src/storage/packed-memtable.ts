@@ -3,7 +3,7 @@
 // Invariants: exactly one index entry refers to each live item. A scan yields records in (hash, key, bucket) order,
 // even if the table changes between steps.
 
-import { kept, Split } from '../core/bytes.ts'
+import { kept, Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { EVERY_HASH, type HashRange, type KeyHash, keyHash, keyHashOfBytes } from '../core/ring/key-hash.ts'
 import { ascending, type PartitionId } from '../core/ring/partition.ts'
 import { Arena, type Ref } from './arena.ts'
@@ -85,6 +85,10 @@ export class PackedMemtable implements Memtable {
     return this.#arena.bytes + this.#indexBytes + this.#tails.memoryBytes
   }
 
+  get largestValueBytes(): number {
+    return Math.max(TAIL_BYTES_MIN, this.#tails.largestBytes)
+  }
+
   get addressesUsed(): number {
     return this.#arena.addressesUsed
   }
@@ -137,8 +141,8 @@ export class PackedMemtable implements Memtable {
   #lsnOf(ref: Ref, buffer: Buffer): Lsn {
     // An item stores only the low bits, so assume the latest LSN that matches. If the real one is older, the record
     // merely counts as unsynced a little longer.
-    const range = this.#buckets.isTagged(this.#head.bucket) ? 2 ** (8 * TAG_AT) : 2 ** 32
-    const behind = ((this.#lastLsn % range) - readU32(buffer, this.#arena.offsetOf(ref)) + 2 ** 32) % range
+    const mask = this.#buckets.isTagged(this.#head.bucket) ? (1 << (8 * TAG_AT)) - 1 : -1
+    const behind = ((this.#lastLsn - readU32(buffer, this.#arena.offsetOf(ref))) & mask) >>> 0
     return Math.max(0, this.#lastLsn - behind)
   }
 

@@ -8,6 +8,8 @@ export class PartitionTable {
   bytes = 0
   #count = 0
   #pages: IndexPage[] = [new IndexPage(0)]
+  /** The page of a table that has only one. A lookup then misses the processor's cache less often. */
+  #only: IndexPage | null = this.#pages[0] as IndexPage
   #indexBytes = (this.#pages[0] as IndexPage).bytes
 
   get count(): number {
@@ -24,8 +26,7 @@ export class PartitionTable {
   }
 
   pageOf(hash: number): IndexPage {
-    const pages = this.#pages
-    return (pages.length === 1 ? pages[0] : pages[this.numberOf(hash)]) as IndexPage
+    return this.#only ?? (this.#pages[this.numberOf(hash)] as IndexPage)
   }
 
   /** The index in `pages` of the page that covers the hash. */
@@ -59,14 +60,17 @@ export class PartitionTable {
       return
     }
     // Drop the empty page. The previous page now covers its hashes.
-    this.#pages.splice(this.#pages.indexOf(page), 1)
-    this.#indexBytes -= page.bytes
+    this.#replace(page, [])
   }
 
   /** Replaces the page with one or two that have space for an entry with this hash. */
   #remake(page: IndexPage, hash: number): void {
-    const remade = page.remade(hash)
+    this.#replace(page, page.remade(hash))
+  }
+
+  #replace(page: IndexPage, remade: readonly IndexPage[]): void {
     this.#pages.splice(this.#pages.indexOf(page), 1, ...remade)
+    this.#only = this.#pages.length === 1 ? (this.#pages[0] as IndexPage) : null
     this.#indexBytes -= page.bytes
     for (const { bytes } of remade) this.#indexBytes += bytes
   }

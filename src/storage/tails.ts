@@ -9,6 +9,8 @@ const AROUND_BYTES_MAX = 16 << 10
 export class Tails {
   readonly #tails: (Uint8Array | null)[] = []
   readonly #free: number[] = []
+  /** The number of tails whose length needs each number of bits. The last entry is never 0. */
+  readonly #byBits: number[] = []
   #bytes = 0
   #memoryBytes = 0
 
@@ -22,6 +24,11 @@ export class Tails {
     return this.#memoryBytes
   }
 
+  /** A power of two that no tail exceeds. */
+  get largestBytes(): number {
+    return 1 << Math.max(0, this.#byBits.length - 1)
+  }
+
   get(number: number): Uint8Array {
     return this.#tails[number] as Uint8Array
   }
@@ -31,6 +38,7 @@ export class Tails {
     this.#tails[number] = kept
     this.#bytes += kept.length
     this.#memoryBytes += kept.buffer.byteLength
+    this.#count(kept, 1)
     return number
   }
 
@@ -40,6 +48,14 @@ export class Tails {
     this.#memoryBytes -= tail.buffer.byteLength
     this.#tails[number] = null
     this.#free.push(number)
+    this.#count(tail, -1)
+  }
+
+  #count({ length }: Uint8Array, change: number): void {
+    const counts = this.#byBits
+    const bits = 32 - Math.clz32(Math.max(0, length - 1))
+    counts[bits] = (counts[bits] ?? 0) + change
+    while (counts.length > 0 && !counts.at(-1)) counts.pop()
   }
 }
 

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import type { Failure } from '../../src/coordinator/operations.ts'
 import { onceFinalized } from '../../src/coordinator/bucket-finalization.ts'
+import { coordinatorOf } from '../../src/coordinator/calls.ts'
 import type { Clock } from '../../src/ports/clock.ts'
 
 function refusal(outcome: 'not-applied' | 'unknown', answer: string = 'refused:stale-settings'): Failure {
@@ -39,11 +40,12 @@ async function asked(
     },
   }
   const times: number[] = []
-  const finalizing = { clock, isFinalized: () => now >= finalizedAt, generationOf: () => 0 }
-  const outcome = await onceFinalized(finalizing, { bucket: 'b', timeoutMs: 75 }, ({ timeoutMs }) => {
-    times.push(timeoutMs)
-    return Promise.resolve(answers[times.length - 1] ?? refusal('not-applied'))
+  const finalizing = { clock, isFinalized: () => now >= finalizedAt, generationOf: () => 0, onInFlight: () => {} }
+  const run = onceFinalized(finalizing, ([call]) => {
+    times.push(call!.options.timeoutMs)
+    call!.resolve((answers[times.length - 1] ?? refusal('not-applied')) as never)
   })
+  const outcome = await coordinatorOf(run).put({ bucket: 'b', timeoutMs: 75 } as never)
   return [outcome.type, times]
 }
 
@@ -66,15 +68,26 @@ test('a request that may have been applied, or failed for another reason, is not
 })
 
 test.each([
-  ['is left to be retried alone', 0, null],
-  ['is not retried once its bucket has been deleted', 1, REFUSED],
-])('a refused write of several %s', async (_, generationAfter, expected) => {
+  ['is retried alone', 0, 'stored'],
+  ['is not retried once its bucket has been deleted', 1, 'quorum-not-met'],
+])('a refused write of several %s', (_, generationAfter, expected) => {
   let generation = 0
-  const clock = { now: () => 0, monotonic: () => 0, after: () => ({ cancel: () => {} }) }
-  const finalizing = { clock, isFinalized: () => true, generationOf: () => generation }
-  const { outcomes } = await onceFinalized(finalizing, { bucket: 'b', timeoutMs: 75 }, () => {
+  const after = (_ms: number, callback: () => void): { cancel(): void } => {
+    callback()
+    return { cancel: () => {} }
+  }
+  const clock = { now: () => 0, monotonic: () => 0, after }
+  const finalizing = { clock, isFinalized: () => true, generationOf: () => generation, onInFlight: () => {} }
+  const run = onceFinalized(finalizing, ([call]) => {
     generation = generationAfter
-    return Promise.resolve({ type: 'many', outcomes: [REFUSED, refusal('unknown')] })
+    if (!call!.items)
+      return call!.resolve({ type: 'key' in call!.options && call!.options.key === 'b' && 'stored' } as never)
+    call!.resolve(refusal('unknown'), 0)
+    call!.resolve(REFUSED, 1)
   })
-  expect(outcomes).toEqual([expected, refusal('unknown')])
+  const types: string[] = []
+  const resolve = ({ type }: Failure, at: number): void => void (types[at] = type)
+  const options = { bucket: 'b', key: 'a', timeoutMs: 75 }
+  run([{ method: 'put', options, items: [{ key: 'a' }, { key: 'b' }], resolve } as never])
+  expect(types).toEqual(['quorum-not-met', expected])
 })

@@ -70,6 +70,9 @@ function replicasOver(
     corrections: { sync: () => Promise.resolve() },
     monotonic: () => 0,
     hybridNow: () => 9,
+    schedule: queueMicrotask,
+    keysMin: 2,
+    levelOf: () => 2,
   })
 }
 

@@ -161,9 +161,9 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
         },
         null,
         (result) => (reported = { result, at: time.now }),
-        (everywhere) => {
+        (fullyReplicatedMs) => {
           expect(finalized).toBeNull()
-          finalized = everywhere
+          finalized = fullyReplicatedMs !== null
         },
       )
       new FanOut(clock, DEADLINE_MS, HEDGE_MS).run(round)

@@ -10,21 +10,17 @@ import { isLive, type Version } from '../../src/core/causality/version.ts'
 import type { Change } from '../../src/core/membership/changes.ts'
 import { type BucketSettings, DEFAULT_BUCKET, type Level } from '../../src/core/membership/bucket-settings.ts'
 import type {
-  Coordinator,
   ExecuteOptions,
   ExecuteOutcome,
   DeleteOptions,
   DeleteOutcome,
   ExplainEntry,
   Failure,
-  GetManyOptions,
   GetOptions,
   GetOutcome,
   KeyOptions,
   ListOptions,
   ListOutcome,
-  Many,
-  PutManyOptions,
   PutOptions,
   PutOutcome,
   IncrementOptions,
@@ -35,6 +31,8 @@ import type {
   TouchOptions,
   TouchOutcome,
 } from '../../src/coordinator/operations.ts'
+import { type Call, type Coordinator, singlesOf } from '../../src/coordinator/calls.ts'
+import { answer } from '../../src/core/receiver.ts'
 import type {
   AllBuckets,
   BucketOutcome,
@@ -264,12 +262,12 @@ export class FakeNode implements NodeApi, Coordinator {
     })
   }
 
-  getMany({ keys }: GetManyOptions): Promise<Many<never>> {
-    return Promise.resolve({ type: 'many', outcomes: keys.map(() => null) })
-  }
+  readonly largestValueBytes = 1 << 20
+  readonly endOfTurn = (flush: () => void): void => queueMicrotask(flush)
 
-  putMany({ entries }: PutManyOptions): Promise<Many<never>> {
-    return Promise.resolve({ type: 'many', outcomes: entries.map(() => null) })
+  readonly run = (calls: readonly Call[]): void => {
+    for (const call of calls.flatMap(singlesOf))
+      answer(call, Promise.try(() => this[call.method](call.options as never)) as never)
   }
 
   /** The fake has no bucket with eviction. */

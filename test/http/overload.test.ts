@@ -32,8 +32,8 @@ afterEach(async () => {
 })
 
 function occupy(count: number): void {
-  const work = { caller: undefined, bytes: 0, timeoutMs: 5000, lane: () => '', start: () => Promise.resolve() }
-  for (let i = 0; i < count; i++) void admission.run({ ...work })
+  const work = { caller: undefined, bytes: 0, timeoutMs: 5000, lane: () => '', start: queueMicrotask }
+  for (let i = 0; i < count; i++) admission.run({ ...work, size: 1, split: () => [], refuse: () => {} })
 }
 
 function overload(): void {

@@ -106,6 +106,12 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('vitals' as const) }),
   fc.record({ type: fc.constant('read-batch' as const), ...batch, expectDigests: fc.array(orNull(label)) }),
   fc.record({
+    type: fc.constant('read-batch' as const),
+    ...batch,
+    expectDigests: fc.array(orNull(label)),
+    extension: fc.record({ traces: fc.array(label), expectDots: binary, ofVotes: fc.boolean() }),
+  }),
+  fc.record({
     type: fc.constant('write-batch' as const),
     ...batch,
     durable: fc.boolean(),

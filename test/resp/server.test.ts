@@ -6,7 +6,7 @@ import { NODE_EVENT_LOOP } from '../../src/http/overload.ts'
 import type { RespLimits } from '../../src/resp/limits.ts'
 import { createRespServer } from '../../src/resp/server.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
-import { Admission, MODEST_CALLERS, OVERLOADED } from '../../src/service/admission.ts'
+import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
 import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
 import { STARTS_MAX } from '../../src/service/turn-budget.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
@@ -68,13 +68,23 @@ it('runs other keys while one waits, replies in order, and finishes them in a dr
   expect([await replies, await finished, await client.next()]).toEqual([['+OK', '+OK', '+OK', '$last'], true, CLOSED])
 })
 
+it('has a whole pipeline of GETs in progress, however large a value may be', async () => {
+  const { node, connect } = await serve({ valueBytesMax: 16 << 20 })
+  Object.assign(node, { largestValueBytes: 64 << 10 })
+  const get = vi.spyOn(node, 'get').mockReturnValue(new Promise(() => {}))
+  using client = await connect()
+  client.socket.write(Array.from({ length: 200 }, (_, at) => `*2\r\n$3\r\nGET\r\n$4\r\n${1000 + at}\r\n`).join(''))
+  await expect.poll(() => get.mock.calls.length).toBe(200)
+})
+
 it('says whether a failed write may have taken effect', async () => {
   const { node, admission, connect } = await serve()
   using client = await connect()
-  vi.spyOn(admission, 'run').mockResolvedValueOnce(OVERLOADED)
+  vi.spyOn(admission, 'run').mockImplementationOnce((work) => work.refuse())
   expect(await client.send('SET', 'a', 1)).toMatch(/^-TRYAGAIN .*not carried out/)
-  vi.spyOn(admission, 'run').mockResolvedValueOnce(OVERLOADED)
+  const refusing = vi.spyOn(admission, 'run').mockImplementation((work) => work.refuse())
   expect(await client.send('MSET', 'a', 1, 'b', 2)).toMatch(/^-TRYAGAIN .*not carried out/)
+  refusing.mockRestore()
   vi.spyOn(node, 'put').mockResolvedValueOnce({ type: 'not-serving', detail: 'starting' } as never)
   expect(await client.send('MSET', 'a', 1, 'b', 2)).toMatch(/^-UNKNOWN .*some of its keys/)
   vi.spyOn(node, 'put').mockResolvedValueOnce({

@@ -4,6 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { AccessControl, ANONYMOUS } from '../../src/service/access-control.ts'
 import { AUDIT_WINDOW_MS, AuditLog, REFUSED_LINES_MAX } from '../../src/service/audit-log.ts'
 import { KvService } from '../../src/service/kv-service.ts'
+import { METHODS } from '../../src/service/methods.ts'
 import { SERVICE_LIMITS } from '../../src/service/limits.ts'
 import { isScope, Scopes } from '../../src/service/scopes.ts'
 import { FakeNode } from '../http/fake-node.ts'
@@ -49,15 +50,11 @@ test('no method of the service reaches the coordinator without a scope for the b
   const coordinator = new Proxy({}, { get: (_target, name) => reached.push(name) })
   const node = Object.defineProperty(new FakeNode(), 'coordinator', { value: coordinator })
   const service = new KvService(node, SERVICE_LIMITS, access)
-  const operations = Object.getOwnPropertyNames(KvService.prototype).filter(
-    (name) => !['constructor', 'checkReady', 'admit'].includes(name),
-  )
+  const operations = Object.keys(METHODS) as (keyof typeof METHODS)[]
   expect(operations).toEqual(expect.arrayContaining(['get', 'put', 'delete', 'list']))
   for (const name of operations) {
-    const method = Reflect.get(service, name) as (...args: unknown[]) => unknown
-    const items = name === 'putMany' ? [{ key: 'k' }] : ['k']
-    const call = async (principal: object): Promise<unknown> =>
-      [await method.call(service, { principal, bucket: 'other', key: 'k' }, items)].flat()[0]
+    const call = (principal: object): Promise<unknown> =>
+      service.call(name, { principal, bucket: 'other', key: 'k' } as never)
     expect(await call(ANONYMOUS), name).toMatchObject({ type: 'rejected', reason: 'unauthenticated' })
     expect(await call(access.authenticate('a')), name).toMatchObject({ type: 'rejected', reason: 'forbidden' })
   }
@@ -103,5 +100,5 @@ test('a principal that may only read asks for no lease, and cannot renew one', a
   const by = (token: string) => ({ principal: access.authenticate(token), bucket: 'pages', key: 'k', leaseMs: 1000 })
   for (const token of ['a', 'r']) await service.leaseRead(by(token))
   expect(leaseRead.mock.calls.map(([options]) => options.leaseMs)).toEqual([1000, null])
-  expect(await service.renewLease({ ...by('r'), leaseToken: 'any' })).toMatchObject({ reason: 'forbidden' })
+  expect(await service.call('renewLease', { ...by('r'), leaseToken: 'any' })).toMatchObject({ reason: 'forbidden' })
 })

@@ -33,21 +33,38 @@ class Model {
   })
 
   /** The operation finishes when `answer` does. */
-  async offer(more: Partial<Work<string>> = {}, answer = Promise.resolve('done')): Promise<unknown> {
+  async offer(
+    more: Partial<Work> = {},
+    answer: Promise<string> | (() => Promise<string>) = Promise.resolve('done'),
+  ): Promise<unknown> {
     const offeredAtMs = this.nowMs
-    const start = (): Promise<string> => {
-      this.longestWaitMs = Math.max(this.longestWaitMs, this.nowMs - offeredAtMs)
-      this.nowMs += this.costMs
-      this.started++
-      return answer
-    }
-    const work = { caller: undefined, bytes: 0, timeoutMs: 5000, lane: () => 'a', start, ...more }
-    const outcome = await this.admission.run(work)
+    const outcome = await new Promise((resolve) => {
+      const workOf = (size: number): Work => ({
+        caller: undefined,
+        bytes: 0,
+        timeoutMs: 5000,
+        lane: () => 'a',
+        ...more,
+        size,
+        split: () => Array.from({ length: size }, () => workOf(1)),
+        refuse: () => resolve(OVERLOADED),
+        start: (release) => {
+          this.longestWaitMs = Math.max(this.longestWaitMs, this.nowMs - offeredAtMs)
+          this.nowMs += this.costMs
+          this.started++
+          const ended = (typeof answer === 'function' ? answer() : answer).finally(() =>
+            Array.from({ length: size }, release),
+          )
+          ended.then(resolve, () => resolve(ended))
+        },
+      })
+      this.admission.run(workOf(more.size ?? 1))
+    })
     if (outcome === OVERLOADED) this.refused++
     return outcome
   }
 
-  offerMany(count: number, more: Partial<Work<string>> = {}, answer?: Promise<string>): Promise<unknown[]> {
+  offerMany(count: number, more: Partial<Work> = {}, answer?: Promise<string>): Promise<unknown[]> {
     return Promise.all(Array.from({ length: count }, () => this.offer(more, answer)))
   }
 
@@ -61,7 +78,7 @@ class Model {
   }
 
   /** Each turn reads the requests that arrived during the one before. `pauseMs` stops the process at the start. */
-  async openLoop(perSecond: number, durationMs: number, more: Partial<Work<string>> = {}, pauseMs = 0): Promise<void> {
+  async openLoop(perSecond: number, durationMs: number, more: Partial<Work> = {}, pauseMs = 0): Promise<void> {
     const fromMs = this.nowMs
     this.nowMs += pauseMs
     for (let sent = 0; this.nowMs - fromMs < durationMs; await this.turn()) {
@@ -274,8 +291,8 @@ test('a wait for busy replicas ends after the timeout, of which a pause is no pa
 
 test('a modest number of large writes wait beyond their timeout while the replicas make progress', async () => {
   const answers: (() => void)[] = []
-  const start = (): Promise<string> => new Promise((resolve) => answers.push(() => resolve('done')))
-  const outcomes = model.offerMany(100, { bytes: MIB, timeoutMs: 1000, start })
+  const answer = (): Promise<string> => new Promise((resolve) => answers.push(() => resolve('done')))
+  const outcomes = Promise.all(Array.from({ length: 100 }, () => model.offer({ bytes: MIB, timeoutMs: 1000 }, answer)))
   while (answers.length > 0) {
     await model.openLoop(0, 50)
     answers.shift()?.()
@@ -285,22 +302,14 @@ test('a modest number of large writes wait beyond their timeout while the replic
   expect(new Set(await outcomes)).toEqual(new Set(['done']))
 })
 
-test('an operation that throws gives its slot back', async () => {
-  const start = (): never => {
-    throw new Error('a bug')
-  }
-  await expect(model.offer({ start })).rejects.toThrow('a bug')
+test('a call counts as its operations, and is split when the shared pool is full', async () => {
+  const replicas = stalled()
+  model.costMs = 0
+  void model.offerMany(SHARED_POOL.operations / 64 + 1, { size: 64 }, replicas.promise)
+  for (let turn = 0; turn < 40; turn++) await model.turn()
+  const running = SHARED_POOL.operations + LANE_RESERVE.operations
+  expect(model.admission.stats()).toMatchObject({ running, waiting: 64 - LANE_RESERVE.operations, shed: NOTHING_SHED })
+  replicas.resolve('done')
+  await model.drain()
   expect(model.admission.stats()).toMatchObject({ running: 0, waiting: 0 })
-})
-
-test('a bulk call counts as its operations, and is split instead of waiting in a stalled lane', async () => {
-  const bulk = { weight: 32, splitOutcome: 'one by one' }
-  const running = (SHARED_POOL.operations + LANE_RESERVE.operations) / bulk.weight
-  void model.offerMany(running, bulk, stalled().promise)
-  const outcomes: unknown[] = []
-  void model.offer(bulk).then((outcome) => outcomes.push(outcome))
-  while (model.nowMs < 400) await model.turn()
-  expect([model.started, outcomes]).toEqual([running, ['one by one']])
-  expect(await model.offer(bulk)).toBe('one by one')
-  expect(model.admission.stats()).toMatchObject({ running: running * bulk.weight, waiting: 0, shed: NOTHING_SHED })
 })

@@ -24,7 +24,7 @@ beforeEach(() => {
 })
 
 async function put(more: Partial<PutRequest> = {}): Promise<string> {
-  const outcome = await service.put({ ...KEY, content: content(), ...more })
+  const outcome = await service.call('put', { ...KEY, content: content(), ...more })
   if (outcome.type !== 'stored' || outcome.context === null) throw new Error(`not stored: ${JSON.stringify(outcome)}`)
   return outcome.context
 }
@@ -32,19 +32,19 @@ async function put(more: Partial<PutRequest> = {}): Promise<string> {
 test('the token of a read supersedes the siblings that it saw', async () => {
   await put()
   await put()
-  const read = await service.get(KEY)
+  const read = await service.call('get', KEY)
   if (read.type !== 'found') throw new Error(read.type)
   expect(read.versions).toHaveLength(2)
   const context = await put({ context: read.context })
-  expect(await service.get({ ...KEY, context })).toMatchObject({ type: 'found', versions: { length: 1 } })
-  expect(await service.delete({ ...KEY, context })).toMatchObject({ type: 'deleted', context: A_TOKEN })
-  expect(await service.get(KEY)).toMatchObject({ type: 'not-found', context: A_TOKEN })
-  expect(await service.get({ ...KEY, key: 'other' })).toMatchObject({ type: 'not-found', context: null })
+  expect(await service.call('get', { ...KEY, context })).toMatchObject({ type: 'found', versions: { length: 1 } })
+  expect(await service.call('delete', { ...KEY, context })).toMatchObject({ type: 'deleted', context: A_TOKEN })
+  expect(await service.call('get', KEY)).toMatchObject({ type: 'not-found', context: A_TOKEN })
+  expect(await service.call('get', { ...KEY, key: 'other' })).toMatchObject({ type: 'not-found', context: null })
 })
 
 test('undefined options stay absent, and the defaults are filled in', async () => {
-  await service.get({ ...KEY, r: undefined, sloppy: undefined, explain: false })
-  await service.list({ bucket: 'b', cursor: '' })
+  await service.call('get', { ...KEY, r: undefined, sloppy: undefined, explain: false })
+  await service.call('list', { bucket: 'b', cursor: '' })
   expect(node.asked).toStrictEqual([
     { bucket: 'b', prefix: '', limit: 100, cursor: null, timeoutMs: 5000 },
     { ...KEY, timeoutMs: 5000, trace: null },
@@ -62,7 +62,11 @@ test.each<[string, Partial<PutRequest>, RejectReason]>([
   ['a malformed context', { context: 'x' }, 'bad-context'],
 ])('every operation on a key rejects %s', async (_, more, reason) => {
   const request = { ...KEY, content: content(), ...more }
-  for (const outcome of [await service.get(request), await service.put(request), await service.delete(request)])
+  for (const outcome of [
+    await service.call('get', request),
+    await service.call('put', request),
+    await service.call('delete', request),
+  ])
     expect(outcome).toMatchObject({ type: 'rejected', reason })
   expect(node.asked).toEqual([])
 })
@@ -77,7 +81,7 @@ test.each<[string, Partial<PutRequest>, RejectReason]>([
   ['a TTL that is not a number', { ttlMs: NaN }, 'bad-option'],
   ['a long idempotency key', { idempotencyKey: 'i'.repeat(65) }, 'bad-option'],
 ])('put rejects %s', async (_, more, reason) => {
-  expect(await service.put({ ...KEY, content: content(), ...more })).toMatchObject({ type: 'rejected', reason })
+  expect(await service.call('put', { ...KEY, content: content(), ...more })).toMatchObject({ type: 'rejected', reason })
   expect(node.asked).toEqual([])
 })
 
@@ -99,14 +103,14 @@ test.each<[Partial<ListRequest>, object]>([
   [{ limit: 1001 }, { reason: 'bad-option' }],
   [{ cursor: '0'.repeat(8193) }, { type: 'bad-cursor' }],
 ])('list rejects bad request %#', async (more, expected) => {
-  expect(await service.list({ bucket: 'b', ...more })).toMatchObject(expected)
+  expect(await service.call('list', { bucket: 'b', ...more })).toMatchObject(expected)
   expect(node.asked).toEqual([])
 })
 
 test('a token is valid only for its key, and `latest` only on writes', async () => {
   const context = await put()
-  expect(await service.delete({ ...KEY, key: 'other', context })).toMatchObject({ reason: 'bad-context' })
-  expect(await service.get({ ...KEY, context: 'latest' })).toMatchObject({ reason: 'bad-context' })
+  expect(await service.call('delete', { ...KEY, key: 'other', context })).toMatchObject({ reason: 'bad-context' })
+  expect(await service.call('get', { ...KEY, context: 'latest' })).toMatchObject({ reason: 'bad-context' })
   await put({ context: 'latest' })
   expect(node.asked[0]).toMatchObject({ context: 'latest' })
 })
@@ -114,11 +118,11 @@ test('a token is valid only for its key, and `latest` only on writes', async () 
 test('a draining node serves only what arrived before the drain', async () => {
   const notReady = { type: 'rejected', reason: 'not-ready', detail: 'draining' }
   node.ready = { ready: false, reason: 'draining', finishes: true }
-  expect(await service.get(KEY)).toEqual(notReady)
-  expect(await service.list({ bucket: 'b' })).toEqual(notReady)
-  expect(await service.get({ ...KEY, arrivedBeforeDrain: true })).toMatchObject({ type: 'not-found' })
+  expect(await service.call('get', KEY)).toEqual(notReady)
+  expect(await service.call('list', { bucket: 'b' })).toEqual(notReady)
+  expect(await service.call('get', { ...KEY, arrivedBeforeDrain: true })).toMatchObject({ type: 'not-found' })
   node.ready = { ready: false, reason: 'draining', finishes: false }
-  expect(await service.get({ ...KEY, arrivedBeforeDrain: true })).toEqual(notReady)
+  expect(await service.call('get', { ...KEY, arrivedBeforeDrain: true })).toEqual(notReady)
 })
 
 test('a context that is too large to seal fails a read but not a write', async () => {
@@ -128,6 +132,6 @@ test('a context that is too large to seal fails a read but not a write', async (
   node.nextGet = { type: 'not-found', ...reported }
   const version = { actor: 'a'.repeat(16), counter: 1 }
   node.nextPut = { type: 'stored', created: true, version, siblings: 1, etag: null, ...reported }
-  expect(await service.get(KEY)).toEqual({ type: 'context-too-large', receipt: reported.receipt })
-  expect(await service.put({ ...KEY, content: content() })).toMatchObject({ type: 'stored', context: null })
+  expect(await service.call('get', KEY)).toEqual({ type: 'context-too-large', receipt: reported.receipt })
+  expect(await service.call('put', { ...KEY, content: content() })).toMatchObject({ type: 'stored', context: null })
 })

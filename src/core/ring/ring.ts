@@ -24,6 +24,8 @@ export interface Primaries {
   readonly others: readonly string[] | null
 }
 
+const NOBODY: readonly string[] = []
+
 export class Ring {
   /** The number of partitions (Q). */
   readonly partitions: number
@@ -92,7 +94,7 @@ export class Ring {
 
   #placed(id: PartitionId): PlacedPartition {
     const placed = this.#placedFor(replicationOf(id))[partitionOf(id)]
-    invariant(placed !== undefined, `partition ${partitionOf(id)} of ${this.partitions}`)
+    if (placed === undefined) invariant(false, `partition ${partitionOf(id)} of ${this.partitions}`)
     return placed
   }
 
@@ -103,9 +105,14 @@ export class Ring {
     const now = this.#namesOf(this.#history, n)
     const next = this.pending && this.#namesOf([...this.#history, this.pending.layout], n)
     const [readers, others] = this.pending?.isRead && next ? [next, now] : [now, next]
-    return (this.#primaries[n] = readers.map((primaries, partition) =>
-      placed(primaries, others?.[partition] ?? primaries),
-    ))
+    // Partitions with the same replicas share one object, so that a lookup rarely misses the processor's cache.
+    const shared = new Map<string, PlacedPartition>()
+    return (this.#primaries[n] = readers.map((primaries, partition) => {
+      const one = placed(primaries, others?.[partition] ?? primaries)
+      const names = JSON.stringify(one)
+      if (!shared.has(names)) shared.set(names, one)
+      return shared.get(names) as PlacedPartition
+    }))
   }
 
   #namesOf(history: readonly RingLayout[], n: number): readonly (readonly string[])[] {
@@ -120,9 +127,9 @@ export class Ring {
    * Ravishankar: A Name-Based Mapping Scheme for Rendezvous, 1996), which spreads the load of a failed replica.
    */
   fallbacks(id: PartitionId): readonly string[] {
-    const known = this.#fallbacks.get(id)
-    if (known) return known
     const primaries = this.primaries(id)
+    const known = primaries.length === this.members.length ? NOBODY : this.#fallbacks.get(id)
+    if (known) return known
     // Skip leaving members, which would have to hand off their hints as well.
     const staying = this.pending === null ? this.members : this.pending.layout.ringMembers.map(({ name }) => name)
     const ranked = staying

@@ -79,7 +79,7 @@ export const OPERATIONS: readonly OperationKind[] = [
         run: async (service, scope, shared) =>
           scope.space.isExhausted
             ? problemResult(RESULT_TOO_LARGE)
-            : getResult(scope, asked, resolves, await (shared?.() ?? service.get(request))),
+            : getResult(scope, asked, resolves, await (shared?.() ?? service.call('get', request))),
       }
     },
   },
@@ -91,7 +91,7 @@ export const OPERATIONS: readonly OperationKind[] = [
       const request = readPut(fields, defaults, conditions)
       return {
         request,
-        run: async (service, scope) => putResult(scope, { request, conditions }, await service.put(request)),
+        run: async (service, scope) => putResult(scope, { request, conditions }, await service.call('put', request)),
       }
     },
   },
@@ -103,7 +103,8 @@ export const OPERATIONS: readonly OperationKind[] = [
       const request = readWrite(fields, defaults, conditions)
       return {
         request,
-        run: async (service, scope) => deleteResult(scope, { request, conditions }, await service.delete(request)),
+        run: async (service, scope) =>
+          deleteResult(scope, { request, conditions }, await service.call('delete', request)),
       }
     },
   },
@@ -115,7 +116,8 @@ export const OPERATIONS: readonly OperationKind[] = [
       const request = readTouch(fields, defaults, conditions)
       return {
         request,
-        run: async (service, scope) => touchResult(scope, { request, conditions }, await service.touch(request)),
+        run: async (service, scope) =>
+          touchResult(scope, { request, conditions }, await service.call('touch', request)),
       }
     },
   },
@@ -130,7 +132,7 @@ export const OPERATIONS: readonly OperationKind[] = [
       return {
         request,
         run: async (service, scope) =>
-          incrementResult(scope, { request, conditions }, await service.increment(request)),
+          incrementResult(scope, { request, conditions }, await service.call('increment', request)),
       }
     },
   },
@@ -146,7 +148,8 @@ export const OPERATIONS: readonly OperationKind[] = [
       const request = Object.assign(readExpiringWrite(fields, defaults, conditions), changes)
       return {
         request,
-        run: async (service, scope) => updateResult(scope, { request, conditions }, await service.update(request)),
+        run: async (service, scope) =>
+          updateResult(scope, { request, conditions }, await service.call('update', request)),
       }
     },
   },

@@ -28,7 +28,7 @@ export function sharedReads(
       const times = to - from
       if (times === 1) continue
       let result: Promise<GetResult> | undefined
-      const read: SharedRead = () => (result ??= service.get({ ...request, times }))
+      const read: SharedRead = () => (result ??= service.call('get', { ...request, times }))
       for (const index of chain.slice(from, to)) reads.set(index, read)
     }
   }

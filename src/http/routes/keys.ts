@@ -140,10 +140,10 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     }
   const get = handler(
     parseGet,
-    (parsed): Promise<GetResult> => ('leaseMs' in parsed ? service.leaseRead(parsed) : service.get(parsed)),
+    (parsed): Promise<GetResult> => ('leaseMs' in parsed ? service.leaseRead(parsed) : service.call('get', parsed)),
     getResponse,
   )
-  const put = handler(parsePut, (parsed) => service.put(parsed), putResponse)
+  const put = handler(parsePut, (parsed) => service.call('put', parsed), putResponse)
   // Other buckets ignore the Idempotency-Key of a DELETE, even a malformed one.
   const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
     service.checkReady(arrivedBeforeDrain(raw)) === null && node.getBucket(params.bucket).settings.conflict === 'atomic'
@@ -151,7 +151,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     request.raw.headers['idempotency-key'] !== undefined && isAtomic(request)
       ? parseRetriable(request)
       : parseWrite(request)
-  const remove = handler(parseDelete, (parsed) => service.delete(parsed), deleteResponse)
+  const remove = handler(parseDelete, (parsed) => service.call('delete', parsed), deleteResponse)
   app.get<KeyRoute>(KEY_ROUTE, { schema: GET_SCHEMA, config: { permission: 'read' }, exposeHeadRoute: false }, get)
   app.head<KeyRoute>(
     KEY_ROUTE,
@@ -160,24 +160,24 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   )
   app.put<KeyRoute>(KEY_ROUTE, { schema: PUT_SCHEMA, config: { permission: 'write' }, onRequest }, put)
   app.delete<KeyRoute>(KEY_ROUTE, { schema: DELETE_SCHEMA, config: { permission: 'write' }, onRequest }, remove)
-  const touch = handler(parseTouch, (parsed) => service.touch(parsed), touchResponse)
+  const touch = handler(parseTouch, (parsed) => service.call('touch', parsed), touchResponse)
   app.post<KeyRoute>(TOUCH_ROUTE, { schema: TOUCH_SCHEMA, config: { permission: 'write' }, onRequest }, touch)
-  const increment = handler(parseIncrement, (parsed) => service.increment(parsed), incrementResponse)
+  const increment = handler(parseIncrement, (parsed) => service.call('increment', parsed), incrementResponse)
   app.post<KeyRoute>(
     INCREMENT_ROUTE,
     { schema: INCREMENT_SCHEMA, config: { permission: 'write' }, onRequest },
     increment,
   )
-  const update = handler(parseUpdate, (parsed) => service.update(parsed), updateResponse)
+  const update = handler(parseUpdate, (parsed) => service.call('update', parsed), updateResponse)
   app.post<KeyRoute>(UPDATE_ROUTE, { schema: UPDATE_SCHEMA, config: { permission: 'write' }, onRequest }, update)
   const renew = handler(
     (request) => parseRenewal(request, readLeaseMs(request.raw.headers)),
-    (parsed) => service.renewLease(parsed),
+    (parsed) => service.call('renewLease', parsed),
     renewResponse,
   )
   const release = handler(
     (request) => parseRenewal(request, 0),
-    (parsed) => service.renewLease(parsed),
+    (parsed) => service.call('renewLease', parsed),
     renewResponse,
   )
   app.post<KeyRoute>(LEASE_ROUTE, { schema: RENEW_SCHEMA, config: { permission: 'write' }, onRequest }, renew)

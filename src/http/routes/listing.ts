@@ -74,7 +74,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
         expectConflict: readExpectConflict(headers),
         cursorPerKey: withValues,
       }
-      const outcome = await service.list(listing)
+      const outcome = await service.call('list', listing)
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
       if (!withValues)

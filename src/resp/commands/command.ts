@@ -12,7 +12,7 @@ import type { Protocol, Reply } from '../reply.ts'
 
 /** What all connections of a node share. */
 export interface Shared {
-  readonly node: Pick<NodeApi, 'name' | 'version' | 'nowMs'>
+  readonly node: Pick<NodeApi, 'name' | 'version' | 'nowMs' | 'largestValueBytes'>
   readonly service: KvService
   readonly databases: Databases
   readonly limits: RespLimits
@@ -34,9 +34,9 @@ export interface ClientState {
 export interface Execution {
   readonly shared: Shared
   readonly target: Target
-  readonly queues: KeyQueues
+  readonly queues: Pick<KeyQueues, 'submit'>
   /** Counts bytes that the reply will contain. False if they would make it too large. */
-  readonly hold: (bytes: number) => boolean
+  hold(bytes: number): boolean
 }
 
 export interface Plan {

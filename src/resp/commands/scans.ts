@@ -29,7 +29,7 @@ async function pageOf(
   if (caller.presence === 'gone') throw new ReplyError('ERR the connection is closed')
   await databases.open(bucket, principal, 'read')
   const prefix = checkPrefix(glob.prefix) === null ? glob.prefix : ''
-  const page = await service.list({ ...target, prefix, ...at })
+  const page = await service.call('list', { ...target, prefix, ...at })
   if (page.type !== 'page') throw errorOf(page)
   if (page.keys.length > 0 && databases.modeOf(bucket) === 'absent') throw holdsOtherKeys(bucket)
   return page

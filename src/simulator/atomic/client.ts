@@ -2,7 +2,7 @@
 // and records each with its answer for the linearizability checker.
 
 import type {
-  Coordinator,
+  Operations,
   DeleteOutcome,
   GetOutcome,
   IncrementOutcome,
@@ -164,7 +164,7 @@ interface Conditional {
 const ALWAYS: Conditional = { condition: 'always' }
 
 function send(
-  coordinator: Coordinator,
+  coordinator: Operations,
   op: Call['op'],
   options: { readonly bucket: string; readonly key: string; readonly timeoutMs: number; readonly ttlMs: number | null },
   amount: number,

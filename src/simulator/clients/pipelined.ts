@@ -1,32 +1,35 @@
-// Sends a request the way the Redis front end sends a pipeline: in a bulk call first, and alone if that gives no outcome.
-// A bulk call explains nothing, so the checkers then judge its outcome without the replicas' answers.
+// Sends a plain request the way the Redis front end sends a pipeline: as an item of a call, which begins with an opening
+// (`coordinator/opening.ts`). An opening explains nothing, so the checkers judge its outcome without the replicas' answers.
 
-import type { Coordinator, GetOptions, GetOutcome, PutOptions, PutOutcome } from '../../coordinator/operations.ts'
-import type { VirtualTime } from '../virtual-clock.ts'
+import type { Call, Coordinator, OutcomeOf } from '../../coordinator/calls.ts'
+import type { Item } from '../../core/receiver.ts'
+import type { GetOptions, GetOutcome, PutOptions, PutOutcome } from '../../coordinator/operations.ts'
 
-export async function getPipelined(
-  coordinator: Coordinator,
-  options: GetOptions,
-  time: VirtualTime,
-): Promise<GetOutcome> {
+/** These have other replicas than the key that is read, so the keys of one call meet different faults. */
+const NEVER_WRITTEN: readonly Item[] = [{ key: 'never written' }, { key: 'nor this' }]
+
+export function getPipelined(coordinator: Coordinator, options: GetOptions): Promise<GetOutcome> {
   if (options.context) return coordinator.get(options)
-  const startedAt = time.now
-  const { outcomes } = await coordinator.getMany({ ...options, keys: ['never written', options.key] })
-  const timeoutMs = Math.max(0, options.timeoutMs - (time.now - startedAt))
-  return outcomes[1] ?? coordinator.get({ ...options, timeoutMs, times: 0 })
+  return lastOf(coordinator, 'get', { ...options, explain: false }, [...NEVER_WRITTEN, options])
 }
 
-export async function putPipelined(
-  coordinator: Coordinator,
-  options: PutOptions,
-  time: VirtualTime,
-): Promise<PutOutcome> {
-  const { context, precondition, idempotencyKey, lease, expiresAtMs, returnRepresentation } = options
-  if (context ?? precondition ?? idempotencyKey ?? lease ?? expiresAtMs ?? returnRepresentation)
+export function putPipelined(coordinator: Coordinator, options: PutOptions): Promise<PutOutcome> {
+  const { context, precondition, idempotencyKey, lease, returnRepresentation } = options
+  if (context === 'latest' || (precondition ?? idempotencyKey ?? lease ?? returnRepresentation))
     return coordinator.put(options)
-  const startedAt = time.now
-  const { outcomes } = await coordinator.putMany({ ...options, entries: [options] })
-  return (
-    outcomes[0] ?? coordinator.put({ ...options, timeoutMs: Math.max(0, options.timeoutMs - (time.now - startedAt)) })
-  )
+  return lastOf(coordinator, 'put', { ...options, explain: false }, [options])
+}
+
+function lastOf<M extends 'get' | 'put'>(
+  coordinator: Coordinator,
+  method: M,
+  options: Call<M>['options'],
+  items: readonly Item[],
+): Promise<OutcomeOf<M>> {
+  return new Promise((resolveLast, reject) => {
+    const resolve = (outcome: OutcomeOf<M>, at?: number): void => {
+      if (at === items.length - 1) resolveLast(outcome)
+    }
+    coordinator.run([{ method, options, items, resolve, reject }])
+  })
 }

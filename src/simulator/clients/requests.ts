@@ -1,8 +1,8 @@
 // Sends one client's requests to a coordinator and passes the outcomes to the checkers and to the client's memory. It
 // also checks that responses arrive on time (G11). A key's `busy` count is the number of requests in progress on it.
 
+import type { Coordinator } from '../../coordinator/calls.ts'
 import type {
-  Coordinator,
   Deleted,
   DeleteOptions,
   Failure,
@@ -67,9 +67,9 @@ export class Requests {
 
   put(request: PutRequest, host: Host): Promise<void> {
     const { key, write, options } = request
-    const { plan, cluster } = this.#world
+    const { plan } = this.#world
     const start = (coordinator: Coordinator): Promise<Stored | Failure> =>
-      plan.pipelined ? putPipelined(coordinator, options, cluster.time) : coordinator.put(options)
+      plan.pipelined ? putPipelined(coordinator, options) : coordinator.put(options)
     // Earlier attempts were reported as not applied, but this one may be applied.
     if (write.fate === 'void') write.fate = 'pending'
     return this.#send({ kind: 'put', key, write, options }, host, start, (observed, outcome) => {
@@ -80,9 +80,9 @@ export class Requests {
 
   /** Returns null if the read failed. */
   async get(key: KeyHistory, options: GetOptions, host: Host): Promise<Found | NotFound | null> {
-    const { plan, cluster } = this.#world
+    const { plan } = this.#world
     const start = (coordinator: Coordinator): Promise<Found | NotFound | Failure> =>
-      plan.pipelined ? getPipelined(coordinator, options, cluster.time) : coordinator.get(options)
+      plan.pipelined ? getPipelined(coordinator, options) : coordinator.get(options)
     let answer: Found | NotFound | null = null
     await this.#send({ kind: 'get', key, write: null, options }, host, start, (observed, outcome) => {
       answer = outcome

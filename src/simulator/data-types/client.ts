@@ -1,7 +1,7 @@
 // A client of the workload of counters, sets and maps. It sends operations through random nodes, retries those that have
 // an idempotency key through others, and records each in the key's ledger.
 
-import type { Coordinator, Failure, GetOutcome, KeyOptions, PutOptions, Receipt } from '../../coordinator/operations.ts'
+import type { Operations, Failure, GetOutcome, KeyOptions, PutOptions, Receipt } from '../../coordinator/operations.ts'
 import { QuorateError } from '../../errors.ts'
 import { expirySlackMs } from '../checkers/expiry.ts'
 import { type Addition, incrementsIn, type Ledger, type Removal, type Shown, whyWrong } from '../checkers/ledger.ts'
@@ -180,7 +180,7 @@ export class DataTypeClient {
   #send<Outcome>(
     { bucket, key }: TypedKey,
     through: Host | null,
-    send: (coordinator: Coordinator, options: KeyOptions) => Promise<Outcome>,
+    send: (coordinator: Operations, options: KeyOptions) => Promise<Outcome>,
   ): Promise<Outcome | null> {
     const { serving, time } = this.#world.cluster
     const node = (through ?? (serving.length > 0 ? this.random.pick(serving) : null))?.node

@@ -3,7 +3,7 @@ import type { GetOutcome, PutOutcome } from '../../../src/coordinator/operations
 import type { Request } from '../../../src/protocol/messages.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../../src/simulator/virtual-clock.ts'
-import { configure, KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
+import { configure, KEY, nodeOf, runItems, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const COMMON = { bucket: 'kitchen', timeoutMs: 4000 }
 const KEYS = Array.from({ length: 40 }, (_, index) => `key-${index}`)
@@ -17,17 +17,23 @@ function pass({ cluster }: Scenario, ms: number): Promise<void> {
   return cluster.time.runToCompletion(wait(cluster.time, ms))
 }
 
-async function putMany(s: Scenario, keys = KEYS, ttlMs: number | null = null): Promise<readonly (PutOutcome | null)[]> {
+function putMany(s: Scenario, keys = KEYS, ttlMs: number | null = null): Promise<readonly (PutOutcome | null)[]> {
   const entries = keys.map((key) => ({
     key,
     ttlMs,
     content: { contentType: 'text/plain', meta: [], bytes: Buffer.from(key) },
   }))
-  return (await s.cluster.time.runToCompletion(nodeOf(s.r0).coordinator.putMany({ ...COMMON, entries }))).outcomes
+  return runItems(s, s.r0, 'put', COMMON, entries)
 }
 
-async function getMany(s: Scenario, keys = KEYS, host = s.r0): Promise<readonly (GetOutcome | null)[]> {
-  return (await s.cluster.time.runToCompletion(nodeOf(host).coordinator.getMany({ ...COMMON, keys }))).outcomes
+function getMany(s: Scenario, keys = KEYS, host = s.r0): Promise<readonly (GetOutcome | null)[]> {
+  return runItems(
+    s,
+    host,
+    'get',
+    COMMON,
+    keys.map((key) => ({ key })),
+  )
 }
 
 function textOf(outcome: GetOutcome | null): string | null {
@@ -73,6 +79,30 @@ describe('batches to replicas', () => {
     expect(sent).toEqual([expect.stringMatching(/ read-batch$/)])
   })
 
+  test('sampled traces travel in the batch', async () => {
+    const s = await begin()
+    const sent = watch(s.r0)
+    const trace = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
+    await s.cluster.time.runToCompletion(Promise.all(KEYS.map((key) => s.beginPut(s.r0, key, { trace }, key))))
+    expect(sent.toSorted()).toEqual([`${s.r1.name} write-batch`, `${s.r2.name} write-batch`].toSorted())
+  })
+
+  test('reads that a peer refuses for outdated settings are sent again', async () => {
+    const s = await begin()
+    await putMany(s)
+    await pass(s, 300)
+    const { links } = s.r0.node!.components!
+    const ask = links.ask.bind(links)
+    links.ask = (member, request: Request, options, done) =>
+      ask(
+        member,
+        request.type === 'read-batch' ? { ...request, settingsVersion: 999 } : request,
+        options,
+        done as never,
+      )
+    expect((await getMany(s)).map(textOf)).toEqual(KEYS)
+  })
+
   test('a member of feature level 0 gets single requests', async () => {
     const s = await begin()
     await s.kill(s.r1)
@@ -113,7 +143,7 @@ describe('batches to replicas', () => {
   })
 })
 
-describe('bulk reads', () => {
+describe('reads of one call', () => {
   test.each([3, 5])('give what single reads give, on %i nodes', async (nodes) => {
     const s = await begin({ nodes })
     await putMany(s, KEYS.slice(0, 30))
@@ -125,23 +155,23 @@ describe('bulk reads', () => {
     for (const [at, key] of KEYS.entries()) expect(outcomes[at], key).toEqual(await s.get(s.r0, {}, key))
   })
 
-  test('leave a key to a single read if its replicas disagree', async () => {
+  test('go on in a full round for a key whose replicas disagree', async () => {
     const s = await begin()
     await putMany(s)
     await pass(s, 300)
     await s.cutOff(s.r0)
     await s.write(s.r1, 'newer', {}, 'key-3')
     await s.reunite()
-    expect((await getMany(s)).map(textOf)).toEqual(KEYS.with(3, null as never))
+    expect((await getMany(s)).map(textOf)).toEqual(KEYS.with(3, 'newer'))
     expect(await s.shows(s.r0, {}, 'key-3')).toEqual(['newer'])
   })
 
-  test('leave an expired value to a single read, which records the expiry', async () => {
+  test('do not show an expired value', async () => {
     const s = await begin({ timings: { purgeIntervalMs: 600_000 } })
     await putMany(s, ['brief'], 500)
     await putMany(s, ['lasting'], 60_000)
     await pass(s, 1000)
-    expect((await getMany(s, ['brief', 'lasting'])).map(textOf)).toEqual([null, 'lasting'])
+    expect((await getMany(s, ['brief', 'lasting'])).map(textOf)).toEqual(['not-found', 'lasting'])
   })
 
   test('do not wait for a silent replica, and avoid one that is down', async () => {
@@ -150,7 +180,7 @@ describe('bulk reads', () => {
     await pass(s, 300)
     s.cluster.network.cut(s.r1.name, s.r0.name)
     const startedAt = s.cluster.time.now
-    expect(await getMany(s, [KEY, ...KEYS])).toContain(null)
+    expect((await getMany(s, [KEY, ...KEYS])).map(textOf)).toEqual(['not-found', ...KEYS])
     expect(s.cluster.time.now - startedAt).toBeLessThan(400)
     await s.kill(s.r1)
     expect((await getMany(s)).map(textOf)).toEqual(KEYS)
@@ -167,7 +197,7 @@ describe('bulk reads', () => {
     await s.until(() => s.records(s.r2) === KEYS.length)
   })
 
-  test('serve no atomic bucket, and nothing from before a bucket was deleted', async () => {
+  test('serve nothing from before a bucket was deleted, and an atomic bucket in one request', async () => {
     const s = await begin()
     await putMany(s)
     await s.cluster.time.runToCompletion(nodeOf(s.r1).deleteBucket('kitchen'))
@@ -175,6 +205,41 @@ describe('bulk reads', () => {
     expect((await getMany(s)).map(textOf)).toEqual(KEYS.map(() => 'not-found'))
     await s.cluster.time.runToCompletion(nodeOf(s.r1).putBucket('kitchen', { conflict: 'atomic' }))
     await pass(s, 2000)
-    expect([await getMany(s), await putMany(s)]).toEqual([KEYS.map(() => null), KEYS.map(() => null)])
+    await putMany(s, KEYS.slice(1))
+    await pass(s, 300)
+    const sent = watch(s.r0)
+    const outcomes = await getMany(s)
+    expect(outcomes.map(textOf)).toEqual(KEYS.with(0, 'not-found'))
+    expect(outcomes[1]?.receipt).toMatchObject({ guarantee: 'linearizable', replied: 2 })
+    expect(sent).toEqual([expect.stringMatching(/ read-batch$/)])
   })
+
+  test.each(['lww', 'atomic'] as const)(
+    'in %s, wait for a silent replica once, and only if they need it',
+    async (conflict) => {
+      const hedgeMs = 200
+      const s = await begin({ nodes: 6, bucket: { conflict }, timings: { hedgeMs } })
+      await putMany(s)
+      await pass(s, 500)
+      s.cluster.network.cut(s.r1.name, s.r0.name)
+      const [startedAt, times] = [s.cluster.time.now, [] as number[]]
+      const keys = [KEY, ...KEYS]
+      const outcomes = await runItems(
+        s,
+        s.r0,
+        'get',
+        COMMON,
+        keys.map((key) => ({ key })),
+        times,
+      )
+      expect(outcomes.map(textOf)).toEqual(['not-found', ...KEYS])
+      const needless = keys.flatMap((key, at) =>
+        nodeOf(s.r0).place(COMMON.bucket, key).preferenceList.includes(s.r1.name) ? [] : times[at]!,
+      )
+      expect(needless.length).toBeGreaterThan(0)
+      expect(Math.max(...needless) - startedAt).toBeLessThan(hedgeMs)
+      expect(Math.max(...times) - startedAt).toBeGreaterThanOrEqual(hedgeMs)
+      expect(Math.max(...times) - startedAt).toBeLessThan(2 * hedgeMs)
+    },
+  )
 })

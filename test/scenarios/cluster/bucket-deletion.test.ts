@@ -14,7 +14,7 @@ import type { DeleteBucketOutcome } from '../../../src/node/api.ts'
 import { findDivergence } from '../../../src/simulator/checkers/convergence.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import type { World } from '../../../src/simulator/world.ts'
-import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
+import { configure, KEY, nodeOf, runItems, Scenario } from './scenario.ts'
 
 const BUCKET = 'kitchen'
 
@@ -111,15 +111,14 @@ test('clears never undo a concurrent deletion, and no write that expects the mod
   }
 })
 
-test('bulk writes that expect the mode of a deleted bucket are left out', async () => {
+test('writes that expect the mode of a deleted bucket are refused', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
-  const { cluster, r0 } = scenario
-  const entries = [{ key: KEY, content: { contentType: '', meta: [], bytes: Buffer.from('v') } }]
-  const options = { bucket: BUCKET, entries, timeoutMs: 4000, expectConflict: 'lww' } as const
-  const write = () => cluster.time.runToCompletion(nodeOf(r0).coordinator.putMany(options))
-  expect((await write()).outcomes).toMatchObject([{ type: 'stored' }])
+  const { r0 } = scenario
+  const items = [{ key: KEY, content: { contentType: '', meta: [], bytes: Buffer.from('v') } }]
+  const options = { bucket: BUCKET, timeoutMs: 4000, expectConflict: 'lww' } as const
+  expect(await runItems(scenario, r0, 'put', options, items)).toMatchObject([{ type: 'stored' }])
   await removed(scenario, r0)
-  expect((await write()).outcomes).toEqual([null])
+  expect(await runItems(scenario, r0, 'put', options, items)).toMatchObject([{ type: 'wrong-bucket-mode' }])
 })
 
 test('a bucket cannot be cleared while a member would delete it by the rule of level 1', async () => {

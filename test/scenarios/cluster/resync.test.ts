@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
-import { configure, KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
+import { configure, KEY, nodeOf, runItems, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const ASKED = { bucket: 'kitchen', timeoutMs: 4000 }
 const CACHE = { conflict: 'lww', eviction: true } as const
@@ -58,12 +58,12 @@ describe.for([
 ] as const)('after a replica of a %s bucket has lost a DELETE', ([, bucket]) => {
   test('reads answer as eventual, and as strict once it has synced', async () => {
     const scenario = await forgottenDelete(bucket)
-    const { r0, r1, r2, cluster } = scenario
+    const { r0, r1, r2 } = scenario
     expect(awaited(r0)).toEqual([r1.name])
     for (const host of [r0, r2]) {
       expect(await scenario.get(host)).toMatchObject(eventual('found'))
-      const many = await cluster.time.runToCompletion(nodeOf(host).coordinator.getMany({ ...ASKED, keys: [KEY, 'b'] }))
-      expect(many).toEqual({ type: 'many', outcomes: [null, null] })
+      const many = await runItems(scenario, host, 'get', ASKED, [{ key: KEY }, { key: 'b' }])
+      expect(many).toMatchObject([eventual('found'), eventual('not-found')])
     }
     await scenario.reunite()
     await scenario.until(() => awaited(r0).length === 0, 2000)

@@ -1,6 +1,8 @@
 // Helpers for scripted tests of whole nodes in the simulator: client requests, faults and waits. Time is virtual, so
 // waiting costs no real time.
 
+import type { OptionsOf, OutcomeOf } from '../../../src/coordinator/calls.ts'
+import type { Item } from '../../../src/core/receiver.ts'
 import type { CausalContext } from '../../../src/core/causality/context-token.ts'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import type {
@@ -215,4 +217,23 @@ export function configure(host: Host, options: Partial<NodeOptions>): void {
 
 export function hears(a: Host, b: Host): boolean {
   return a.node?.components?.links.reachable(b.name) ?? false
+}
+
+/** Runs one call with items. `times` gets the virtual time at which each has ended. */
+export function runItems<M extends 'get' | 'put'>(
+  { cluster }: Scenario,
+  host: Host,
+  method: M,
+  options: Omit<OptionsOf<M>, keyof Item>,
+  items: readonly Item[],
+  times: number[] = [],
+): Promise<OutcomeOf<M>[]> {
+  const ends = items.map(() => Promise.withResolvers<OutcomeOf<M>>())
+  const resolve = (outcome: OutcomeOf<M>, at = 0): void => {
+    times[at] = cluster.time.now
+    ends[at]!.resolve(outcome)
+  }
+  const reject = (error: unknown, at = 0): void => ends[at]!.reject(error)
+  nodeOf(host).coordinator.run([{ method, options: { ...options, ...items[0] }, items, resolve, reject } as never])
+  return cluster.time.runToCompletion(Promise.all(ends.map(({ promise }) => promise)))
 }

@@ -1,0 +1,45 @@
+// What the operations that start together share: one reading of the cluster view and the clocks, and a fan-out.
+
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { FanOut } from './fan-out.ts'
+import type { Failure, KeyOptions } from './operations.ts'
+import { type Plan, planAgain, planIn, type StartDeps } from './plan.ts'
+
+export interface BatchDeps extends StartDeps {
+  readonly hedgeMs: number
+}
+
+/** All of its operations must start before anything is awaited. */
+export class Batch {
+  /** In monotonic time. */
+  readonly startedAt: number
+  readonly wallMs: number
+  readonly view: ClusterView | null
+  readonly #deps: BatchDeps
+  readonly #notServing: string | null
+  #fanOut: FanOut | null = null
+
+  constructor(deps: BatchDeps) {
+    this.#deps = deps
+    this.#notServing = deps.notServing()
+    this.startedAt = deps.clock.monotonic()
+    this.wallMs = deps.clock.now()
+    this.view = deps.clusterView()
+  }
+
+  plan(options: KeyOptions): Plan | Failure {
+    return planIn(this.view, this.#notServing, options, this.startedAt)
+  }
+
+  /** Whether the members, the ring and the bucket's settings are still those of one of its plans. */
+  isCurrent(plan: Plan): boolean {
+    return this.#deps.clusterView() === this.view && planAgain(plan, this.view) === plan
+  }
+
+  /** Consecutive operations with the same deadline get the same fan-out. */
+  fanOutOf({ deadlineAt }: Plan): FanOut {
+    const { clock, hedgeMs } = this.#deps
+    if (this.#fanOut?.deadlineAt !== deadlineAt) this.#fanOut = new FanOut(clock, deadlineAt, hedgeMs, this.startedAt)
+    return this.#fanOut
+  }
+}

@@ -1,0 +1,166 @@
+// The opening of a read (`opening.ts`). It reads the local copy and asks as many other primaries as the quorum needs. It
+// concludes if they hold the same versions, none has expired, and the cluster has not changed. The rules of the bucket's
+// mode turn those versions into the outcome.
+
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
+import { sameVersions } from '../core/causality/key-state-digest.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
+import type { KeyName } from '../replica/replica.ts'
+import type { Reader } from '../replica/replica-service.ts'
+import type { Batch } from './batch.ts'
+import { type Call, sizeOf } from './calls.ts'
+import { answer, type Item } from '../core/receiver.ts'
+import type { FanOut } from './fan-out.ts'
+import { type HeadStart, type Opener, Opening } from './opening.ts'
+import type { GetOutcome } from './operations.ts'
+import type { Plan } from './plan.ts'
+import { asksAll } from './read-targets.ts'
+import { type ReadingDeps, repairIfBehind } from './reading.ts'
+import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
+import type { Queued } from './replica-batches.ts'
+
+export interface ReadRules {
+  /** The number of replicas that must agree. */
+  readonly quorum: number
+  /** Whether only votes count, as in an atomic bucket. */
+  readonly ofVotes: boolean
+  /** `latestMs` is by the clock that is furthest ahead. Null if the read needs a full round after all. */
+  outcomeOf(keyState: KeyState, nowMs: number, latestMs: number): GetOutcome | null
+  inFull(at: number, head: HeadStart<ReadAnswer>): Promise<GetOutcome>
+}
+
+/** What the reads of one call share. `plan` is that of any of its keys. */
+export class ReadOpener implements Opener<Item> {
+  readonly deps: ReadingDeps
+  readonly batch: Batch
+  readonly plan: Plan
+  readonly call: Call<'get'>
+  readonly rules: ReadRules
+  /** How many replicas each read asks. */
+  readonly width: number
+  /** Whether the key states have their `seen`, which a context, a read repair and the digest of a lone request need. */
+  readonly withSeen: boolean
+  readonly #local: Reader | null
+
+  constructor(deps: ReadingDeps, batch: Batch, plan: Plan, call: Call<'get'>, rules: ReadRules) {
+    const { ofVotes, quorum } = rules
+    this.deps = deps
+    this.batch = batch
+    this.plan = plan
+    this.call = call
+    this.rules = rules
+    this.width = !ofVotes && asksAll(deps, plan) ? plan.n : quorum
+    this.withSeen = !ofVotes && (this.width > quorum || sizeOf(call) === 1 || call.options.ignoresContext !== true)
+    this.#local = deps.replicas.localReader(plan.name.bucket, { ofVotes, withSeen: this.withSeen, copies: true })
+  }
+
+  open({ key }: Item, at: number): boolean {
+    const { ring, self, settings, name: any } = this.plan
+    const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
+    const { readers, others } = ring.quorumsOf(name.partition)
+    if (others !== null || this.#local === null) return false
+    const own = readers.includes(self) ? this.#local(name, null) : undefined
+    if (own === null || own === true) return false
+    this.batch.fanOutOf(this.plan).run(new ReadOpening(this, name, readers, at, own?.keyState))
+    return true
+  }
+}
+
+/** It is its own request and expectation, since every object that waits for a reply costs a cache miss. */
+class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer> {
+  keyState: KeyState | null
+  digest: string | null = null
+  readonly expect: Expectation | null
+  readonly #opener: ReadOpener
+  #agreeing: number
+  #hasConcluded = false
+  #latestTime = 0
+
+  /** `own` is undefined if this node is not a primary. */
+  constructor(opener: ReadOpener, name: KeyName, primaries: readonly string[], at: number, own?: KeyState | null) {
+    super(name, primaries, at)
+    this.#opener = opener
+    this.keyState = own ?? null
+    this.expect = own === undefined ? null : this
+    this.#agreeing = own === undefined ? 0 : 1
+  }
+
+  get question(): ReplicaRead {
+    return this
+  }
+
+  get batch(): Batch {
+    return this.#opener.batch
+  }
+
+  get deadlineAt(): number {
+    return this.#opener.plan.deadlineAt
+  }
+
+  get trace(): string | null {
+    return this.#opener.plan.options.trace ?? null
+  }
+
+  begin(fanOut: FanOut): void {
+    this.fanOut = fanOut
+    const { deps, width, rules, plan } = this.#opener
+    const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
+    let asked = this.#agreeing
+    if (asked < width && preferred !== undefined && this.primaries.includes(preferred)) asked += this.#ask(preferred)
+    for (const member of this.primaries)
+      if (asked < width && member !== plan.self && !this.hasAsked(member)) asked += this.#ask(member)
+    if (asked < rules.quorum) this.#handOver()
+    else if (this.#agreeing >= rules.quorum) this.#conclude()
+  }
+
+  #ask(member: string): number {
+    const { deps, rules } = this.#opener
+    if (!deps.replicas.queueRead(member, this, rules.ofVotes)) return 0
+    this.noteAsked(member)
+    return 1
+  }
+
+  protected take(reply: ReadAnswer, member: string): void {
+    const { deps, plan, rules, withSeen } = this.#opener
+    const held = this.keyState ?? EMPTY_KEY_STATE
+    if (reply.type !== 'answered' || reply.bootstrapping) return this.#handOver()
+    if (this.#hasConcluded) return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
+    if (this.fanOut === null) return
+    const theirs = reply.keyState ?? EMPTY_KEY_STATE
+    if (reply.resyncing || (this.#agreeing > 0 && !reply.same && !sameVersions(theirs, held))) return this.#handOver()
+    if (this.#agreeing === 0 && theirs.tokenTombstones.length === 0) this.keyState = theirs
+    else if (!reply.same && reply.keyState && (withSeen || this.#agreeing === 0))
+      this.keyState = mergeKeyStates(held, theirs, policyOf(plan.settings).rule)
+    if (reply.time > this.#latestTime) this.#latestTime = reply.time
+    if (!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)) this.#handOver()
+    else if (++this.#agreeing >= rules.quorum) this.#conclude()
+  }
+
+  #conclude(): void {
+    const { deps, batch, plan, rules, call } = this.#opener
+    if (this.fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
+    const keyState = this.keyState ?? EMPTY_KEY_STATE
+    const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
+    const outcome = rules.outcomeOf(keyState, nowMs, Math.max(nowMs, msFromHybrid(this.#latestTime)))
+    if (outcome === null) return this.#handOver()
+    this.#hasConcluded = true
+    this.end()
+    call.resolve(outcome, this.at)
+  }
+
+  onTime(): void {
+    this.#handOver()
+  }
+
+  #handOver(): void {
+    if (this.fanOut === null) return
+    const { call, rules } = this.#opener
+    this.end()
+    answer(call, rules.inFull(this.at, this), this.at)
+  }
+}
+
+function mayExpire({ expiresAtMs }: KeyState['versions'][number]): boolean {
+  return expiresAtMs !== null
+}

@@ -1,0 +1,208 @@
+// The opening of a PUT that needs no read (`opening.ts`). It sends the new version to all primaries, concludes when W of them
+// have stored it as expected, and ends when all have.
+
+import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
+import type { Actor, Dot } from '../core/causality/dot.ts'
+import type { KeyState } from '../core/causality/key-state.ts'
+import type { Content } from '../core/causality/version.ts'
+import { VOLATILE_QUORUM_MS_MAX } from '../core/quorum/guarantee.ts'
+import type { KeyName } from '../replica/replica.ts'
+import { writeReceipt } from './answers.ts'
+import type { Batch } from './batch.ts'
+import { type Call, optionsAt } from './calls.ts'
+import { answer, type Item } from '../core/receiver.ts'
+import type { FanOut } from './fan-out.ts'
+import { allocate, type Draft, lifetimeOf, writeAllocated } from './new-version.ts'
+import { type Opener, Opening } from './opening.ts'
+import type { PutOutcome, Receipt } from './operations.ts'
+import type { Plan } from './plan.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
+import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
+import type { Queued } from './replica-batches.ts'
+import type { TimestampDeps } from './timestamps.ts'
+import { storedOutcome } from './write-outcomes.ts'
+import { type Acknowledgement, acknowledgementOf, metBy } from './write-round.ts'
+import { type Attempt, finishInBackground } from './writing.ts'
+
+/** What the writes of one call share. `plan` is that of any of its keys whose partition is not moving. */
+export class WriteOpener implements Opener<Item> {
+  readonly deps: TimestampDeps
+  readonly reach: QuorumReachability
+  readonly batch: Batch
+  readonly plan: Plan
+  readonly call: Call<'put'>
+  readonly context: CausalContext
+  /** The same for all writes that conclude. */
+  receipt: Receipt | null = null
+  #open = 0
+  #actor: Actor | null = null
+  readonly #ends: (() => void)[] = []
+
+  constructor(
+    deps: TimestampDeps,
+    reach: QuorumReachability,
+    batch: Batch,
+    plan: Plan,
+    call: Call<'put'>,
+    context: CausalContext,
+  ) {
+    this.deps = deps
+    this.reach = reach
+    this.batch = batch
+    this.plan = plan
+    this.call = call
+    this.context = context
+  }
+
+  open({ key, content, ttlMs }: Item, at: number): boolean {
+    const { deps, batch, plan, context } = this
+    const { ring, settings, name: any } = plan
+    const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
+    const { readers, others } = ring.quorumsOf(name.partition)
+    // Metadata may name a content encoding, which not every member can store.
+    if (others !== null || (this.call.items && (content as Content).meta.length > 0)) return false
+    for (const member of readers) if (!deps.replicas.reachable(member)) return false
+    const arrivedAt = deps.hybrid.tick(batch.wallMs, 0, deps.clockBoundMs)
+    const lifetimeMs = lifetimeOf(deps, settings, ttlMs, this.call.options.expiresAtMs, arrivedAt)
+    const draft = { content: content as Content, context, token: null, arrivedAt, lifetimeMs, read: null }
+    const attempt = allocate(deps, name.partition, draft, context, undefined)
+    this.#hold(attempt.version.dot)
+    batch.fanOutOf(plan).run(new WriteOpening(this, name, readers, at, draft, attempt))
+    return true
+  }
+
+  /** The writes count as in progress together, until the last one is released. */
+  #hold(dot: Dot): void {
+    if (dot.actor !== this.#actor) this.#ends.push(this.deps.inProgress(dot))
+    this.#actor = dot.actor
+    this.#open++
+  }
+
+  release(): void {
+    if (--this.#open > 0) return
+    this.#actor = null
+    for (const end of this.#ends.splice(0)) end()
+  }
+}
+
+/** It is its own request, since every object that waits for a reply costs a cache miss. */
+class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued<OutgoingWrite, WriteAnswer> {
+  readonly intent = 'client'
+  readonly keyState: KeyState
+  encoded: Uint8Array | undefined = undefined
+  readonly #opener: WriteOpener
+  readonly #draft: Draft
+  readonly #attempt: Attempt
+  #acknowledged = 0
+  #heldLive = false
+  /** In monotonic time. Null until the caller has its outcome. */
+  #concludedAt: number | null = null
+
+  constructor(
+    opener: WriteOpener,
+    name: KeyName,
+    primaries: readonly string[],
+    at: number,
+    draft: Draft,
+    attempt: Attempt,
+  ) {
+    super(name, primaries, at)
+    this.#opener = opener
+    this.#draft = draft
+    this.#attempt = attempt
+    this.keyState = attempt.keyState
+  }
+
+  get question(): OutgoingWrite {
+    return this
+  }
+
+  get batch(): Batch {
+    return this.#opener.batch
+  }
+
+  get deadlineAt(): number {
+    return this.#opener.plan.deadlineAt
+  }
+
+  get durable(): boolean {
+    return this.#opener.plan.settings.durability === 'durable'
+  }
+
+  get trace(): string | null {
+    return this.#opener.plan.options.trace ?? null
+  }
+
+  /** All count as asked from the start, because an answer may come at once and hand over. */
+  begin(fanOut: FanOut): void {
+    this.fanOut = fanOut
+    for (const member of this.primaries) this.noteAsked(member)
+    this.#opener.deps.replicas.queueWrite(this.primaries, this)
+  }
+
+  protected take(reply: WriteAnswer): void {
+    if (this.fanOut === null) return
+    if (reply.type !== 'written' || !reply.stored || reply.refused.length > 0 || reply.bootstrapping || reply.resyncing)
+      return this.#handOver()
+    const { deps, batch, plan, call } = this.#opener
+    this.#heldLive ||= reply.heldLive
+    if (++this.#acknowledged === plan.w) {
+      const now = deps.clock.monotonic()
+      if (!batch.isCurrent(plan) || (!this.durable && now - batch.startedAt > VOLATILE_QUORUM_MS_MAX))
+        return this.#handOver()
+      this.#concludedAt = now
+      answer(call, this.#outcome(), this.at)
+    }
+    if (this.#acknowledged < this.primaries.length) return
+    deps.onFullyReplicated(this.#acknowledged === plan.w ? 0 : deps.clock.monotonic() - (this.#concludedAt ?? 0))
+    this.end()
+    this.#opener.release()
+  }
+
+  #outcome(): PutOutcome | Promise<PutOutcome> {
+    const opener = this.#opener
+    const { deps, plan, call, context } = opener
+    const attempt = this.#attempt
+    const heldLive = this.#heldLive
+    if (call.options.ignoresContext === true) {
+      const receipt = (opener.receipt ??= writeReceipt(plan, metBy(plan, this.#written())))
+      const version = attempt.version.dot
+      return { type: 'stored', created: !heldLive, context: EMPTY_CONTEXT, version, siblings: 1, etag: null, receipt }
+    }
+    const result = metBy(plan, this.#written())
+    const written = { result, judgedBy: plan, heldLive, attempt, context, isUnproven: false }
+    return storedOutcome(deps, { plan, explanation: null }, call.options, written)
+  }
+
+  #written(): Acknowledgement[] {
+    const written: Acknowledgement[] = []
+    this.primaries.forEach((member, position) => {
+      const reply = this.answerAt(position)
+      if (reply?.type === 'written') written.push(acknowledgementOf(member, reply))
+    })
+    return written
+  }
+
+  /** After the hedge delay, a full round would only ask fallbacks. */
+  onTime(isHedge: boolean): void {
+    const { sloppy, fallbacks } = this.#opener.plan
+    if (this.fanOut !== null && (!isHedge || (sloppy && fallbacks.length > 0))) this.#handOver()
+  }
+
+  #handOver(): void {
+    const { deps, reach, batch, call } = this.#opener
+    const options = optionsAt(call, this.at)
+    const started = { plan: batch.plan(options) as Plan, explanation: null }
+    this.end()
+    if (this.#concludedAt !== null) finishInBackground(deps, started, this.#attempt, this)
+    else {
+      const written = writeAllocated(deps, reach, started, this.#draft, this.#attempt, this)
+      answer(
+        call,
+        written.then((version) => storedOutcome(deps, started, options, version)),
+        this.at,
+      )
+    }
+    this.#opener.release()
+  }
+}

@@ -1,0 +1,39 @@
+// How the outcomes of a call get back to its caller without a promise, one for each of its items.
+
+import type { Content } from './causality/version.ts'
+
+/**
+ * One of its methods is called once for each operation, possibly before the operation's start has returned. Neither may
+ * throw. `at` is the position of the operation's item, if its call has items.
+ */
+export interface Receiver<Outcome> {
+  resolve(outcome: Outcome, at?: number): void
+  /** Expected failures are outcomes, so this is for bugs and broken storage. */
+  reject(error: unknown, at?: number): void
+}
+
+/** What distinguishes the operations of one call. */
+export interface Item {
+  readonly key: string
+  readonly content?: Content | undefined
+  readonly ttlMs?: number | null | undefined
+}
+
+export function withItem<Options extends object>(options: Options, { key, content, ttlMs }: Item): Options {
+  return content === undefined ? { ...options, key } : { ...options, key, content, ttlMs }
+}
+
+export function receiverAt<Outcome>(receiver: Receiver<Outcome>, at: number): Receiver<Outcome> {
+  return { resolve: (outcome) => receiver.resolve(outcome, at), reject: (error) => receiver.reject(error, at) }
+}
+
+/** A value that is there already, or a promise for it. */
+export type Eventually<T> = T | Promise<T>
+
+export function answer<Outcome>(receiver: Receiver<Outcome>, outcome: Eventually<Outcome>, at: number = 0): void {
+  if (!(outcome instanceof Promise)) return receiver.resolve(outcome, at)
+  outcome.then(
+    (late) => receiver.resolve(late, at),
+    (error: unknown) => receiver.reject(error, at),
+  )
+}

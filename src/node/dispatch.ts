@@ -1,0 +1,128 @@
+// Hands each call of a batch to the part of the coordinator that serves its bucket's mode. The calls are bound to a
+// generation by then (coordinator/bucket-finalization.ts), so they cannot reach a bucket that is created after a deletion.
+
+import type { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
+import type { HotKeys } from '../cache/hot-keys.ts'
+import type { Leases } from '../cache/leases.ts'
+import type { BucketRegistry } from '../cluster/bucket-registry.ts'
+import { Batch, type BatchDeps } from '../coordinator/batch.ts'
+import { type Call, type Method, optionsAt, type OutcomeOf, type Run, singlesOf, sizeOf } from '../coordinator/calls.ts'
+import { answer, type Item } from '../core/receiver.ts'
+import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
+import type { Opener } from '../coordinator/opening.ts'
+import type { Failure, Operations } from '../coordinator/operations.ts'
+import { bucketNameOf } from '../core/bucket-generation.ts'
+import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
+import { type ConflictMode, MERGE_POLICIES, type MergePolicy } from '../core/causality/merge-policy.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
+
+/** What serves the keys of a bucket. Operations that get no opener, or that it declines, run one by one. */
+export interface Engine extends Pick<Operations, 'get' | 'put' | 'delete' | 'touch' | 'increment'> {
+  openReads?(call: Call<'get'>, batch: Batch): Opener<Item> | null
+  openWrites?(call: Call<'put'>, batch: Batch): Opener<Item> | null
+}
+
+export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
+  readonly versions: KeyCoordinator
+  readonly registers: AtomicCoordinator
+  readonly 'data-types': DataTypeCoordinator
+}
+
+export interface DispatchDeps extends BatchDeps {
+  readonly buckets: BucketRegistry
+  readonly engines: Engines
+  readonly hotKeys: HotKeys
+  readonly leases: Leases
+  readonly list: Operations['list']
+}
+
+type AnyCall = { [M in Method]: Call<M> }[Method]
+
+export function dispatcher(deps: DispatchDeps): Run {
+  return (calls) => {
+    const { conflict } = deps.buckets.settingsOf(calls[0]?.options.bucket ?? '').settings
+    const batch = new Batch(deps)
+    for (const call of calls) {
+      const { bucket, expectConflict: expected = conflict } = call.options
+      if (expected === conflict) start(deps, call as AnyCall, conflict, batch, calls.length + sizeOf(call) === 2)
+      else for (const one of singlesOf(call)) one.resolve(wrongMode(deps.buckets, batch.view, bucket, expected))
+    }
+  }
+}
+
+function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch: Batch, isAlone: boolean): void {
+  const { engines, hotKeys, leases } = deps
+  const engine: Engine = engines[MERGE_POLICIES[conflict].servedBy]
+  const { startedAt } = batch
+  switch (call.method) {
+    case 'get': {
+      // No answer of an atomic bucket includes a context, so a shared read would be repeated for it until the deadline.
+      const options =
+        call.options.context && conflict === 'atomic' ? { ...call.options, context: EMPTY_CONTEXT } : call.options
+      let opener: Opener<Item> | null | undefined
+      return each(call, (item, at) => {
+        const shared = hotKeys.share(options, item.key, isAlone, startedAt)
+        if (shared === null && opener === undefined) opener = engine.openReads?.(call, batch) ?? null
+        return shared ?? (opener?.open(item, at) ? null : engine.get(optionsAt(call, at)))
+      })
+    }
+    case 'put': {
+      const { options } = call
+      const { lease } = options
+      const writing = hotKeys.writing(call, startedAt)
+      // Only the engine of versions checks leases, and a token may be older than its bucket's mode.
+      if (lease) return each(writing, () => leases.ending(options, lease, engines.versions.put(options)))
+      let opener: Opener<Item> | null | undefined
+      return each(writing, (item, at) => {
+        if (opener === undefined) opener = engine.openWrites?.(writing, batch) ?? null
+        return opener?.open(item, at) ? null : engine.put(optionsAt(call, at))
+      })
+    }
+    case 'delete': {
+      const { options } = call
+      const { lease } = options
+      return each(hotKeys.writing(call), () =>
+        lease ? leases.ending(options, lease, engines.versions.delete(options)) : engine.delete(options),
+      )
+    }
+    case 'touch':
+      return each(hotKeys.writing(call), () => engine.touch(call.options))
+    case 'increment':
+      return each(hotKeys.writing(call), () => engine.increment(call.options))
+    case 'update':
+      return each(hotKeys.writing(call), () => engines['data-types'].update(call.options))
+    case 'execute':
+      if (conflict !== 'atomic') return call.resolve({ type: 'not-atomic', conflict })
+      return each(hotKeys.writing(call), () => engines.registers.execute(call.options, call.options.steps))
+    case 'leaseRead':
+      return each(call, () => leases.read(call.options))
+    case 'renewLease':
+      return each(call, () => leases.renew(call.options))
+    case 'list':
+      return each(call, () => deps.list(call.options))
+  }
+}
+
+/** `startOne` returns null if the operation will answer the call itself. */
+function each<M extends Method>(
+  call: Call<M>,
+  startOne: (item: Item, at: number) => Promise<OutcomeOf<M>> | null,
+): void {
+  for (let at = 0; at < sizeOf(call); at++) {
+    try {
+      const outcome = startOne(call.items?.[at] ?? (call.options as Item), at)
+      if (outcome !== null) answer(call, outcome, at)
+    } catch (error) {
+      call.reject(error, at)
+    }
+  }
+}
+
+function wrongMode(buckets: BucketRegistry, view: ClusterView | null, bucket: string, expected: ConflictMode): Failure {
+  const { settings, configured } = buckets.stateOf(bucketNameOf(bucket))
+  const n = Math.min(settings.n, view?.ring.members.length ?? 0)
+  const counts = { n, required: 0, replied: 0, hinted: 0, durable: 0 }
+  const receipt = { ...counts, guarantee: 'eventual', node: view?.self ?? '', ring: view?.ring.version ?? 0 } as const
+  return { type: 'wrong-bucket-mode', expected, conflict: settings.conflict, configured, receipt }
+}

@@ -1,0 +1,176 @@
+// Takes valid operations through admission control, and joins those that start in one turn of the event loop into one
+// batch per bucket, whichever connections they come from. Links send nothing before the end of the turn anyway, so
+// joining adds no delay.
+//
+// Invariant: each operation is admitted and answered on its own, so none waits for another of its batch.
+
+import type { Call, Method, OptionsOf, OutcomeOf } from '../coordinator/calls.ts'
+import { type Receiver, receiverAt, withItem } from '../core/receiver.ts'
+import type { KeyOptions } from '../coordinator/operations.ts'
+import type { Step } from '../core/atomic/steps.ts'
+import type { Content } from '../core/causality/version.ts'
+import type { NodeApi } from '../node/api.ts'
+import { type Admission, OVERLOADED, type Work } from './admission.ts'
+import { applyDeadline } from './checks.ts'
+import { METHODS, type MethodDeps, type MethodRules, type RequestOf, type ResultOf } from './methods.ts'
+import type { Caller, Rejected } from './requests.ts'
+
+export type IntakeNode = Pick<NodeApi, 'coordinator' | 'endOfTurn' | 'readiness' | 'nowMs' | 'getBucket' | 'place'>
+
+/** What is read here from the options of any operation. */
+type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
+  readonly key?: string
+  readonly content?: Content
+  readonly steps?: readonly Step[]
+  timeoutMs: number
+  readonly idempotencyKey?: string
+  retryAgeMs?: number
+  arrivedAt?: number
+}
+
+export class Intake {
+  readonly node: IntakeNode
+  readonly deps: MethodDeps
+  readonly #admission: Admission | null
+  #joined: Operation[] = []
+
+  constructor(node: IntakeNode, deps: MethodDeps, admission: Admission | null) {
+    this.node = node
+    this.deps = deps
+    this.#admission = admission
+  }
+
+  add<M extends Method>(
+    method: M,
+    request: RequestOf<M>,
+    options: OptionsOf<M>,
+    items: Call['items'],
+    receiver: Receiver<ResultOf<M>>,
+  ): void {
+    const operation = new Operation(this, method, request, options, items, receiver)
+    if (this.#admission === null) operation.start(null)
+    else this.#admission.run(operation)
+  }
+
+  join(operation: Operation): void {
+    if (this.#joined.push(operation) === 1) this.node.endOfTurn(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    const joined = this.#joined
+    this.#joined = []
+    const batches = new Map<string, Operation[]>()
+    for (const operation of joined) {
+      if (!operation.catchUp()) continue
+      const batch = batches.get(operation.options.bucket)
+      if (batch === undefined) batches.set(operation.options.bucket, [operation])
+      else batch.push(operation)
+    }
+    for (const batch of batches.values()) this.node.coordinator.run(batch)
+  }
+}
+
+/** One call, as admission control and the coordinator see it. */
+class Operation implements Work, Call {
+  readonly method: Method
+  readonly options: OptionsOf<Method> & Options
+  readonly items: Call['items']
+  readonly size: number
+  readonly caller: Caller | undefined
+  readonly bytes: number
+  readonly #intake: Intake
+  readonly #request: RequestOf<Method>
+  readonly #receiver: Receiver<ResultOf<Method>>
+  readonly #firstSentAtMs: number | null
+  #release: (() => void) | null = null
+
+  constructor(
+    intake: Intake,
+    method: Method,
+    request: RequestOf<Method>,
+    options: OptionsOf<Method> & Options,
+    items: Call['items'],
+    receiver: Receiver<ResultOf<Method>>,
+  ) {
+    const { content, steps, retryAgeMs }: Options = options
+    const arrivedAt = options.idempotencyKey === undefined ? undefined : request.caller?.arrivedAt
+    if (arrivedAt !== undefined) options.arrivedAt = arrivedAt
+    this.method = method
+    this.options = options
+    this.items = items
+    this.size = items?.length ?? 1
+    this.caller = request.caller
+    this.bytes = items
+      ? 0
+      : (content?.bytes.length ?? steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ?? 0)
+    this.#intake = intake
+    this.#request = request
+    this.#receiver = receiver
+    this.#firstSentAtMs = retryAgeMs === undefined ? null : intake.node.nowMs() - retryAgeMs
+  }
+
+  get timeoutMs(): number {
+    return this.options.timeoutMs
+  }
+
+  start(release: (() => void) | null): void {
+    this.#release = release
+    this.#intake.join(this)
+  }
+
+  refuse(): void {
+    this.#end(OVERLOADED)
+  }
+
+  #end(rejection: Rejected): void {
+    for (let at = 0; at < this.size; at++) {
+      this.#release?.()
+      this.#receiver.resolve(rejection, at)
+    }
+  }
+
+  split(): Work[] {
+    return (this.items ?? []).map((item, at) => {
+      const [options, receiver] = [withItem(this.options, item), receiverAt(this.#receiver, at)]
+      return new Operation(this.#intake, this.method, this.#request, options, undefined, receiver)
+    })
+  }
+
+  /** Accounts for the time that the operation has waited. Returns false if that has ended it. */
+  catchUp(): boolean {
+    const { node } = this.#intake
+    const { options } = this
+    if (this.#firstSentAtMs !== null)
+      options.retryAgeMs = Math.max(options.retryAgeMs ?? 0, Math.ceil(node.nowMs() - this.#firstSentAtMs))
+    // A write that starts after the client's deadline could overwrite what the client has written since.
+    const rejection = applyDeadline(this.#request.deadlineMs, node, options)
+    if (rejection !== null) this.#end(rejection)
+    return rejection === null
+  }
+
+  resolve(outcome: OutcomeOf<Method>, at?: number): void {
+    const { resultOf } = METHODS[this.method] as MethodRules<Method>
+    this.#release?.()
+    this.#receiver.resolve(resultOf(outcome, this.#request, this.#intake.deps), at)
+  }
+
+  reject(error: unknown, at?: number): void {
+    this.#release?.()
+    this.#receiver.reject(error, at)
+  }
+
+  /** The number of lanes does not depend on the number of buckets or keys, so clients cannot multiply the reserves. */
+  lane(): string {
+    const { node } = this.#intake
+    const { bucket, key, r, w }: Options = this.options
+    if (this.method === 'list') return 'listing'
+    // A node that has stopped cannot place a key, and its coordinator refuses the operation.
+    const readiness = node.readiness()
+    if (!readiness.ready && readiness.finishes !== true) return 'not-ready'
+    const { permission } = METHODS[this.method]
+    const { settings } = node.getBucket(bucket)
+    const replicas = key === undefined ? 'any' : node.place(bucket, key).preferenceList.toSorted().join()
+    const quorum = permission === 'read' ? (r ?? settings.r) : `${w ?? settings.w} ${settings.durability}`
+    return `${replicas} ${permission} ${quorum}`
+  }
+}
