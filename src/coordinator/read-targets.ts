@@ -23,6 +23,8 @@ export function readOrder({ replicas, random }: ReadTargetDeps, plan: Plan): rea
 
 export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: Plan): boolean {
   if (r >= n) return false
+  // Most such reads ask no peer, so one that does must not decide for the rest of the turn.
+  if (r === 1) return random.next() < readAllRate
   if (replicas.preferredReader === undefined) replicas.readsAskAll = random.next() < readAllRate
   return replicas.readsAskAll
 }

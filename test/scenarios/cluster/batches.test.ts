@@ -186,6 +186,19 @@ describe('reads of one call', () => {
     expect((await getMany(s)).map(textOf)).toEqual(KEYS)
   })
 
+  test('of one replica ask the others only at the configured rate', async () => {
+    const s = await begin({ repairOptions: { ...NO_REPAIR, readAllRate: 0.05 } })
+    const asked = (): number => s.r0.node!.components!.links.counters.sent.get('request.read')?.frames ?? 0
+    const before = asked()
+    const reads = Array.from({ length: 400 }, (_, at) =>
+      nodeOf(s.r0).coordinator.get({ ...COMMON, key: `k${at}`, r: 1 }),
+    )
+    await s.cluster.time.runToCompletion(Promise.all(reads))
+    await pass(s, 100)
+    expect(asked() - before).toBeGreaterThan(0)
+    expect(asked() - before).toBeLessThan(120)
+  })
+
   test('repair a replica outside the quorum', async () => {
     const s = await begin({ repairOptions: { ...NO_REPAIR, readAllRate: 1 } })
     await s.kill(s.r2)
