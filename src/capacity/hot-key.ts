@@ -71,11 +71,12 @@ export function hotKeyLoad(hotKey: HotKey, demand: Demand, placement: Placement,
   const answered = replicaReads.cached ?? replicaReads.coalesced
   const shared = MEASURED_ROWS[replicaReads.cached === null ? 'hot-get' : 'hot-cached-get']
   const speedup = MEASURED_ROWS['spread-get'].cpuMicroseconds / shared.cpuMicroseconds
+  const sharedCost = requestCost(readCpu, MEASURED_COPIES.read, itemBytes) / speedup
   const write = hotWriteCost(itemBytes, placement.copies, costModel)
   return {
     cores:
-      rounds * costFor(readCpu.once, itemBytes) +
-      ((coordinated - rounds) * requestCost(readCpu, MEASURED_COPIES.read, itemBytes)) / speedup +
+      rounds * Math.max(sharedCost, costFor(readCpu.once, itemBytes)) +
+      (coordinated - rounds) * sharedCost +
       Math.max(0, answered * costFor(readCpu.copy, itemBytes) - REPLICA_CORES_IN_RESERVE) +
       writesPerSecond * write.cores,
     networkBytesPerSecond:
