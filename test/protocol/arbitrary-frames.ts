@@ -3,6 +3,7 @@
 import fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
 import { CONDITIONS, OPS, STATUSES } from '../../src/core/atomic/steps.ts'
+import { type AtomicReply, type AtomicRequest, USUAL_WRITES } from '../../src/protocol/batch-messages.ts'
 import type { Frame, Reply, Request } from '../../src/protocol/messages.ts'
 
 const binary = fc.uint8Array({ maxLength: 40 })
@@ -25,6 +26,79 @@ const content = fc.record({
 const atomicAddress = { bucket, key, partition: uint, membersDigest: label, settingsVersion: uint }
 
 const batch = { bucket, membersDigest: label, settingsVersion: amount, keys: fc.array(key), partitions: fc.array(uint) }
+
+const traced = { traces: fc.array(label) }
+
+const atomicRequest: Arbitrary<AtomicRequest> = fc.oneof(
+  fc.record({
+    type: fc.constant('prepare' as const),
+    ...atomicAddress,
+    purpose: fc.constantFrom('read' as const, 'propose' as const, 'sweep' as const),
+    ballot: whole,
+    known: whole,
+  }),
+  fc.record({
+    type: fc.constant('accept' as const),
+    ...atomicAddress,
+    ballot: whole,
+    after: orNull(whole),
+    actor: hash,
+    counter: whole,
+    addsData: fc.boolean(),
+    register: orNull(binary),
+  }),
+  fc.record({
+    type: fc.constant('command' as const),
+    ...atomicAddress,
+    steps: fc.array(
+      fc.record({
+        op: fc.constantFrom(...OPS),
+        condition: fc.constantFrom(...CONDITIONS),
+        versions: fc.array(whole, { maxLength: 3 }),
+        content: orNull(content),
+        ttlMs: orNull(whole),
+        expiresAtMs: orNull(whole),
+        by: orNull(int64),
+      }),
+      { maxLength: 3 },
+    ),
+    token: orNull(fc.record({ id: hash, fingerprint: label })),
+    ageMs: whole,
+  }),
+)
+
+const atomicReply: Arbitrary<AtomicReply> = fc.oneof(
+  fc.record({
+    type: fc.constant('prepare' as const),
+    isGranted: fc.boolean(),
+    highest: whole,
+    ballot: whole,
+    isVote: fc.boolean(),
+    register: orNull(binary),
+  }),
+  fc.record({ type: fc.constant('accept' as const), isGranted: fc.boolean(), highest: whole, durable: fc.boolean() }),
+  fc.record({
+    type: fc.constant('command' as const),
+    verdict: fc.constantFrom('done' as const, 'too-old' as const, 'no-quorum' as const),
+    mayApply: fc.boolean(),
+    results: fc.array(
+      fc.record({
+        status: fc.constantFrom(...STATUSES),
+        existed: fc.boolean(),
+        revision: whole,
+        version: whole,
+        writtenAtMs: whole,
+        expiresAtMs: orNull(whole),
+        content: orNull(content),
+        sum: orNull(int64),
+      }),
+      { maxLength: 3 },
+    ),
+    answers: fc.array(fc.record({ node: label, answer: label }), { maxLength: 3 }),
+    granted: uint,
+    durable: uint,
+  }),
+)
 
 export const request: Arbitrary<Request> = fc.oneof(
   fc
@@ -109,13 +183,20 @@ export const request: Arbitrary<Request> = fc.oneof(
     type: fc.constant('read-batch' as const),
     ...batch,
     expectDigests: fc.array(orNull(label)),
-    extension: fc.record({ traces: fc.array(label), expectDots: binary, ofVotes: fc.boolean() }),
+    extension: fc.record({ ...traced, expectDots: binary, ofVotes: fc.boolean() }),
   }),
   fc.record({
     type: fc.constant('write-batch' as const),
     ...batch,
     durable: fc.boolean(),
     keyStates: fc.array(binary),
+  }),
+  fc.record({
+    type: fc.constant('write-batch' as const),
+    ...batch,
+    durable: fc.boolean(),
+    keyStates: fc.array(binary),
+    extension: fc.record(traced),
   }),
   fc.record({
     type: fc.constant('lease' as const),
@@ -148,40 +229,11 @@ export const request: Arbitrary<Request> = fc.oneof(
     etags: orNull(fc.array(hash)),
   }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
+  { arbitrary: atomicRequest, weight: 3 },
   fc.record({
-    type: fc.constant('prepare' as const),
-    ...atomicAddress,
-    purpose: fc.constantFrom('read' as const, 'propose' as const, 'sweep' as const),
-    ballot: whole,
-    known: whole,
-  }),
-  fc.record({
-    type: fc.constant('accept' as const),
-    ...atomicAddress,
-    ballot: whole,
-    after: orNull(whole),
-    actor: hash,
-    counter: whole,
-    addsData: fc.boolean(),
-    register: orNull(binary),
-  }),
-  fc.record({
-    type: fc.constant('command' as const),
-    ...atomicAddress,
-    steps: fc.array(
-      fc.record({
-        op: fc.constantFrom(...OPS),
-        condition: fc.constantFrom(...CONDITIONS),
-        versions: fc.array(whole, { maxLength: 3 }),
-        content: orNull(content),
-        ttlMs: orNull(whole),
-        expiresAtMs: orNull(whole),
-        by: orNull(int64),
-      }),
-      { maxLength: 3 },
-    ),
-    token: orNull(fc.record({ id: hash, fingerprint: label })),
-    ageMs: whole,
+    type: fc.constant('atomic-batch' as const),
+    requests: fc.array(atomicRequest, { maxLength: 5 }),
+    extension: fc.record(traced),
   }),
 )
 
@@ -279,7 +331,9 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({
     type: fc.constant('write-batch' as const),
     results: fc.array(
-      orNull(
+      fc.oneof(
+        fc.constant(null),
+        fc.nat(USUAL_WRITES.length - 1),
         fc.record({
           outcome: fc.constantFrom('stored' as const, 'already' as const),
           durable: fc.boolean(),
@@ -291,14 +345,6 @@ export const reply: Arbitrary<Reply> = fc.oneof(
         }),
       ),
     ),
-  }),
-  fc.record({
-    type: fc.constant('prepare' as const),
-    isGranted: fc.boolean(),
-    highest: whole,
-    ballot: whole,
-    isVote: fc.boolean(),
-    register: orNull(binary),
   }),
   fc.record({
     type: fc.constant('increment' as const),
@@ -313,28 +359,8 @@ export const reply: Arbitrary<Reply> = fc.oneof(
       fc.constant([{ node: 'a', answer: 'stored', role: 'home' as const, versions: [], elapsedMs: 1.5 }]),
     ),
   }),
-  fc.record({ type: fc.constant('accept' as const), isGranted: fc.boolean(), highest: whole, durable: fc.boolean() }),
-  fc.record({
-    type: fc.constant('command' as const),
-    verdict: fc.constantFrom('done' as const, 'too-old' as const, 'no-quorum' as const),
-    mayApply: fc.boolean(),
-    results: fc.array(
-      fc.record({
-        status: fc.constantFrom(...STATUSES),
-        existed: fc.boolean(),
-        revision: whole,
-        version: whole,
-        writtenAtMs: whole,
-        expiresAtMs: orNull(whole),
-        content: orNull(content),
-        sum: orNull(int64),
-      }),
-      { maxLength: 3 },
-    ),
-    answers: fc.array(fc.record({ node: label, answer: label }), { maxLength: 3 }),
-    granted: uint,
-    durable: uint,
-  }),
+  { arbitrary: atomicReply, weight: 3 },
+  fc.record({ type: fc.constant('atomic-batch' as const), results: fc.array(orNull(atomicReply), { maxLength: 5 }) }),
   fc.record({ type: fc.constant('lease' as const), isTaken: fc.boolean() }),
   fc.record({ type: fc.constant('placements' as const), placements: fc.array(binary, { maxLength: 5 }) }),
   fc.record({

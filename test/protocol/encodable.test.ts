@@ -105,7 +105,7 @@ test('every frame that encodes also decodes to the same frame', () => {
     { numRuns: 20_000 },
   )
   const types = ['write', 'read', 'list', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
-  for (const type of types) {
+  for (const type of [...types, 'read-batch', 'write-batch', 'atomic-batch']) {
     expect(accepted).toContain(`request ${type}`)
     expect(refused).toContain(`request ${type}`)
   }
