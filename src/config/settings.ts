@@ -78,217 +78,168 @@ const NAME = '^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$'
 const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", a letter or digit first'
 const ADDRESS_RULE = 'an address such as host, host:port, ::1 or [::1]:port'
 
-export const SettingsSchema: Type.TObject<SettingsProperties> = Type.Object(properties())
-
-// A type alias, because an interface lacks the implicit index signature that TObject requires.
-type SettingsProperties = {
-  name: Type.TString
-  host: Type.TString
-  port: Type.TInteger
-  allowedHosts: Type.TArray<Type.TString>
-  respPort: Type.TUnion<[Type.TInteger, Type.TNull]>
-  respDatabases: Type.TArray<Type.TString>
-  respLooseMulti: Type.TBoolean
-  peerHost: Type.TString
-  peerPort: Type.TInteger
-  advertise: Type.TUnion<[Type.TString, Type.TNull]>
-  data: Type.TUnion<[Type.TString, Type.TNull]>
-  memory: Type.TBoolean
-  join: Type.TArray<Type.TString>
-  expect: Type.TUnion<[Type.TInteger, Type.TNull]>
-  zone: Type.TUnion<[Type.TString, Type.TNull]>
-  weight: Type.TNumber
-  cluster: Type.TString
-  secret: Type.TArray<Type.TString>
-  secretRollout: Type.TUnsafe<(typeof SECRET_ROLLOUTS)[number]>
-  peerEncryption: Type.TUnsafe<(typeof PEER_ENCRYPTIONS)[number]>
-  authFile: Type.TUnion<[Type.TString, Type.TNull]>
-  tlsCert: Type.TUnion<[Type.TString, Type.TNull]>
-  tlsKey: Type.TUnion<[Type.TString, Type.TNull]>
-  allowPlainHttp: Type.TBoolean
-  partitions: Type.TInteger
-  valueBytesMax: Type.TInteger
-  siblingsMax: Type.TInteger
-  siblingBytesMax: Type.TInteger
-  hintBytesMax: Type.TInteger
-  memoryBytesMax: Type.TInteger
-  diskBytesMax: Type.TUnion<[Type.TInteger, Type.TNull]>
-  segmentBytesMax: Type.TInteger
-  checkpointBytesMin: Type.TInteger
-  heartbeatMs: Type.TInteger
-  failureTimeoutMs: Type.TInteger
-  clockBoundMs: Type.TInteger
-  antiEntropyIntervalMs: Type.TInteger
-  drainMs: Type.TInteger
-  logLevel: Type.TUnsafe<LogLevel>
-  logFormat: Type.TUnsafe<LogFormat>
-  dev: Type.TBoolean
-}
-
-function properties(): SettingsProperties {
-  return {
-    name: Type.String({
-      kind: 'text',
-      pattern: NAME,
-      description: 'name of this node, unique in the cluster (default: the host name)',
-      expected: `a name: ${NAME_RULE}`,
-    }),
-    host: listenAddress('address to listen on for clients'),
-    port: port('port to listen on for clients', 7480),
-    allowedHosts: Type.Array(Type.String(), {
-      kind: 'list',
-      address: 'name',
-      default: [],
-      maxItems: 100,
-      description: 'further host names that browsers may use for this node; *.example.com covers subdomains',
-      expected: 'a list of at most 100 host names, such as db.example.com, *.example.com or *',
-    }),
-    respPort: Type.Union([Type.Integer({ minimum: 0, maximum: 65_535 }), Type.Null()], {
-      kind: 'integer',
-      default: null,
-      description: 'port to listen on for Redis clients (default: off)',
-      expected: 'a port from 0 to 65535, where 0 picks a free one',
-    }),
-    respDatabases: Type.Array(Type.String({ pattern: '^(0|[1-9][0-9]{0,3})=.+$' }), {
-      kind: 'list',
-      default: [],
-      maxItems: 1000,
-      description: 'buckets of Redis databases, such as 0=cache,1=locks; any other database n is the bucket redis-n',
-      expected: 'a list of at most 1000 entries such as 0=cache,1=locks, with database numbers up to 9999',
-    }),
-    respLooseMulti: switched('run a Redis MULTI that cannot be atomic as a plain batch, instead of refusing it'),
-    peerHost: listenAddress('address to listen on for other nodes'),
-    peerPort: port('port to listen on for other nodes', 7481),
-    advertise: nullableText(
-      'host or host:peer-port at which other nodes reach this one, if it differs from the listen address',
-      ADDRESS_RULE,
-      { address: 'peer' },
-    ),
-    data: nullableText("directory of this node's data (default: ./.quorate/<name>)", 'a directory', {
-      pattern: '^[^\\0]+$',
-      verbatim: true,
-    }),
-    memory: switched('keep nothing on disk'),
-    join: Type.Array(Type.String(), {
-      kind: 'list',
-      address: 'peer',
-      default: [],
-      maxItems: 1000,
-      description: 'peer addresses of cluster members (port 7481 if left out); a DNS name stands for all its addresses',
-      expected: 'a list of at most 1000 addresses such as host, host:port, ::1 or [::1]:port',
-    }),
-    expect: Type.Union([Type.Integer({ minimum: 1, maximum: 1000 }), Type.Null()], {
-      kind: 'integer',
-      default: null,
-      description: 'on the first start, form the cluster once this many nodes know each other',
-      expected: 'a number of members, 1 to 1000',
-    }),
-    zone: nullableText(
-      'failure domain of this node (rack, data center, region); replicas are spread across zones',
-      `a zone: ${NAME_RULE}`,
-      { pattern: NAME },
-    ),
-    weight: Type.Number({
-      kind: 'number',
-      minimum: 0.01,
-      maximum: 100,
-      default: 1,
-      description: 'share of the data, relative to other nodes',
-      expected: 'a number, 0.01 to 100',
-    }),
-    cluster: Type.String({
-      kind: 'text',
-      pattern: NAME,
-      default: 'quorate',
-      description: 'name of the cluster; nodes with another cluster name are refused',
-      expected: `a name: ${NAME_RULE}`,
-    }),
-    secret: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), {
-      kind: 'list',
-      secret: true,
-      verbatim: true,
-      default: [],
-      maxItems: 16,
-      description:
-        'secrets shared by the cluster, which also encrypt peer links: the first one signs, all of them verify',
-      expected: 'at most 16 secrets of 1 to 1024 characters each, separated by commas',
-    }),
-    secretRollout: choice(
-      'gives a running cluster its first secret: restart all nodes with accept, then send, then off',
-      SECRET_ROLLOUTS,
-      'off',
-    ),
-    peerEncryption: choice(
-      'with a secret: preferred also links in plain text with nodes that cannot encrypt, required does not',
-      PEER_ENCRYPTIONS,
-      'preferred',
-    ),
-    authFile: file('file of tokens from "quorate token create"; clients then need one; reloaded when it changes'),
-    tlsCert: file('certificate chain in PEM form; clients then use HTTPS; reloaded when it changes'),
-    tlsKey: file('private key of the certificate, in PEM form'),
-    allowPlainHttp: switched('with a certificate: serve plain HTTP on the same port too, while clients move to HTTPS'),
-    partitions: Type.Integer({
-      kind: 'integer',
-      minimum: 1,
-      maximum: 65_536,
-      default: 1024,
-      description: 'partitions of the ring (Q), a power of two; fixed when the cluster is formed',
-      expected: 'a power of two, 1 to 65536',
-    }),
-    valueBytesMax: bytes('largest value; the same on all nodes', MIB, 1, VALUE_BYTES_LIMIT),
-    siblingsMax: Type.Integer({
-      kind: 'integer',
-      minimum: 1,
-      maximum: 10_000,
-      default: 100,
-      description: 'siblings of one key beyond which a put is refused',
-      expected: 'a number of siblings, 1 to 10000',
-    }),
-    siblingBytesMax: bytes(
-      "bytes of one key's siblings beyond which a put is refused; the same on all nodes",
-      4 * MIB,
-      1,
-      2 * VALUE_BYTES_LIMIT,
-    ),
-    hintBytesMax: bytes(
-      'bytes of hints kept for others; beyond them this node refuses to act as a fallback',
-      256 * MIB,
-      0,
-      1024 * GIB,
-    ),
-    memoryBytesMax: bytes(
-      'budget for the resident memory of the process; writes beyond it are refused',
-      MEMORY_BYTES_DEFAULT,
-      MIB,
-      1024 * GIB,
-    ),
-    diskBytesMax: Type.Union([Type.Integer({ minimum: 8 * MIB, maximum: 1024 * 1024 * GIB }), Type.Null()], {
-      kind: 'bytes',
-      default: null,
-      description: 'budget for the data directory; writes are refused near it (default: the free space of the disk)',
-      expected: 'a size from 8 MiB to 1024 TiB, in bytes or with a unit such as MB, MiB or G',
-    }),
-    segmentBytesMax: bytes('largest size of a write-ahead log segment', 64 * MIB, 64 * KIB, 2 * GIB),
-    checkpointBytesMin: bytes(
-      'a checkpoint starts when the write-ahead log exceeds both this size and 40% of the live data',
-      16 * MIB,
-      64 * KIB,
-      1024 * GIB,
-    ),
-    heartbeatMs: duration('interval of heartbeats between nodes', 500, 10, 60_000),
-    failureTimeoutMs: duration('silence after which a peer counts as unreachable', 2000, 50, 600_000),
-    clockBoundMs: duration('largest difference between clocks that is tolerated', 500, 1, 600_000),
-    antiEntropyIntervalMs: duration('interval of anti-entropy syncs with other replicas', 10_000, 50, 86_400_000),
-    drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
-    logLevel: choice(`lowest level that is logged: ${LOG_LEVELS.join(', ')}`, LOG_LEVELS, 'info'),
-    logFormat: choice(
-      'format of the log: json, text, or auto for text on a terminal and JSON elsewhere',
-      LOG_FORMATS,
-      'auto',
-    ),
-    dev: switched('development mode: links can be cut on request; never in production'),
-  }
-}
+export const SettingsSchema = Type.Object({
+  name: Type.String({
+    kind: 'text',
+    pattern: NAME,
+    description: 'name of this node, unique in the cluster (default: the host name)',
+    expected: `a name: ${NAME_RULE}`,
+  }),
+  host: listenAddress('address to listen on for clients'),
+  port: port('port to listen on for clients', 7480),
+  allowedHosts: Type.Array(Type.String(), {
+    kind: 'list',
+    address: 'name',
+    default: [],
+    maxItems: 100,
+    description: 'further host names that browsers may use for this node; *.example.com covers subdomains',
+    expected: 'a list of at most 100 host names, such as db.example.com, *.example.com or *',
+  }),
+  respPort: Type.Union([Type.Integer({ minimum: 0, maximum: 65_535 }), Type.Null()], {
+    kind: 'integer',
+    default: null,
+    description: 'port to listen on for Redis clients (default: off)',
+    expected: 'a port from 0 to 65535, where 0 picks a free one',
+  }),
+  respDatabases: Type.Array(Type.String({ pattern: '^(0|[1-9][0-9]{0,3})=.+$' }), {
+    kind: 'list',
+    default: [],
+    maxItems: 1000,
+    description: 'buckets of Redis databases, such as 0=cache,1=locks; any other database n is the bucket redis-n',
+    expected: 'a list of at most 1000 entries such as 0=cache,1=locks, with database numbers up to 9999',
+  }),
+  respLooseMulti: switched('run a Redis MULTI that cannot be atomic as a plain batch, instead of refusing it'),
+  peerHost: listenAddress('address to listen on for other nodes'),
+  peerPort: port('port to listen on for other nodes', 7481),
+  advertise: nullableText(
+    'host or host:peer-port at which other nodes reach this one, if it differs from the listen address',
+    ADDRESS_RULE,
+    { address: 'peer' },
+  ),
+  data: nullableText("directory of this node's data (default: ./.quorate/<name>)", 'a directory', {
+    pattern: '^[^\\0]+$',
+    verbatim: true,
+  }),
+  memory: switched('keep nothing on disk'),
+  join: Type.Array(Type.String(), {
+    kind: 'list',
+    address: 'peer',
+    default: [],
+    maxItems: 1000,
+    description: 'peer addresses of cluster members (port 7481 if left out); a DNS name stands for all its addresses',
+    expected: 'a list of at most 1000 addresses such as host, host:port, ::1 or [::1]:port',
+  }),
+  expect: Type.Union([Type.Integer({ minimum: 1, maximum: 1000 }), Type.Null()], {
+    kind: 'integer',
+    default: null,
+    description: 'on the first start, form the cluster once this many nodes know each other',
+    expected: 'a number of members, 1 to 1000',
+  }),
+  zone: nullableText(
+    'failure domain of this node (rack, data center, region); replicas are spread across zones',
+    `a zone: ${NAME_RULE}`,
+    { pattern: NAME },
+  ),
+  weight: Type.Number({
+    kind: 'number',
+    minimum: 0.01,
+    maximum: 100,
+    default: 1,
+    description: 'share of the data, relative to other nodes',
+    expected: 'a number, 0.01 to 100',
+  }),
+  cluster: Type.String({
+    kind: 'text',
+    pattern: NAME,
+    default: 'quorate',
+    description: 'name of the cluster; nodes with another cluster name are refused',
+    expected: `a name: ${NAME_RULE}`,
+  }),
+  secret: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), {
+    kind: 'list',
+    secret: true,
+    verbatim: true,
+    default: [],
+    maxItems: 16,
+    description:
+      'secrets shared by the cluster, which also encrypt peer links: the first one signs, all of them verify',
+    expected: 'at most 16 secrets of 1 to 1024 characters each, separated by commas',
+  }),
+  secretRollout: choice(
+    'gives a running cluster its first secret: restart all nodes with accept, then send, then off',
+    SECRET_ROLLOUTS,
+    'off',
+  ),
+  peerEncryption: choice(
+    'with a secret: preferred also links in plain text with nodes that cannot encrypt, required does not',
+    PEER_ENCRYPTIONS,
+    'preferred',
+  ),
+  authFile: file('file of tokens from "quorate token create"; clients then need one; reloaded when it changes'),
+  tlsCert: file('certificate chain in PEM form; clients then use HTTPS; reloaded when it changes'),
+  tlsKey: file('private key of the certificate, in PEM form'),
+  allowPlainHttp: switched('with a certificate: serve plain HTTP on the same port too, while clients move to HTTPS'),
+  partitions: Type.Integer({
+    kind: 'integer',
+    minimum: 1,
+    maximum: 65_536,
+    default: 1024,
+    description: 'partitions of the ring (Q), a power of two; fixed when the cluster is formed',
+    expected: 'a power of two, 1 to 65536',
+  }),
+  valueBytesMax: bytes('largest value; the same on all nodes', MIB, 1, VALUE_BYTES_LIMIT),
+  siblingsMax: Type.Integer({
+    kind: 'integer',
+    minimum: 1,
+    maximum: 10_000,
+    default: 100,
+    description: 'siblings of one key beyond which a put is refused',
+    expected: 'a number of siblings, 1 to 10000',
+  }),
+  siblingBytesMax: bytes(
+    "bytes of one key's siblings beyond which a put is refused; the same on all nodes",
+    4 * MIB,
+    1,
+    2 * VALUE_BYTES_LIMIT,
+  ),
+  hintBytesMax: bytes(
+    'bytes of hints kept for others; beyond them this node refuses to act as a fallback',
+    256 * MIB,
+    0,
+    1024 * GIB,
+  ),
+  memoryBytesMax: bytes(
+    'budget for the resident memory of the process; writes beyond it are refused',
+    MEMORY_BYTES_DEFAULT,
+    MIB,
+    1024 * GIB,
+  ),
+  diskBytesMax: Type.Union([Type.Integer({ minimum: 8 * MIB, maximum: 1024 * 1024 * GIB }), Type.Null()], {
+    kind: 'bytes',
+    default: null,
+    description: 'budget for the data directory; writes are refused near it (default: the free space of the disk)',
+    expected: 'a size from 8 MiB to 1024 TiB, in bytes or with a unit such as MB, MiB or G',
+  }),
+  segmentBytesMax: bytes('largest size of a write-ahead log segment', 64 * MIB, 64 * KIB, 2 * GIB),
+  checkpointBytesMin: bytes(
+    'a checkpoint starts when the write-ahead log exceeds both this size and 40% of the live data',
+    16 * MIB,
+    64 * KIB,
+    1024 * GIB,
+  ),
+  heartbeatMs: duration('interval of heartbeats between nodes', 500, 10, 60_000),
+  failureTimeoutMs: duration('silence after which a peer counts as unreachable', 2000, 50, 600_000),
+  clockBoundMs: duration('largest difference between clocks that is tolerated', 500, 1, 600_000),
+  antiEntropyIntervalMs: duration('interval of anti-entropy syncs with other replicas', 10_000, 50, 86_400_000),
+  drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
+  logLevel: choice(`lowest level that is logged: ${LOG_LEVELS.join(', ')}`, LOG_LEVELS, 'info'),
+  logFormat: choice(
+    'format of the log: json, text, or auto for text on a terminal and JSON elsewhere',
+    LOG_FORMATS,
+    'auto',
+  ),
+  dev: switched('development mode: links can be cut on request; never in production'),
+})
 
 export type Settings = Readonly<Static<typeof SettingsSchema>>
 export type SettingName = keyof Settings

@@ -18,13 +18,8 @@ interface HeaderDoc {
 }
 
 export function problemDocs(...codes: readonly ProblemCode[]): Record<number, ResponseDoc> {
-  const byStatus = new Map<number, ProblemCode[]>()
-  for (const code of codes) {
-    const { status } = PROBLEMS[code]
-    byStatus.set(status, [...(byStatus.get(status) ?? []), code])
-  }
   const docs: Record<number, ResponseDoc> = {}
-  for (const [status, group] of byStatus) {
+  for (const [status, group] of Map.groupBy(codes, (code) => PROBLEMS[code].status)) {
     docs[status] = {
       description: group.map((code) => `\`${code}\`: ${PROBLEMS[code].title}.`).join(' '),
       ...(PROBLEM_HEADERS[status] && { headers: headerDocs(...PROBLEM_HEADERS[status]) }),
@@ -71,32 +66,7 @@ export function jsonDoc(description: string, schema: TSchema, headers?: Response
 const text = (description: string): HeaderDoc => ({ type: 'string', description })
 const count = (description: string): HeaderDoc => ({ type: 'integer', description })
 
-export type AnswerHeader =
-  | 'Quorate-Receipt'
-  | 'Quorate-Lease-Token'
-  | 'Quorate-Stale'
-  | 'Quorate-Negative'
-  | 'Quorate-Context'
-  | 'Quorate-Siblings'
-  | 'Quorate-Version'
-  | 'Quorate-Revision'
-  | 'Quorate-Expires'
-  | 'Quorate-Explain'
-  | 'Quorate-Meta-*'
-  | 'ETag'
-  | 'Last-Modified'
-  | 'Preference-Applied'
-  | 'Retry-After'
-  | 'Allow'
-  | 'Accept-Ranges'
-  | 'Content-Range'
-  | 'Content-Encoding'
-  | 'WWW-Authenticate'
-  | 'Accept-Encoding'
-  | 'X-Content-Type-Options'
-  | 'Content-Security-Policy'
-
-const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
+const ALL = {
   'Quorate-Receipt': text(
     'How the request was served, as an RFC 9651 dictionary: n, required, replied, hinted, durable, guarantee ("strict", "sloppy", "eventual" or, in atomic buckets, "linearizable"), node, ring and, on DELETE, superseded. An answer from the coordinator’s local cache adds cached, its age in milliseconds.',
   ),
@@ -129,6 +99,8 @@ const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'X-Content-Type-Options': text('`nosniff`.'),
   'Content-Security-Policy': text('A sandbox, so that a stored page runs no scripts on the node’s origin.'),
 }
+
+export type AnswerHeader = keyof typeof ALL
 
 export function headerDocs(...names: readonly AnswerHeader[]): Readonly<Record<string, HeaderDoc>> {
   return Object.fromEntries(names.map((name) => [name, ALL[name]]))

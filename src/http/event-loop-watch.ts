@@ -1,6 +1,7 @@
 // Measures event loop delay by how late a periodic timer fires. The timer does not keep the process alive.
 
-import { DELAY_SAMPLE_MS, delayRecorder, type ProcessMetrics, processMetrics } from '../telemetry/process-metrics.ts'
+import type { ProcessMetrics } from '../schemas/status.ts'
+import { DELAY_SAMPLE_MS, delayRecorder, processMetrics } from '../telemetry/process-metrics.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 
 export interface EventLoopWatch {

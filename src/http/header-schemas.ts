@@ -1,8 +1,9 @@
 // The request headers of the key routes. Each schema both validates its header and describes it in the OpenAPI
 // document.
 
-import { Type, type TOptional, type TString } from 'typebox'
+import { type TOptional, type TProperties, type TString, Type } from 'typebox'
 import { CONFLICT_MODES } from '../core/causality/merge-policy.ts'
+import { optional, text } from '../schemas/parts.ts'
 import { CONTENT_CODINGS_WANTED } from '../service/content-codings.ts'
 import {
   IDEMPOTENCY_KEY_MAX,
@@ -12,37 +13,10 @@ import {
   TTL_SECONDS_MAX,
 } from '../service/limits.ts'
 
-export type HeaderName =
-  | 'quorate-r'
-  | 'quorate-w'
-  | 'quorate-sloppy'
-  | 'quorate-timeout'
-  | 'quorate-deadline'
-  | 'quorate-context'
-  | 'quorate-expect-conflict'
-  | 'quorate-ttl'
-  | 'quorate-resolve'
-  | 'quorate-retry-age'
-  | 'quorate-lease'
-  | 'quorate-lease-token'
-  | 'idempotency-key'
-  | 'if-match'
-  | 'if-none-match'
-  | 'if-modified-since'
-  | 'if-unmodified-since'
-  | 'if-range'
-  | 'range'
-  | 'content-encoding'
-  | 'prefer'
-  | 'traceparent'
-  | 'tracestate'
-
 const TAGS = '^(?:\\*|[\\t ,]*(?:W/)?"[^"]*"[\\s\\S]*)$'
 
-export type OptionName = 'r' | 'w' | 'sloppy' | 'timeout' | 'ttl' | 'resolve'
-
 /** Each is a query parameter of this name and a header `Quorate-<name>`. `option-values.ts` has their spellings. */
-export const OPTIONS: Readonly<Record<OptionName, TOptional<TString>>> = {
+export const OPTIONS = {
   r: option('Replicas that must answer a read: 1..N, `one`, `quorum` or `all`, in any case. Default: the bucket’s.'),
   w: option(
     'Replicas that must acknowledge a write: 1..N, `one`, `quorum` or `all`, in any case. Default: the bucket’s.',
@@ -62,12 +36,10 @@ export const OPTIONS: Readonly<Record<OptionName, TOptional<TString>>> = {
 }
 
 function option(description: string): TOptional<TString> {
-  return Type.Optional(
-    Type.String({ description: `${description} If given as both header and query parameter, the two must agree.` }),
-  )
+  return optional(text(`${description} If given as both header and query parameter, the two must agree.`))
 }
 
-export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
+export const HEADERS = {
   'quorate-r': OPTIONS.r,
   'quorate-w': OPTIONS.w,
   'quorate-sloppy': OPTIONS.sloppy,
@@ -82,15 +54,15 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
     '^[A-Za-z0-9_-]{1,4096}$',
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect.',
   ),
-  'quorate-expect-conflict': Type.Optional(
-    Type.String({
-      description: `The request is refused with \`wrong-bucket-mode\`, and changes nothing, unless the bucket has this mode: ${CONFLICT_MODES.join(', ')}. A bucket that is not configured has the default mode.`,
-    }),
+  'quorate-expect-conflict': optional(
+    text(
+      `The request is refused with \`wrong-bucket-mode\`, and changes nothing, unless the bucket has this mode: ${CONFLICT_MODES.join(', ')}. A bucket that is not configured has the default mode.`,
+    ),
   ),
-  'quorate-lease': Type.Optional(
-    Type.String({
-      description: `How long the caller would hold the lease to compute the value: seconds, or a number with a unit (\`500ms\`, \`10s\`); at most ${LEASE_MS_MAX / 1000} s. It needs a bucket with eviction. A read may then return a token, a stale value or a negative entry, and on a miss it waits for another holder.`,
-    }),
+  'quorate-lease': optional(
+    text(
+      `How long the caller would hold the lease to compute the value: seconds, or a number with a unit (\`500ms\`, \`10s\`); at most ${LEASE_MS_MAX / 1000} s. It needs a bucket with eviction. A read may then return a token, a stale value or a negative entry, and on a miss it waits for another holder.`,
+    ),
   ),
   'quorate-lease-token': header(
     '^[A-Za-z0-9_-]{1,128}$',
@@ -100,11 +72,10 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
     '^(?:[!#-+\\--\\[\\]-~]+|"(?:[ !#-\\[\\]-~]|\\\\["\\\\])+")$',
     `1..${IDEMPOTENCY_KEY_MAX} characters, quoted (RFC 9651 string) or bare. Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes. A counter remembers its last 2048, and a set or map its last 128.`,
   ),
-  'quorate-retry-age': Type.Optional(
-    Type.String({
-      description:
-        'On a retry with an Idempotency-Key in an atomic or counter bucket: the milliseconds since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
-    }),
+  'quorate-retry-age': optional(
+    text(
+      'On a retry with an Idempotency-Key in an atomic or counter bucket: the milliseconds since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
+    ),
   ),
   'if-match': header(
     TAGS,
@@ -114,43 +85,33 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
     TAGS,
     'On PUT and DELETE: `*`, to write only if the key has no live value. On GET and HEAD: `*` or entity tags; a match returns 304.',
   ),
-  'if-modified-since': Type.Optional(
-    Type.String({ description: 'An HTTP date. Returns 304 if the key has not been written since.' }),
+  'if-modified-since': optional(text('An HTTP date. Returns 304 if the key has not been written since.')),
+  'if-unmodified-since': optional(
+    text('An HTTP date. Returns 412 if the key has been written since. Ignored if If-Match is present.'),
   ),
-  'if-unmodified-since': Type.Optional(
-    Type.String({
-      description: 'An HTTP date. Returns 412 if the key has been written since. Ignored if If-Match is present.',
-    }),
+  range: optional(
+    text('One range of the stored bytes: `bytes=0-99`, `bytes=100-` or `bytes=-100`. Anything else is ignored.'),
   ),
-  range: Type.Optional(
-    Type.String({
-      description:
-        'One range of the stored bytes: `bytes=0-99`, `bytes=100-` or `bytes=-100`. Anything else is ignored.',
-    }),
+  'if-range': optional(text('An ETag or a Last-Modified date. Unless it is the current one, Range is ignored.')),
+  'content-encoding': optional(
+    text(
+      `How the body is already encoded: ${CONTENT_CODINGS_WANTED}. It is stored and returned with the value, whose bytes stay as they are.`,
+    ),
   ),
-  'if-range': Type.Optional(
-    Type.String({ description: 'An ETag or a Last-Modified date. Unless it is the current one, Range is ignored.' }),
-  ),
-  'content-encoding': Type.Optional(
-    Type.String({
-      description: `How the body is already encoded: ${CONTENT_CODINGS_WANTED}. It is stored and returned with the value, whose bytes stay as they are.`,
-    }),
-  ),
-  prefer: Type.Optional(
-    Type.String({
-      description: '`return=representation` returns the stored value or siblings in the response (RFC 7240).',
-    }),
-  ),
-  traceparent: Type.Optional(
-    Type.String({ description: 'W3C Trace Context. It is propagated to logs and to requests to peers.' }),
-  ),
-  tracestate: Type.Optional(
-    Type.String({ description: 'W3C Trace Context. Up to 512 characters are propagated with a valid traceparent.' }),
-  ),
+  prefer: optional(text('`return=representation` returns the stored value or siblings in the response (RFC 7240).')),
+  traceparent: optional(text('W3C Trace Context. It is propagated to logs and to requests to peers.')),
+  tracestate: optional(text('W3C Trace Context. Up to 512 characters are propagated with a valid traceparent.')),
+}
+
+export type OptionName = keyof typeof OPTIONS
+export type HeaderName = keyof typeof HEADERS
+
+export function headersNamed(...names: readonly HeaderName[]): TProperties {
+  return Object.fromEntries(names.map((name) => [name, HEADERS[name]]))
 }
 
 function header(pattern: string, description: string): TOptional<TString> {
-  return Type.Optional(Type.String({ pattern, description }))
+  return optional(Type.String({ pattern, description }))
 }
 
 const patterns = new Map<string, RegExp>()
@@ -158,7 +119,7 @@ for (const [name, schema] of Object.entries(HEADERS)) {
   if ('pattern' in schema && typeof schema.pattern === 'string') patterns.set(name, new RegExp(schema.pattern))
 }
 
-/** Whether the text is what the header's schema allows. */
-export function matchesSchema(name: HeaderName, text: string): boolean {
-  return patterns.get(name)?.test(text) ?? true
+/** Whether the value is what the header's schema allows. */
+export function matchesSchema(name: HeaderName, value: string): boolean {
+  return patterns.get(name)?.test(value) ?? true
 }

@@ -2,7 +2,16 @@
 // OpenAPI document, with the problems that follow from its shape.
 
 import type {} from '@fastify/swagger'
-import type { FastifyInstance, FastifySchema, RouteGenericInterface, RouteOptions } from 'fastify'
+import type {
+  FastifyInstance,
+  FastifyReply,
+  FastifyRequest,
+  FastifySchema,
+  HTTPMethods,
+  RouteGenericInterface,
+  RouteHandlerMethod,
+  RouteOptions,
+} from 'fastify'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Permission } from '../service/scopes.ts'
 import { COMMON_PROBLEMS, problemDocs, type ResponseDoc } from './docs.ts'
@@ -11,7 +20,9 @@ import type { ProblemCode } from './problems.ts'
 type Options<Shape extends RouteGenericInterface> = RouteOptions<Server, IncomingMessage, ServerResponse, Shape>
 
 export interface JsonRoute<Shape extends RouteGenericInterface>
-  extends Omit<FastifySchema, 'response' | 'tags'>, Pick<Options<Shape>, 'handler' | 'preValidation'> {
+  extends Omit<FastifySchema, 'response' | 'tags'>, Pick<Options<Shape>, 'preValidation'> {
+  /** Returns the JSON of the answer, or else `reply` after sending another response. */
+  readonly handler: (request: FastifyRequest<Shape>, reply: FastifyReply) => unknown
   readonly operationId: string
   readonly summary: string
   readonly permission: Permission
@@ -23,7 +34,7 @@ export interface JsonRoute<Shape extends RouteGenericInterface>
 }
 
 export type AddRoute = <Shape extends RouteGenericInterface>(
-  method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE',
+  method: HTTPMethods,
   url: string,
   route: JsonRoute<Shape>,
 ) => void
@@ -37,7 +48,7 @@ const BODY_PROBLEMS: readonly ProblemCode[] = [
 
 /** `tag` is the section of the API reference in which the routes appear. */
 export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
-  return (method, url, route) => {
+  const add = (method: HTTPMethods, url: string, route: JsonRoute<RouteGenericInterface>): void => {
     const { permission, permissionWithoutChange, answer, problems = [], handler, preValidation, ...schema } = route
     const implied = [...(schema.querystring ? ['bad-query' as const] : []), ...(schema.body ? BODY_PROBLEMS : [])]
     const response = {
@@ -46,6 +57,28 @@ export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
     }
     const config = { permission, ...(permissionWithoutChange && { permissionWithoutChange }) }
     const hooks = preValidation && { preValidation }
-    app.route({ method, url, config, schema: { ...schema, tags: [tag], response }, handler, ...hooks })
+    app.route({
+      method,
+      url,
+      config,
+      schema: { ...schema, tags: [tag], response },
+      handler: answering(handler),
+      ...hooks,
+    })
   }
+  // A route's shape is a claim about what its schemas let through.
+  return add as AddRoute
+}
+
+/** Awaiting a reply gives undefined. JSON is one line in a Buffer, which fastify's serializers leave alone. */
+function answering(handler: JsonRoute<RouteGenericInterface>['handler']): RouteHandlerMethod {
+  return async (request, reply) => {
+    const json = await handler(request, reply)
+    return json === undefined ? reply : sendJson(reply, json)
+  }
+}
+
+export function sendJson(reply: FastifyReply, json: unknown): FastifyReply {
+  reply.header('cache-control', 'no-store').header('content-type', 'application/json')
+  return reply.send(Buffer.from(`${JSON.stringify(json)}\n`))
 }

@@ -4,7 +4,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { checkServerIdentity, type ConnectionOptions, getCACertificates } from 'node:tls'
 import { Agent, type Dispatcher } from 'undici'
-import type { MemberStatus } from '../node/api.ts'
+import type { MemberStatus } from '../schemas/status.ts'
 
 /** The most bytes of a member's response that are read. */
 export const ANSWER_BYTES_MAX: number = 256 * 1024

@@ -3,76 +3,7 @@
 
 import type { FastifyReply } from 'fastify'
 
-export type ProblemCode =
-  | 'bad-request'
-  | 'bad-url'
-  | 'bad-key'
-  | 'bad-header'
-  | 'bad-query'
-  | 'bad-body'
-  | 'bad-quorum'
-  | 'bad-context'
-  | 'bad-lease-token'
-  | 'bad-cursor'
-  | 'tls-required'
-  | 'unauthenticated'
-  | 'forbidden'
-  | 'cross-origin'
-  | 'host-not-allowed'
-  | 'not-found'
-  | 'unknown-route'
-  | 'method-not-allowed'
-  | 'slow-request'
-  | 'bucket-fixed'
-  | 'wrong-bucket-mode'
-  | 'too-many-deletions'
-  | 'upgrade-required'
-  | 'quorum-at-risk'
-  | 'unknown-member'
-  | 'member-exists'
-  | 'context-too-large'
-  | 'too-many-siblings'
-  | 'touch-unsupported'
-  | 'increment-unsupported'
-  | 'put-unsupported'
-  | 'update-unsupported'
-  | 'not-an-integer'
-  | 'integer-overflow'
-  | 'lease-unsupported'
-  | 'precondition-failed'
-  | 'lease-lost'
-  | 'value-too-large'
-  | 'collection-too-large'
-  | 'batch-too-large'
-  | 'result-too-large'
-  | 'key-too-long'
-  | 'unsupported-media-type'
-  | 'unsupported-encoding'
-  | 'range-not-satisfiable'
-  | 'expectation-failed'
-  | 'idempotency-mismatch'
-  | 'unknown-property'
-  | 'overloaded'
-  | 'meta-too-large'
-  | 'headers-too-large'
-  | 'internal'
-  | 'unsupported-transfer-coding'
-  | 'quorum-not-met'
-  | 'context-not-reached'
-  | 'clock-ahead'
-  | 'deadline-passed'
-  | 'retry-too-old'
-  | 'members-unreachable'
-  | 'not-ready'
-  | 'too-many-connections'
-  | 'storage-full'
-
-interface ProblemKind {
-  readonly status: number
-  readonly title: string
-}
-
-export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
+export const PROBLEMS = {
   'bad-request': { status: 400, title: 'The request is malformed' },
   'bad-url': { status: 400, title: 'The path or query is not valid percent-encoded UTF-8' },
   'bad-key': { status: 400, title: 'The bucket or key cannot be used' },
@@ -135,7 +66,9 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'not-ready': { status: 503, title: 'The node is not ready' },
   'too-many-connections': { status: 503, title: 'The node has too many client connections' },
   'storage-full': { status: 507, title: 'Disks or memory are full' },
-}
+} as const
+
+export type ProblemCode = keyof typeof PROBLEMS
 
 export const PROBLEM_CODES: readonly ProblemCode[] = Object.keys(PROBLEMS).filter((code) => isProblemCode(code))
 

@@ -4,7 +4,7 @@
 import { idOf } from '../cache/shared-answer.ts'
 import { compareText } from '../core/membership/identity.ts'
 import type { KeyRate } from '../protocol/messages.ts'
-import type { HotKeyReport } from './api.ts'
+import type { HotKeyReport } from '../schemas/status.ts'
 import type { Components } from './components.ts'
 import { poll } from './member-poll.ts'
 

@@ -11,7 +11,7 @@ import { effectiveQuorum } from '../core/quorum/level.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { Ring } from '../core/ring/ring.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
-import type { MemberPlan } from './api.ts'
+import type { MemberPlan } from '../schemas/status.ts'
 
 /** Sums the plans for all replication factors in use, yielding to the event loop between them. */
 export async function planOf(

@@ -5,7 +5,7 @@ import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import type { PeerLinks } from '../link/links.ts'
 import type { ReplyOf, Request } from '../protocol/messages.ts'
-import type { ClusterStatus, KeyPlacement, Progress } from './api.ts'
+import type { ClusterStatus, KeyPlacement, Progress } from '../schemas/status.ts'
 
 export interface PollDeps {
   readonly links: Pick<PeerLinks, 'ask'>

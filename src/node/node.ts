@@ -15,25 +15,27 @@ import { afterMicrotasks } from '../link/outbox.ts'
 import type { Coordinator } from '../coordinator/calls.ts'
 import { sleep } from '../ports/clock.ts'
 import type {
-  AllBuckets,
-  BucketOutcome,
-  BucketState,
   ClusterStatus,
-  DeleteBucketOutcome,
-  DevLinks,
   HintStatus,
   HotKeyReport,
   KeyPlacement,
-  ListedBucket,
-  MembersOutcome,
-  NodeApi,
-  Overview,
-  Readiness,
   RepairOutcome,
   RepairStatus,
   TransfersStatus,
-  RevisionFloorOutcome,
   RingStatus,
+} from '../schemas/status.ts'
+import type {
+  AllBuckets,
+  BucketOutcome,
+  BucketState,
+  DeleteBucketOutcome,
+  DevLinks,
+  ListedBucket,
+  MembersOutcome,
+  MembersOverview,
+  NodeApi,
+  Readiness,
+  RevisionFloorOutcome,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
 import { hotKeyReport } from './hot-key-report.ts'
@@ -60,7 +62,7 @@ export class QuorateNode implements NodeApi {
   readonly #options: NodeOptions
   #traced: Coordinator | null = null
   #hotKeyPoll: Promise<HotKeyReport> | null = null
-  #overviewPoll: Promise<Overview> | null = null
+  #overviewPoll: Promise<MembersOverview> | null = null
 
   constructor(options: NodeOptions) {
     this.#options = options
@@ -235,7 +237,7 @@ export class QuorateNode implements NodeApi {
   }
 
   /** Shares its poll, like `hotKeys`. */
-  overview(): Promise<Overview> {
+  overview(): Promise<MembersOverview> {
     return (this.#overviewPoll ??= overviewOf(this.#joined(), () => this.cluster()).finally(() => {
       this.#overviewPoll = null
     }))

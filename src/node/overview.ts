@@ -1,10 +1,11 @@
 // Collects the vital signs of every member with one peer request each. A member that is known to be unreachable is not
 // asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
 
+import type { ClusterStatus, MemberReport, Vitals } from '../schemas/status.ts'
 import type { DiskMetrics } from '../storage/disk-budget.ts'
-import { REASON_CHARS_MAX, type Vitals, type VitalsReply } from '../protocol/vitals-messages.ts'
+import { REASON_CHARS_MAX, type VitalsReply } from '../protocol/vitals-messages.ts'
 import { TrafficMeter } from '../telemetry/traffic.ts'
-import type { ClusterStatus, MemberReport, Overview } from './api.ts'
+import type { MembersOverview } from './api.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import { poll, progressOf } from './member-poll.ts'
@@ -54,7 +55,7 @@ export function ownVitals(
 export async function overviewOf(
   components: Layers & { readonly vitals: () => VitalsReply },
   cluster: () => ClusterStatus,
-): Promise<Overview> {
+): Promise<MembersOverview> {
   const { links, featureLevels, repairScheduler } = components
   const { self } = components.clusterViewCache.required()
   const ask = async (name: string): Promise<MemberReport> => {

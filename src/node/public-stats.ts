@@ -1,6 +1,6 @@
 // The JSON of `/v1/stats`. Its field names are public, and metrics are looked up by them, so each one is written out
-// here: renaming an internal property must not change the response. The other public JSON shapes are the types in
-// `api.ts`.
+// here: renaming an internal property must not change the response. The other public JSON shapes are in
+// `schemas/status.ts`.
 
 import type { HotKeyStats } from '../cache/hot-keys.ts'
 import type { LeaseStats } from '../cache/leases.ts'
@@ -10,10 +10,10 @@ import { pick } from '../core/pick.ts'
 import type { LinkCounters, Traffic } from '../link/counters.ts'
 import type { LinkStatus } from '../link/links.ts'
 import type { Evictor } from '../replica/eviction/evictor.ts'
+import type { RepairStatus } from '../schemas/status.ts'
 import { INDEX_BYTES_PER_KEY } from '../storage/index-page.ts'
 import type { RecoveryReport, Storage } from '../storage/storage.ts'
 import type { LatencyHistogram } from '../telemetry/latency.ts'
-import type { RepairStatus } from './api.ts'
 
 type Json = Record<string, unknown>
 

@@ -12,8 +12,8 @@ import type { PeerLinks } from '../link/links.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { ClusterStatus, HintStatus, KeyPlacement, MemberStatus, RingStatus } from '../schemas/status.ts'
 import type { HintStats } from '../storage/hint-store.ts'
-import type { ClusterStatus, HintStatus, KeyPlacement, MemberChange, MemberStatus, RingStatus } from './api.ts'
 
 export function clusterStatus(deps: {
   readonly membership: Membership
@@ -68,7 +68,7 @@ export function clusterStatus(deps: {
     }
   })
   const { step } = transitions
-  const change: MemberChange | null =
+  const change =
     step === 'settled'
       ? null
       : {

@@ -3,9 +3,9 @@
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { QuorateError } from '../errors.ts'
+import type { HintStatus, ProcessMetrics, RepairStatus, RingStatus } from '../schemas/status.ts'
 import { RouteLatency } from './latency.ts'
 import { MetricSet, type Sample } from './metric-set.ts'
-import type { ProcessMetrics } from './process-metrics.ts'
 import { addStatsMetrics } from './stats-metrics.ts'
 
 /** The part of the node's interface that metrics are read from. */
@@ -13,40 +13,10 @@ export interface MetricsSource {
   readonly name: string
   readonly version: string
   readiness(): { readonly ready: boolean }
-  hints(): {
-    readonly hints: number
-    readonly bytes: number
-    readonly bytesMax: number
-    readonly targets: readonly {
-      readonly node: string
-      readonly hints: number
-      readonly bytes: number
-      readonly oldestMs: number
-    }[]
-  }
+  hints(): HintStatus
   peers(): readonly { readonly name: string; readonly reachable: boolean }[]
-  repairStatus(): {
-    readonly rounds: number
-    readonly roundFailures: number
-    readonly filling: number
-    readonly comparisons: number
-    readonly keysRepaired: number
-    readonly bytesSent: number
-    readonly bytesReceived: number
-    readonly readRepairs: number
-    readonly collected: number
-    readonly oldestComparisonMs: number | null
-    readonly peers: readonly {
-      readonly node: string
-      readonly lastRoundMs: number | null
-      readonly differing: number
-    }[]
-  }
-  /** `preferenceLists`: by partition, indexes into `members`. */
-  ring(): {
-    readonly members: readonly { readonly name: string }[]
-    readonly preferenceLists: readonly (readonly number[])[]
-  }
+  repairStatus(): RepairStatus
+  ring(): RingStatus
   stats(): Record<string, unknown>
 }
 

@@ -2,20 +2,10 @@
 // Invariant: the delay histogram is never reset, so any reader can subtract two readings without disturbing other
 // readers.
 
+import type { ProcessMetrics } from '../schemas/status.ts'
 import { type LatencyHistogram, LatencyRecorder } from './latency.ts'
 
-export interface ProcessMetrics {
-  readonly rssBytes: number
-  readonly heapUsedBytes: number
-  readonly heapTotalBytes: number
-  /** Outside V8's heap, array buffers included. */
-  readonly externalBytes: number
-  readonly arrayBuffersBytes: number
-  /** How late a timer of `DELAY_SAMPLE_MS` fired, not counting the interval itself. */
-  readonly eventLoopDelaySeconds: LatencyHistogram
-}
-
-/** The default resolution of `perf_hooks.monitorEventLoopDelay`. */
+/** The interval of the timer whose delay is measured: the default resolution of `perf_hooks.monitorEventLoopDelay`. */
 export const DELAY_SAMPLE_MS = 10
 
 /** Six buckets per doubling, from 0.5 ms to 8 s, so a percentile read from them is at most one eighth too high. */

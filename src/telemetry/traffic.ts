@@ -1,19 +1,10 @@
 // Totals of the client requests that one node has served, over all its front ends. It sums the front ends' own latency
 // histograms when it is read, so a request costs nothing more here.
 
+import type { Vitals } from '../schemas/status.ts'
 import { LatencyRecorder, type RouteLatency } from './latency.ts'
 
 export type TrafficKind = 'reads' | 'writes' | 'batches' | 'redis'
-
-/** Counted since the process started. */
-export interface TrafficTotals extends Readonly<Record<TrafficKind, number>> {
-  /** Requests and batch operations that ended with a 5xx status, or with its equivalent in the Redis protocol. */
-  readonly failed: number
-  /** HTTP requests and batch operations that were refused because of overload. */
-  readonly shed: number
-  /** The requests in each bucket of `TRAFFIC_BOUNDS`, and last those above all bounds. Not cumulative. */
-  readonly latency: readonly number[]
-}
 
 /** In seconds. Members exchange counts without their bounds, so a change needs a new feature level. */
 export const TRAFFIC_BOUNDS: readonly number[] = new LatencyRecorder().bounds
@@ -38,7 +29,7 @@ export class TrafficMeter {
     else if (status === 429) this.#shed++
   }
 
-  totals(): TrafficTotals {
+  totals(): Vitals['traffic'] {
     const latency = [0, ...TRAFFIC_BOUNDS.map(() => 0)]
     const totals = { reads: 0, writes: 0, batches: 0, redis: 0, failed: this.#failedOperations, shed: this.#shed }
     for (const [kind, { byClass }, isTimed] of this.#sources) {

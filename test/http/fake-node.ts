@@ -39,13 +39,11 @@ import type {
   BucketState,
   DeleteBucketOutcome,
   DevLinks,
-  KeyPlacement,
   MembersOutcome,
   NodeApi,
   Readiness,
-  RepairOutcome,
-  RepairStatus,
 } from '../../src/node/api.ts'
+import type { KeyPlacement, RepairOutcome, RepairStatus } from '../../src/schemas/status.ts'
 
 const ACTOR = '0123456789abcdef'
 const NAMES = ['node-0', 'node-1', 'node-2']

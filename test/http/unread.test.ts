@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
-import type { RepairOutcome } from '../../src/node/api.ts'
+import type { RepairOutcome } from '../../src/schemas/status.ts'
 import { FakeNode } from './fake-node.ts'
 
 const LARGE_BYTES = 16 << 20

@@ -49,7 +49,7 @@ function compiled(session: Session, root: string): string {
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
   const config = {
     extends: join(PROJECT_ROOT, 'scripts/build/tsconfig.json'),
-    compilerOptions: { rootDir: join(root, 'src'), outDir: 'dist', declaration: false, isolatedDeclarations: false },
+    compilerOptions: { rootDir: join(root, 'src'), outDir: 'dist', declaration: false },
     include: [join(root, 'src')],
     exclude: [join(root, 'src/console')],
   }

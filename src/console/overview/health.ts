@@ -1,6 +1,6 @@
 // Judges the cluster: what is wrong, worst first, and what to do about each.
 
-import type { Cluster, Member, Overview, Ring, Usage, Vitals } from '../api/types.ts'
+import type { Cluster, Member, Overview, Ring, Vitals } from '../api/types.ts'
 import { counted, formatRate, formatShare, listed, sentence, subject, sum } from '../ui/format.ts'
 import type { Tone } from '../ui/tone.ts'
 import type { Sample } from './rates.ts'
@@ -245,7 +245,7 @@ export function isNearlyFull(vitals: Vitals, resource: 'memory' | 'disk'): boole
   return shareOf(usage) >= NEARLY_FULL
 }
 
-export function shareOf(usage: Usage | null): number {
+export function shareOf(usage: Vitals['memory'] | null): number {
   return usage === null || usage.bytesMax === 0 ? 0 : usage.usedBytes / usage.bytesMax
 }
 

@@ -1,6 +1,6 @@
 // The members by zone, with their reachability, memory and disk.
 
-import type { Member, Usage } from '../api/types.ts'
+import type { Member, Vitals } from '../api/types.ts'
 import type { Snapshot } from '../state/feed.ts'
 import { byName, counted, formatBytes, formatCount } from '../ui/format.ts'
 import { Bar, Card, Table } from '../ui/parts.tsx'
@@ -75,7 +75,7 @@ function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
   )
 }
 
-function Gauge({ label, usage, isTight }: { label: string; usage: Usage; isTight: boolean }) {
+function Gauge({ label, usage, isTight }: { label: string; usage: Vitals['memory']; isTight: boolean }) {
   return (
     <div class="gauge">
       <span>

@@ -1,15 +1,15 @@
 // Turns the members' cumulative counters into cluster-wide rates and latency percentiles. Each member is compared with
 // its own previous report, so one that restarts, joins or misses a poll causes no spike.
 
-import type { Counter, Overview } from '../api/types.ts'
+import type { Overview } from '../api/types.ts'
 
 export const WINDOW_MS = 120_000
 /** Polls that are further apart, as in a hidden tab, leave a gap in the charts. */
 const GAP_MS = 6000
-const COUNTERS: readonly Counter[] = ['reads', 'writes', 'batches', 'redis', 'failed', 'shed']
+const COUNTERS = ['reads', 'writes', 'batches', 'redis', 'failed', 'shed'] as const
 
 /** Counters are per second, and percentiles in milliseconds. What is not known is absent. */
-export type Sample = { readonly atMs: number } & Partial<Record<Counter | 'p50' | 'p99', number>>
+export type Sample = { readonly atMs: number } & Partial<Record<(typeof COUNTERS)[number] | 'p50' | 'p99', number>>
 
 export function extended(history: readonly Sample[], before: Overview | null, now: Overview, atMs: number): Sample[] {
   const isContinued = before !== null && atMs - (history.at(-1)?.atMs ?? 0) < GAP_MS

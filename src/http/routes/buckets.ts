@@ -15,14 +15,14 @@ import {
   whyContradictory,
 } from '../../core/membership/bucket-settings.ts'
 import type { BucketState, NodeApi } from '../../node/api.ts'
+import { optional, text } from '../../schemas/parts.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { refusalOfAccess } from '../authorization.ts'
 import { whyPreconditionFailed } from '../conditions.ts'
 import { headerDocs, jsonDoc } from '../docs.ts'
 import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../failures.ts'
-import { sendJson } from '../json-reply.ts'
-import { jsonRoutes } from '../json-routes.ts'
+import { jsonRoutes, sendJson } from '../json-routes.ts'
 import { parseDurationMs, parseLevel } from '../option-values.ts'
 import { type Problem, Refusal, sendProblem } from '../problems.ts'
 import { readFlag, readPrecondition } from '../request-headers.ts'
@@ -36,10 +36,8 @@ import {
 } from '../schemas.ts'
 
 const CONDITIONS = Type.Object({
-  'if-match': Type.Optional(
-    Type.String({ description: 'The ETag of the bucket’s settings, or `*` for any configured bucket.' }),
-  ),
-  'if-none-match': Type.Optional(Type.String({ description: '`*`: only if the bucket is not configured.' })),
+  'if-match': optional(text('The ETag of the bucket’s settings, or `*` for any configured bucket.')),
+  'if-none-match': optional(text('`*`: only if the bucket is not configured.')),
 })
 
 /** What deleting and clearing a bucket have in common. */
@@ -80,7 +78,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const buckets = (all?.buckets ?? node.listBuckets())
         .filter(({ name }) => service.access.allows(principal, 'read', name))
         .map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
-      return sendJson(reply, all ? { buckets, more: all.more } : { buckets })
+      return all ? { buckets, more: all.more } : { buckets }
     },
   })
   route<BucketRoute>('GET', '/v1/buckets/:bucket', {

@@ -3,24 +3,24 @@
 
 import type { FastifyInstance } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
-import { checkNames } from '../../service/checks.ts'
-import type { ProcessMetrics } from '../../telemetry/process-metrics.ts'
-import { jsonDoc } from '../docs.ts'
-import { throwIfRejected } from '../failures.ts'
-import { sendJson } from '../json-reply.ts'
-import { jsonRoutes } from '../json-routes.ts'
-import type { KeyParams } from '../key-target.ts'
-import { KeyPath, RingQuery, type RingQueryShape } from '../schemas.ts'
+import type { Shape } from '../../schemas/parts.ts'
 import {
   ClusterJson,
   HintsJson,
   PlacementJson,
+  type ProcessMetrics,
   RepairDoneJson,
   RepairJson,
   RingJson,
   StatsJson,
   TransfersJson,
-} from '../status-schemas.ts'
+} from '../../schemas/status.ts'
+import { checkNames } from '../../service/checks.ts'
+import { jsonDoc } from '../docs.ts'
+import { throwIfRejected } from '../failures.ts'
+import { jsonRoutes } from '../json-routes.ts'
+import type { KeyParams } from '../key-target.ts'
+import { KeyPath, RingQuery } from '../schemas.ts'
 
 export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: () => ProcessMetrics): void {
   const route = jsonRoutes(app, 'cluster')
@@ -29,15 +29,15 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     operationId: 'getCluster',
     summary: 'Shows the members',
     answer: jsonDoc('The cluster and its members, as this node knows them.', ClusterJson),
-    handler: async (_request, reply) => sendJson(reply, await node.pollCluster()),
+    handler: () => node.pollCluster(),
   })
-  route<{ Querystring: RingQueryShape }>('GET', '/v1/ring', {
+  route<{ Querystring: Shape<typeof RingQuery> }>('GET', '/v1/ring', {
     permission: 'authenticated',
     operationId: 'getRing',
     summary: 'Shows the ring',
     querystring: RingQuery,
     answer: jsonDoc('Each partition’s preference list, as indexes into members.', RingJson),
-    handler: (request, reply) => sendJson(reply, node.ring(request.query.n)),
+    handler: (request) => node.ring(request.query.n),
   })
   route<{ Params: KeyParams }>('GET', '/v1/ring/:bucket/:key', {
     permission: 'read',
@@ -46,10 +46,10 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     params: KeyPath,
     answer: jsonDoc('The key’s preference list, its fallbacks and the state of each replica.', PlacementJson),
     problems: ['bad-key', 'key-too-long'],
-    handler: async (request, reply) => {
+    handler: (request) => {
       const { bucket, key } = request.params
       throwIfRejected(checkNames(bucket, key))
-      return sendJson(reply, await node.pollPlacement(bucket, key))
+      return node.pollPlacement(bucket, key)
     },
   })
   route('GET', '/v1/hints', {
@@ -57,14 +57,14 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     operationId: 'getHints',
     summary: 'Shows the hints that this node holds',
     answer: jsonDoc('Hint counts and sizes, in total and by target node.', HintsJson),
-    handler: (_request, reply) => sendJson(reply, node.hints()),
+    handler: () => node.hints(),
   })
   route('GET', '/v1/transfers', {
     permission: 'monitor',
     operationId: 'getTransfers',
     summary: 'Shows partition transfers between members',
     answer: jsonDoc('Each member’s transfer progress, as reported by that member.', TransfersJson),
-    handler: async (_request, reply) => sendJson(reply, await node.transfers()),
+    handler: () => node.transfers(),
   })
   const repair =
     'Anti-entropy counters and the last round with each peer. The response to POST also lists the failures of the requested round.'
@@ -73,7 +73,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     operationId: 'getRepair',
     summary: 'Shows anti-entropy status',
     answer: jsonDoc(repair, RepairJson),
-    handler: (_request, reply) => sendJson(reply, node.repairStatus()),
+    handler: () => node.repairStatus(),
   })
   route('POST', '/v1/repair', {
     permission: 'admin',
@@ -81,13 +81,13 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     summary: 'Runs an anti-entropy round with every reachable peer',
     answer: jsonDoc(repair, RepairDoneJson),
     problems: ['unsupported-media-type', 'unsupported-encoding', 'bad-body'],
-    handler: async (_request, reply) => sendJson(reply, await node.repairNow()),
+    handler: () => node.repairNow(),
   })
   route('GET', '/v1/stats', {
     permission: 'monitor',
     operationId: 'getStats',
     summary: 'Shows statistics by area',
     answer: jsonDoc('The data of /metrics, as JSON.', StatsJson),
-    handler: (_request, reply) => sendJson(reply, { ...node.stats(), process: ofProcess() }),
+    handler: () => ({ ...node.stats(), process: ofProcess() }),
   })
 }

@@ -5,13 +5,13 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { Check } from 'typebox/value'
 import type { DevLinks, NodeApi } from '../../node/api.ts'
+import { optional, text, number, integer, texts, listOf, rows } from '../../schemas/parts.ts'
 import { jsonDoc } from '../docs.ts'
-import { sendJson } from '../json-reply.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import type { MemberAnswer, MemberPorts } from '../member-ports.ts'
 import { Refusal } from '../problems.ts'
 import { readFlag } from '../request-headers.ts'
-import { DevLinksJson, type DevLinksShape, LinksSetJson } from '../schemas.ts'
+import { DevLinksJson, LinksSetJson } from '../schemas.ts'
 import { quoted } from '../wording.ts'
 
 const PATH = '/v1/dev/links'
@@ -20,22 +20,19 @@ const FORWARDED = 'quorate-forwarded'
 const FORWARD_WITHIN_MS = 1000
 
 const headers = Type.Object({
-  [FORWARDED]: Type.Optional(Type.String({ description: '`?1` limits the request to this node.' })),
+  [FORWARDED]: optional(text('`?1` limits the request to this node.')),
 })
-const names = (description: string) => Type.Array(Type.String(), { description })
 const MemberLinksJson = Type.Object({
-  name: Type.String(),
-  cut: names('The members whose links it has been told to cut. It forgets them when it restarts.'),
-  delayMs: Type.Number(),
-  dropRate: Type.Number(),
-  unreachable: names('The members to which it has no working link. A cut appears here after the failure timeout.'),
-  hints: Type.Array(Type.Object({ node: Type.String(), hints: Type.Integer() }), {
-    description: 'How many hints it holds for each other member.',
-  }),
+  name: text(),
+  cut: texts('The members whose links it has been told to cut. It forgets them when it restarts.'),
+  delayMs: number(),
+  dropRate: number(),
+  unreachable: texts('The members to which it has no working link. A cut appears here after the failure timeout.'),
+  hints: rows({ node: text(), hints: integer() }, 'How many hints it holds for each other member.'),
 })
 const LinksJson = Type.Object({
-  members: Type.Array(MemberLinksJson),
-  unreached: names('The members that did not answer, because they are down, not in dev mode or of an older version.'),
+  members: listOf(MemberLinksJson),
+  unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
 })
 type MemberLinks = Static<typeof MemberLinksJson>
 
@@ -77,15 +74,15 @@ export function devLinksRoutes(
     description: 'The receiving node asks all other members, with the request’s token, and waits up to a second.',
     headers,
     answer: jsonDoc('The links, as each member sees them.', LinksJson),
-    handler: async (request, reply) => {
+    handler: async (request) => {
       const others = (await forward(request)).map(([name, answer]) => ({ name, links: linksIn(answer, name) }))
-      return sendJson(reply, {
+      return {
         members: [ownLinks(), ...others.flatMap(({ links }) => links ?? [])],
         unreached: others.flatMap(({ name, links }) => (links ? [] : [name])),
-      })
+      }
     },
   })
-  route<{ Body: DevLinksShape }>('PUT', PATH, {
+  route<{ Body: Partial<DevLinks> }>('PUT', PATH, {
     permission: 'admin',
     operationId: 'setLinks',
     summary: 'Cuts or slows peer links, for experiments',
@@ -94,7 +91,7 @@ export function devLinksRoutes(
     headers,
     body: DevLinksJson,
     answer: jsonDoc('The state of the links.', LinksSetJson),
-    handler: async (request, reply) => {
+    handler: async (request) => {
       const { cut = [], delayMs = 0, dropRate = 0 } = request.body
       const links = { cut, delayMs, dropRate }
       readFlag(FORWARDED, request.headers[FORWARDED], 'bad-header')
@@ -103,7 +100,7 @@ export function devLinksRoutes(
       current = links
       const answers = await forward(request, links)
       const unreached = answers.flatMap(([name, answer]) => (answer?.status === 200 ? [] : [name]))
-      return sendJson(reply, { ...links, unreached })
+      return { ...links, unreached }
     },
   })
 }

@@ -7,10 +7,10 @@
 import type { FastifyInstance } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
+import { optional, text, flag, integer, only } from '../../schemas/parts.ts'
 import { checkNames } from '../../service/checks.ts'
 import { jsonDoc } from '../docs.ts'
 import { throwIfRejected, unknownMember } from '../failures.ts'
-import { sendJson } from '../json-reply.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { keyPath } from '../key-target.ts'
 import { ANSWER_BYTES_MAX, type MemberPorts } from '../member-ports.ts'
@@ -22,32 +22,24 @@ const RELAYS_MAX = 64
 const WITHIN_MS = 8000
 const RETURNED_HEADERS = ['content-type', 'quorate-receipt', 'quorate-explain', 'quorate-context', 'quorate-siblings']
 
-const level = Type.Optional(
-  Type.Union([Type.Integer({ minimum: 1, maximum: 15 }), Type.Enum(['one', 'quorum', 'all'])]),
-)
-const RelayJson = Type.Object(
-  {
-    method: Type.Enum(['GET', 'PUT', 'DELETE']),
-    bucket: Type.String({ minLength: 1, maxLength: 255 }),
-    key: Type.String({ minLength: 1, maxLength: 1024 }),
-    text: Type.Optional(Type.String({ maxLength: TEXT_CHARS_MAX, description: 'The value of a PUT, as text/plain.' })),
-    context: Type.Optional(
-      Type.String({ pattern: '^[!-~]+$', maxLength: 8192, 'x-expected': 'a context from a response, or "latest"' }),
-    ),
-    r: level,
-    w: level,
-    sloppy: Type.Optional(Type.Boolean()),
-  },
-  { additionalProperties: false },
-)
-const RelayedJson = Type.Object({
-  status: Type.Integer(),
-  headers: Type.Object(
-    {},
-    { additionalProperties: Type.String(), description: `Only ${RETURNED_HEADERS.join(', ')}.` },
+const level = optional(Type.Union([Type.Integer({ minimum: 1, maximum: 15 }), Type.Enum(['one', 'quorum', 'all'])]))
+const RelayJson = only({
+  method: Type.Enum(['GET', 'PUT', 'DELETE']),
+  bucket: Type.String({ minLength: 1, maxLength: 255 }),
+  key: Type.String({ minLength: 1, maxLength: 1024 }),
+  text: optional(Type.String({ maxLength: TEXT_CHARS_MAX, description: 'The value of a PUT, as text/plain.' })),
+  context: optional(
+    Type.String({ pattern: '^[!-~]+$', maxLength: 8192, 'x-expected': 'a context from a response, or "latest"' }),
   ),
-  text: Type.String({ description: 'The body, decoded as UTF-8.' }),
-  truncated: Type.Boolean({ description: `Whether the body was cut at ${ANSWER_BYTES_MAX} bytes.` }),
+  r: level,
+  w: level,
+  sloppy: optional(flag()),
+})
+const RelayedJson = Type.Object({
+  status: integer(),
+  headers: Type.Object({}, { additionalProperties: text(), description: `Only ${RETURNED_HEADERS.join(', ')}.` }),
+  text: text('The body, decoded as UTF-8.'),
+  truncated: flag(`Whether the body was cut at ${ANSWER_BYTES_MAX} bytes.`),
 })
 
 export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: MemberPorts): void {
@@ -62,8 +54,8 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
     body: RelayJson,
     answer: jsonDoc('The member’s response, whatever its status.', RelayedJson),
     problems: ['bad-quorum', 'bad-key', 'key-too-long', 'unknown-member', 'members-unreachable'],
-    handler: async ({ params, body, headers: { authorization } }, reply) => {
-      const { method, bucket, key, text, context, r, w, sloppy } = body
+    handler: async ({ params, body, headers: { authorization } }) => {
+      const { method, bucket, key, text: value, context, r, w, sloppy } = body
       throwIfRejected(checkNames(bucket, key))
       const member = node.cluster().members.find(({ name }) => name === params.member)
       if (!member) throw unknownMember(params.member)
@@ -85,7 +77,7 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
             // Members of feature level 0 accept only this spelling.
             'quorate-sloppy': sloppy === undefined ? undefined : `?${Number(sloppy)}`,
           },
-          body: method === 'PUT' ? (text ?? '') : undefined,
+          body: method === 'PUT' ? (value ?? '') : undefined,
           withinMs: WITHIN_MS,
         })
         .finally(() => running--)
@@ -94,7 +86,7 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
           fields: { members: [member.name], outcome: method === 'GET' ? 'not-applied' : 'unknown' },
         })
       const headers = Object.fromEntries(RETURNED_HEADERS.map((name) => [name, answer.headers[name]]))
-      return sendJson(reply, { ...answer, headers })
+      return { ...answer, headers }
     },
   })
 }

@@ -3,8 +3,9 @@
 import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
 import { type TProperties, type TSchema, Type } from 'typebox'
+import { optional, text, integer, texts, only } from '../../schemas/parts.ts'
 import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
-import { type HeaderName, HEADERS } from '../header-schemas.ts'
+import { type HeaderName, HEADERS, headersNamed } from '../header-schemas.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProblemCode } from '../problems.ts'
 import { DeleteQuery, GetQuery, KeyPath, PutQuery, SiblingsJson } from '../schemas.ts'
@@ -38,15 +39,15 @@ const SHARED: readonly HeaderName[] = [
 ]
 
 function headers(...names: readonly HeaderName[]): TProperties {
-  return Object.fromEntries([...SHARED, ...names].map((name) => [name, HEADERS[name]]))
+  return headersNamed(...SHARED, ...names)
 }
 
 /** This is a header prefix, not a header name, so it has no entry in `HEADERS`. */
 const META = {
-  'quorate-meta-*': Type.Optional(
-    Type.String({
-      description: `Any number of headers with this prefix. They are stored and returned with the value. Names (without the prefix) and values may total ${HTTP_LIMITS.metaBytesMax} bytes.`,
-    }),
+  'quorate-meta-*': optional(
+    text(
+      `Any number of headers with this prefix. They are stored and returned with the value. Names (without the prefix) and values may total ${HTTP_LIMITS.metaBytesMax} bytes.`,
+    ),
   ),
 }
 
@@ -282,7 +283,7 @@ export const TOUCH_SCHEMA: FastifySchema = {
 }
 
 const int64 = (description: string): TSchema =>
-  Type.Union([Type.Integer(), Type.String({ pattern: '^-?[0-9]{1,19}$' })], {
+  Type.Union([integer(), Type.String({ pattern: '^-?[0-9]{1,19}$' })], {
     description: `${description} A signed 64-bit integer, as a string beyond 2^53.`,
   })
 
@@ -298,7 +299,7 @@ export const INCREMENT_SCHEMA: FastifySchema = {
   body: {
     content: {
       'application/json': {
-        schema: Type.Object({ by: Type.Optional(int64('Default: 1.')) }, { additionalProperties: false }),
+        schema: only({ by: optional(int64('Default: 1.')) }),
       },
     },
   },
@@ -322,11 +323,7 @@ export const INCREMENT_SCHEMA: FastifySchema = {
 }
 
 const LEASE = { tags: ['keys'], params: KeyPath, querystring: DeleteQuery }
-const LEASE_HEADERS = {
-  'quorate-lease-token': HEADERS['quorate-lease-token'],
-  'quorate-timeout': HEADERS['quorate-timeout'],
-  'quorate-expect-conflict': HEADERS['quorate-expect-conflict'],
-}
+const LEASE_HEADERS = headersNamed('quorate-lease-token', 'quorate-timeout', 'quorate-expect-conflict')
 
 export const RENEW_SCHEMA: FastifySchema = {
   ...LEASE,
@@ -352,8 +349,6 @@ export const RELEASE_SCHEMA: FastifySchema = {
   ),
 }
 
-const strings = (description: string): TSchema => Type.Optional(Type.Array(Type.String(), { description }))
-
 export const UPDATE_SCHEMA: FastifySchema = {
   tags: ['keys'],
   summary: 'Changes a set or a map',
@@ -366,16 +361,11 @@ export const UPDATE_SCHEMA: FastifySchema = {
   body: {
     content: {
       'application/json': {
-        schema: Type.Object(
-          {
-            add: strings('In a `set` bucket: the elements to add.'),
-            set: Type.Optional(
-              Type.Record(Type.String(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' }),
-            ),
-            remove: strings('The elements or fields to remove.'),
-          },
-          { additionalProperties: false },
-        ),
+        schema: only({
+          add: optional(texts('In a `set` bucket: the elements to add.')),
+          set: optional(Type.Record(text(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' })),
+          remove: optional(texts('The elements or fields to remove.')),
+        }),
       },
     },
   },

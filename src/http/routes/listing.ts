@@ -2,19 +2,19 @@
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
+import type { Shape } from '../../schemas/parts.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { jsonDoc } from '../docs.ts'
 import { problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
-import { HEADERS } from '../header-schemas.ts'
+import { headersNamed } from '../header-schemas.ts'
 import { callerOf } from '../incoming-request.ts'
-import { sendJson } from '../json-reply.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { pageWithValues } from '../listing-values.ts'
 import { Refusal, sendProblem } from '../problems.ts'
 import { readExpectConflict, readFlag, readLevel, readSloppy, readTimeoutMs, readTrace } from '../request-headers.ts'
-import { BucketPath, ListQuery, type ListQueryShape, PageJson } from '../schemas.ts'
+import { BucketPath, ListQuery, PageJson } from '../schemas.ts'
 
 export interface ListingRouteDeps {
   readonly service: KvService
@@ -25,7 +25,7 @@ export interface ListingRouteDeps {
 
 export function listingRoute(app: FastifyInstance, { service, responses, scheduler }: ListingRouteDeps): void {
   const route = jsonRoutes(app, 'keys')
-  route<{ Params: { readonly bucket: string }; Querystring: ListQueryShape }>('GET', '/v1/kv/:bucket', {
+  route<{ Params: { readonly bucket: string }; Querystring: Shape<typeof ListQuery> }>('GET', '/v1/kv/:bucket', {
     permission: 'read',
     summary: 'Lists keys',
     operationId: 'listKeys',
@@ -33,12 +33,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       'Keys are ordered by (64-bit hash, key). Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket and prefix that produced it.',
     params: BucketPath,
     querystring: ListQuery,
-    headers: Type.Object({
-      'quorate-r': HEADERS['quorate-r'],
-      'quorate-sloppy': HEADERS['quorate-sloppy'],
-      'quorate-timeout': HEADERS['quorate-timeout'],
-      'quorate-expect-conflict': HEADERS['quorate-expect-conflict'],
-    }),
+    headers: Type.Object(headersNamed('quorate-r', 'quorate-sloppy', 'quorate-timeout', 'quorate-expect-conflict')),
     answer: jsonDoc('One page of keys.', PageJson),
     problems: [
       'bad-key',
@@ -78,12 +73,12 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
       if (!withValues)
-        return sendJson(reply, {
+        return {
           keys: outcome.keys,
           cursor: outcome.cursor,
           more: outcome.more,
           resyncing: outcome.resyncing,
-        })
+        }
       const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
       const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
       if (!Buffer.isBuffer(page)) throw new Refusal(page.code, page.detail, page)

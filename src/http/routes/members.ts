@@ -5,12 +5,12 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { type Static, type TSchema, Type } from 'typebox'
 import type { Change } from '../../core/membership/changes.ts'
 import type { NodeApi } from '../../node/api.ts'
+import { optional, text, flag, orNull, only } from '../../schemas/parts.ts'
+import { MemberPlanJson } from '../../schemas/status.ts'
 import { jsonDoc } from '../docs.ts'
 import { problemOfMembers, unknownMember } from '../failures.ts'
-import { sendJson } from '../json-reply.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { Refusal, sendProblem } from '../problems.ts'
-import { MemberPlanJson } from '../status-schemas.ts'
 import { quoted } from '../wording.ts'
 
 // These are the rules of --name, --zone and --weight.
@@ -29,41 +29,31 @@ const zone = Type.String({
 })
 /** The name of an existing member. Any other name is a 404. */
 const name = Type.String({ minLength: 1, maxLength: 63 })
-const only = { additionalProperties: false }
 /** Lists are bounded because the new placement is computed synchronously. */
-const listOf = <T extends TSchema>(item: T): Type.TOptional<Type.TArray<T>> =>
-  Type.Optional(Type.Array(item, { maxItems: 100 }))
-const attributes = { weight: Type.Optional(weight), zone: Type.Optional(Type.Union([zone, Type.Null()])) }
+const bounded = <T extends TSchema>(item: T): Type.TOptional<Type.TArray<T>> =>
+  optional(Type.Array(item, { maxItems: 100 }))
+const attributes = { weight: optional(weight), zone: optional(orNull(zone)) }
 
-const planBody = Type.Object(
-  {
-    join: listOf(Type.Object({ name: Type.String(newName), ...attributes }, only)),
-    leave: listOf(name),
-    remove: listOf(name),
-    replace: listOf(Type.Object({ name, with: Type.String(newName) }, only)),
-    set: listOf(Type.Object({ name, ...attributes }, only)),
-  },
-  only,
+const planBody = only({
+  join: bounded(only({ name: Type.String(newName), ...attributes })),
+  leave: bounded(name),
+  remove: bounded(name),
+  replace: bounded(only({ name, with: Type.String(newName) })),
+  set: bounded(only({ name, ...attributes })),
+})
+const force = optional(flag())
+const removeBody = orNull(only({ force }))
+const leaveBody = orNull(
+  only({
+    name: optional(text('If given, the request is refused unless the receiving node has this name.')),
+  }),
 )
-const force = Type.Optional(Type.Boolean())
-const removeBody = Type.Union([Type.Object({ force }, only), Type.Null()])
-const leaveBody = Type.Union([
-  Type.Object(
-    {
-      name: Type.Optional(
-        Type.String({ description: 'If given, the request is refused unless the receiving node has this name.' }),
-      ),
-    },
-    only,
-  ),
-  Type.Null(),
-])
 const replacement = Type.String({
   ...newName,
   description: 'The name of the replacement node. Start it with `--join`, before or after this request.',
 })
-const replaceBody = Type.Object({ with: replacement, force }, only)
-const attributesBody = Type.Object(attributes, only)
+const replaceBody = only({ with: replacement, force })
+const attributesBody = only(attributes)
 const MemberPath: TSchema = Type.Object({ member: name })
 
 interface OfMember {
@@ -76,9 +66,9 @@ const CHANGING = {
 } as const
 
 export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
-  const change = async (reply: FastifyReply, changes: readonly Change[], isMade: boolean): Promise<FastifyReply> => {
+  const change = async (reply: FastifyReply, changes: readonly Change[], isMade: boolean): Promise<unknown> => {
     const outcome = await node.changeMembers(changes, isMade)
-    return outcome.type === 'ok' ? sendJson(reply, outcome.plan) : sendProblem(reply, problemOfMembers(outcome))
+    return outcome.type === 'ok' ? outcome.plan : sendProblem(reply, problemOfMembers(outcome))
   }
 
   /** An omitted attribute keeps its current value, or its pending value if a change is in progress. */
@@ -149,7 +139,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     summary: 'Makes a member hand off its data, leave the cluster and exit',
     problems: ['unknown-member', 'quorum-at-risk', 'members-unreachable'],
     params: MemberPath,
-    body: Type.Union([Type.Object({}, only), Type.Null()]),
+    body: orNull(only({})),
     handler: ({ params: { member } }, reply) => {
       // The change would wait for the member, and hold up every later change.
       if (node.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))

@@ -3,14 +3,13 @@
 import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
+import { HealthJson, ReadyJson } from '../../schemas/status.ts'
 import type { Metrics } from '../../telemetry/metrics.ts'
 import { jsonDoc } from '../docs.ts'
 import { notReady } from '../failures.ts'
-import { sendJson } from '../json-reply.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { sendProblem } from '../problems.ts'
 import { FreeJson } from '../schemas.ts'
-import { HealthJson, ReadyJson } from '../status-schemas.ts'
 
 export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metrics): void {
   const route = jsonRoutes(app, 'process')
@@ -19,14 +18,13 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
     operationId: 'health',
     summary: 'Liveness probe',
     answer: jsonDoc('The process is running.', HealthJson),
-    handler: (_request, reply) =>
-      sendJson(reply, {
-        status: 'alive',
-        node: node.name,
-        version: node.version,
-        recovered: node.isRecovered,
-        clusterFingerprint: fingerprintOf(node.clusterId),
-      }),
+    handler: () => ({
+      status: 'alive',
+      node: node.name,
+      version: node.version,
+      recovered: node.isRecovered,
+      clusterFingerprint: fingerprintOf(node.clusterId),
+    }),
   })
   route('GET', '/readyz', {
     permission: 'open',
@@ -39,7 +37,7 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
     handler: (_request, reply) => {
       const readiness = node.readiness()
       if (!readiness.ready) return sendProblem(reply, notReady(readiness.reason))
-      return sendJson(reply, { status: 'ready', node: node.name })
+      return { status: 'ready', node: node.name }
     },
   })
   route('GET', '/metrics', {

@@ -4,16 +4,16 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { Type } from 'typebox'
 import { CLOCK_BALLOT_MAX } from '../../core/atomic/paxos.ts'
 import type { NodeApi, RevisionFloorOutcome } from '../../node/api.ts'
+import { count, only } from '../../schemas/parts.ts'
 import { jsonDoc } from '../docs.ts'
 import { problemOfBucket } from '../failures.ts'
-import { sendJson } from '../json-reply.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { sendProblem } from '../problems.ts'
 
-const FloorJson = Type.Object({ floor: Type.Integer({ minimum: 0 }) })
-const RaiseJson = Type.Object(
+const FloorJson = Type.Object({ floor: count() })
+const RaiseJson = only(
   { floor: Type.Integer({ minimum: 0, maximum: CLOCK_BALLOT_MAX }) },
-  { additionalProperties: false, examples: [{ floor: 1_841_486_210_048_001 }] },
+  { examples: [{ floor: 1_841_486_210_048_001 }] },
 )
 
 export function revisionFloorRoutes(app: FastifyInstance, node: NodeApi): void {
@@ -38,8 +38,6 @@ export function revisionFloorRoutes(app: FastifyInstance, node: NodeApi): void {
   })
 }
 
-function send(reply: FastifyReply, outcome: RevisionFloorOutcome): FastifyReply {
-  return outcome.type === 'ok'
-    ? sendJson(reply, { floor: outcome.floor })
-    : sendProblem(reply, problemOfBucket(outcome))
+function send(reply: FastifyReply, outcome: RevisionFloorOutcome): unknown {
+  return outcome.type === 'ok' ? { floor: outcome.floor } : sendProblem(reply, problemOfBucket(outcome))
 }

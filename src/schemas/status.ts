@@ -1,0 +1,293 @@
+// The schemas of the status responses. They make up the OpenAPI document, and the node, its metrics and the console take
+// their types from them. They are not used for validation or serialization. Clients must tolerate additional fields.
+//
+// Some public names differ from the terms in the code: `homes` are primary replicas, `filling` is bootstrapping,
+// `gathering` and `switching` are the streaming and cutover steps, `comparisons` are anti-entropy syncs, and
+// `collected` counts purged tombstones.
+
+import { Type } from 'typebox'
+import { text, flag, number, integer, count, texts, listOf, rows, orNull, oneOf, type Shape } from './parts.ts'
+
+const changeJson = {
+  change: orNull(
+    Type.Object({
+      step: oneOf(['gathering', 'switching']),
+      joining: texts(),
+      leaving: texts(),
+      waitingFor: texts('The members that have not yet acknowledged this step.'),
+    }),
+    'The membership change in progress, or null. Its step is `gathering` (streaming data) or `switching` (cutover).',
+  ),
+  replacements: rows(
+    { member: text(), with: text() },
+    'Pending replacements. Each member departs once its replacement has joined.',
+  ),
+}
+
+export const ClusterJson = Type.Object({
+  id: text(),
+  name: text(),
+  partitions: count(),
+  featureLevel: count('The lowest feature level of all members.'),
+  members: rows({
+    name: text(),
+    storage: text('The UUID of the member’s data directory.'),
+    peerAddress: text('host:port'),
+    clientAddress: text('host:port'),
+    clientUrl: text(
+      '`clientAddress` after `http://` or `https://`. A member that this node has had no contact with is assumed to use the same scheme as this node.',
+    ),
+    linkEncrypted: orNull(
+      flag(),
+      'Whether this node’s link to the member is encrypted. Null for this node, and if there is no link.',
+    ),
+    zone: orNull(text(), 'Null if the member has no zone, or this node does not know it.'),
+    weight: number(),
+    status: oneOf(['alive', 'unreachable', 'filling', 'joining', 'leaving', 'self']),
+    reachableFrom: oneOf(
+      ['here', 'others', 'nowhere', 'unknown'],
+      'Which nodes can connect to the member: this node (`here`), only other members by their own reports (`others`), none (`nowhere`), or not determined yet (`unknown`).',
+    ),
+    lastHeartbeatMs: orNull(
+      number(),
+      'Milliseconds since the last message from the member, or null if there was none. An idle large cluster probes its members in turn, each every few seconds.',
+    ),
+    ownedPartitions: count(),
+    version: orNull(text(), 'The member’s software version, or null if this node has had no contact with it.'),
+    featureLevel: count(
+      'The feature level that the member last advertised; 0 if it advertises none or this node has had no contact with it.',
+    ),
+  }),
+  ...changeJson,
+})
+
+export const ProgressJson = Type.Object({
+  open: integer('Incoming partitions that are not complete yet.'),
+  done: integer('Partitions completed since the last membership change began.'),
+  keys: integer('Keys received with those partitions.'),
+  bytes: count(),
+  leaving: integer('Partitions that are being removed from the node.'),
+})
+
+export const TransfersJson = Type.Object({
+  ...changeJson,
+  nodes: rows({
+    node: text(),
+    progress: orNull(ProgressJson, 'Null if the node did not respond.'),
+  }),
+})
+
+export const MemberPlanJson = Type.Object({
+  replicationFactors: listOf(integer(), 'The replication factors that buckets use. All counts are summed over them.'),
+  homesMoved: integer('Partition replicas that move to another member.'),
+  homes: count('Partition replicas in total.'),
+  quorumsAtRisk: integer(
+    'Partitions that are missing a majority of their primary replicas, or enough of them that an acknowledged write may exist only on the missing ones.',
+  ),
+  away: texts('The members that those partitions are missing: unreachable, or about to be removed.'),
+  needsForce: flag('Whether the change is refused with `quorum-at-risk` unless `force` is set.'),
+  members: rows({ name: text(), before: count(), after: count() }),
+})
+
+export const RingJson = Type.Object({
+  partitions: count(),
+  n: integer('The replication factor of the preference lists.'),
+  members: rows({
+    name: text(),
+    primary: integer('Partitions whose preference list starts with this member.'),
+    owned: integer('Partitions for which this member is a primary replica.'),
+  }),
+  preferenceLists: listOf(listOf(count()), 'Each partition’s primary replicas in order, as indexes into `members`.'),
+})
+
+export const PlacementJson = Type.Object({
+  hash: text('16 hexadecimal digits.'),
+  partition: count(),
+  ring: integer('The ring version, as in receipts.'),
+  preferenceList: texts('The primary replicas, in order.'),
+  fallbacks: texts(),
+  replicas: rows({
+    node: text(),
+    state: oneOf(['reachable', 'unreachable', 'filling']),
+  }),
+})
+
+export const HintsJson = Type.Object({
+  hints: count(),
+  bytes: count(),
+  bytesMax: integer('The limit on hint storage. At the limit this node stops acting as a fallback.'),
+  targets: rows({
+    node: text(),
+    hints: count(),
+    bytes: count(),
+    oldestMs: Type.Number({ minimum: 0, description: 'The age of the oldest hint.' }),
+    reachable: flag(),
+  }),
+})
+
+const repairFields = {
+  running: flag(),
+  rounds: count(),
+  filling: integer('Partitions that this node is still bootstrapping.'),
+  resyncingWith: texts('After an unclean shutdown, the members that this node has not synced with yet.'),
+  comparisons: count('Anti-entropy syncs.'),
+  keysRepaired: count(),
+  bytesSent: count(),
+  bytesReceived: count(),
+  readRepairs: count(),
+  collected: count('Purged tombstones and expired versions.'),
+  oldestComparisonMs: orNull(
+    number(),
+    'Time since the last round with the least recently synced member, or null if there is no other member.',
+  ),
+  roundFailures: integer('Rounds with one peer that ended with an error.'),
+  peers: rows({
+    node: text(),
+    lastRoundMs: orNull(number(), 'Null if no round has succeeded yet.'),
+    differing: count(),
+    error: orNull(text(), 'Why the last round failed, or null if it succeeded.'),
+  }),
+  lastError: orNull(text(), 'The most recent round error, with the peer’s name.'),
+}
+export const RepairJson = Type.Object(repairFields)
+export const RepairDoneJson = Type.Object({
+  ...repairFields,
+  failed: texts('The failures of the requested round, each as `node: reason`.'),
+})
+
+const processJson = Type.Object(
+  {
+    rssBytes: count('Resident set size.'),
+    heapUsedBytes: count('Used V8 heap.'),
+    heapTotalBytes: count('Total V8 heap, including free space.'),
+    externalBytes: count('Memory outside the V8 heap, including array buffers.'),
+    arrayBuffersBytes: count('Memory in array buffers.'),
+    eventLoopDelaySeconds: Type.Object(
+      {
+        bounds: listOf(number(), 'Upper bounds, ascending.'),
+        counts: listOf(count(), 'The count in each bucket (not cumulative). The last bucket is above all bounds.'),
+        count: count(),
+        sum: number(),
+      },
+      {
+        description:
+          'A histogram of how late a 10 ms timer fired, since the process started. Subtract two readings to get the histogram of the interval between them.',
+      },
+    ),
+  },
+  { description: 'The process that the node runs in.' },
+)
+
+export const StatsJson = Type.Object(
+  { process: processJson },
+  {
+    additionalProperties: Type.Unknown(),
+    description: 'Gauges and counters by area (storage, links, repair, …). Their names may change between releases.',
+  },
+)
+
+export const HealthJson = Type.Object({
+  status: Type.Literal('alive'),
+  node: text(),
+  version: text(),
+  recovered: flag('Whether the node has finished reading its data directory and accepts peer connections.'),
+  clusterFingerprint: orNull(
+    text(),
+    'The first 16 hex digits of the SHA-256 of the cluster’s `id`, or null before the node is in a cluster. A client compares it before it sends its token to an advertised address.',
+  ),
+})
+
+export const ReadyJson = Type.Object({ status: Type.Literal('ready'), node: text() })
+
+const usage = (used: string, limit: string) =>
+  Type.Object({ usedBytes: Type.Number({ description: used }), bytesMax: Type.Number({ description: limit }) })
+
+const vitalsJson = Type.Object({
+  atMs: count('The member’s monotonic clock. Divide the growth of a counter by the growth of this to get a rate.'),
+  notReady: orNull(text(), 'Why the member does not serve clients, or null if it does.'),
+  full: orNull(text(), 'The limits that make it refuse writes, separated by commas, or null.'),
+  keys: count('The keys of which it stores a replica, tombstones included.'),
+  memory: usage('Resident memory.', 'The memory budget.'),
+  evictableBytes: count('The part of the used memory that buckets with eviction give up when it is needed.'),
+  disk: orNull(
+    usage('The size of the data directory.', 'The size that its budget and file system allow, or 0 if unknown.'),
+    'Null if the member keeps nothing on disk.',
+  ),
+  unreachable: texts('The members to which it has no working link.'),
+  hints: rows({
+    node: text(),
+    hints: count('How many it holds for that node.'),
+    bytes: count('Their size.'),
+    oldestMs: count('The age of the oldest.'),
+  }),
+  repair: Type.Object({
+    running: flag(),
+    keysRepaired: count('Keys repaired by anti-entropy.'),
+    readRepairs: count('Keys repaired by reads.'),
+    oldestSyncMs: orNull(number(), 'Time since the round with the least recently synced member.'),
+    error: orNull(text(), 'Why the last round with a reachable member failed, or null.'),
+  }),
+  traffic: Type.Object(
+    {
+      reads: count('HTTP reads and listings.'),
+      writes: count('Other HTTP requests on a key.'),
+      batches: count('Batches. Each counts once.'),
+      redis: count('Redis commands.'),
+      failed: count('Requests and batch operations with a 5xx status, and Redis replies of TRYAGAIN, UNKNOWN or OOM.'),
+      shed: count('HTTP requests and batch operations that were refused with 429.'),
+      latency: listOf(
+        integer(),
+        'The requests in each bucket of `latencyBounds` (not cumulative), then those above all bounds. Listings are left out.',
+      ),
+    },
+    { description: 'The client requests that the member has served since it started.' },
+  ),
+})
+
+export const OverviewJson = Type.Object({
+  node: text('The node that answered.'),
+  dev: flag('Whether that node serves the routes under /v1/dev.'),
+  latencyBounds: listOf(number(), 'Upper bounds in seconds, ascending.'),
+  cluster: ClusterJson,
+  reports: rows({
+    name: text(),
+    vitals: orNull(vitalsJson, 'Null if the member did not answer, or is below feature level 1.'),
+    progress: orNull(ProgressJson, 'As in /v1/transfers. Null if the member did not answer.'),
+  }),
+})
+
+export const HotKeysJson = Type.Object({
+  keys: rows(
+    {
+      bucket: text(),
+      key: text(),
+      readsPerSecond: number(),
+      writesPerSecond: number('All requests that may change the key.'),
+    },
+    'Hottest first, by reads plus writes. Only keys of buckets that the token may read.',
+  ),
+  unreported: texts('Members whose requests are not counted, because they did not answer or run an older version.'),
+})
+
+export const WhoamiJson = Type.Object({
+  name: orNull(text(), 'The token’s name. Null if authentication is off.'),
+  scopes: texts('The token’s scopes. `["admin"]` if authentication is off.'),
+  authentication: flag('Whether this node requires tokens.'),
+})
+
+export type ClusterStatus = Shape<typeof ClusterJson>
+export type MemberStatus = ClusterStatus['members'][number]
+export type MemberPlan = Shape<typeof MemberPlanJson>
+export type Progress = Shape<typeof ProgressJson>
+export type TransfersStatus = Shape<typeof TransfersJson>
+export type RingStatus = Shape<typeof RingJson>
+export type KeyPlacement = Shape<typeof PlacementJson>
+export type HintStatus = Shape<typeof HintsJson>
+export type RepairStatus = Shape<typeof RepairJson>
+export type RepairOutcome = Shape<typeof RepairDoneJson>
+export type ProcessMetrics = Shape<typeof processJson>
+export type Vitals = Shape<typeof vitalsJson>
+export type Overview = Shape<typeof OverviewJson>
+export type MemberReport = Overview['reports'][number]
+export type HotKeyReport = Shape<typeof HotKeysJson>
+export type Identity = Shape<typeof WhoamiJson>
