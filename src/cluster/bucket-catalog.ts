@@ -26,6 +26,8 @@ export interface BucketState {
   readonly reserved?: true
 }
 
+export type BucketPrecondition = (current: BucketState) => boolean
+
 /** The settings of a stored name, with the bucket that it belongs to. */
 interface Resolved extends SettingsInForce {
   readonly bucket: string

@@ -12,7 +12,7 @@
 // Invariant: success is reported only once the new generation is durable on every member.
 
 import { GENERATION_MAX } from '../core/bucket-generation.ts'
-import type { BucketCatalog, BucketState } from './bucket-catalog.ts'
+import type { BucketCatalog, BucketPrecondition, BucketState } from './bucket-catalog.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketReservation } from './bucket-reservation.ts'
 
@@ -48,7 +48,7 @@ export async function deleteBucket(
   { catalog, peers, reservation, membersBelow }: BucketDeletionDeps,
   bucket: string,
   kind: 'delete' | 'clear',
-  precondition?: (current: BucketState) => boolean,
+  precondition?: BucketPrecondition,
 ): Promise<BucketDeletion> {
   for (let exchanges = 1; ; exchanges++) {
     const [{ unreachable }, sent] = [peers, catalog.entryOf(bucket)]

@@ -1,5 +1,5 @@
-// The entry point to buckets: looks up their settings, changes them and deletes them. `bucket-catalog.ts` holds the
-// table, `bucket-finalizer.ts` commits fixed settings, `bucket-reservation.ts` reserves a mode, and
+// The entry point to buckets: looks up their settings, changes them and deletes them. It extends the table of
+// `bucket-catalog.ts`. `bucket-finalizer.ts` commits fixed settings, `bucket-reservation.ts` reserves a mode, and
 // `bucket-deletion.ts` deletes.
 //
 // Invariant: two nodes serve a key together only if they agree on the generation and the settings of its bucket.
@@ -9,7 +9,6 @@ import { policyOf } from '../core/causality/merge-policy.ts'
 import { hash64 } from '../core/hash64.ts'
 import {
   type BucketSettings,
-  type BucketTable,
   cacheSettingIn,
   changesNothing,
   FIXED_SETTINGS,
@@ -19,26 +18,22 @@ import {
 import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-view.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Storage } from '../storage/storage.ts'
-import { BucketCatalog, type BucketState } from './bucket-catalog.ts'
+import { BucketCatalog, type BucketPrecondition, type BucketState } from './bucket-catalog.ts'
 import { type BucketDeletion, deleteBucket } from './bucket-deletion.ts'
-import { BucketFinalizer } from './bucket-finalizer.ts'
+import { BucketFinalizer, type FinalizationRefusal } from './bucket-finalizer.ts'
 import { type Asker, TABLE } from './bucket-messages.ts'
 import { BucketPeers, type BucketPeersDeps } from './bucket-peers.ts'
 import { BucketReservation, type BucketReservationDeps } from './bucket-reservation.ts'
-
-type Precondition = (current: BucketState) => boolean
 
 export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
   | { readonly type: 'precondition-failed'; readonly current: BucketState }
   | { readonly type: 'bucket-fixed'; readonly property: string }
+  /** The changes contradict those of a concurrent request. */
   | { readonly type: 'contradictory'; readonly detail: string }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
 
-interface Contended {
-  readonly type: 'contended'
-  readonly members: readonly string[]
-}
+type Contended = Extract<FinalizationRefusal, { type: 'contended' }>
 
 export interface BucketRegistryDeps
   extends BucketPeersDeps, Pick<BucketReservationDeps, 'reservedMode' | 'advertisedLevel'> {
@@ -52,32 +47,19 @@ export interface BucketRegistryDeps
 const ATTEMPTS_MAX = 8
 const PAUSE_MS_MAX = 400
 
-export class BucketRegistry {
+export class BucketRegistry extends BucketCatalog {
   readonly reservation: BucketReservation
   readonly #deps: BucketRegistryDeps
-  readonly #catalog: BucketCatalog
   readonly #peers: BucketPeers
   readonly #finalizer: BucketFinalizer
 
   constructor(deps: BucketRegistryDeps) {
+    super(deps.storage, deps.defaults)
     this.#deps = deps
-    this.#catalog = new BucketCatalog(deps.storage, deps.defaults)
-    this.#peers = new BucketPeers(deps, this.#catalog)
-    this.#finalizer = new BucketFinalizer({ ...deps, catalog: this.#catalog, peers: this.#peers })
-    const parts = { catalog: this.#catalog, peers: this.#peers, finalizer: this.#finalizer }
+    this.#peers = new BucketPeers(deps, this)
+    this.#finalizer = new BucketFinalizer({ ...deps, catalog: this, peers: this.#peers })
+    const parts = { catalog: this, peers: this.#peers, finalizer: this.#finalizer }
     this.reservation = new BucketReservation({ ...deps, ...parts })
-  }
-
-  get digest(): string {
-    return this.#catalog.digest
-  }
-
-  get configured(): BucketTable {
-    return this.#catalog.configured
-  }
-
-  get withEviction(): ReadonlyMap<string, BucketSettings> {
-    return this.#catalog.withEviction
   }
 
   /** The distinct replication factors of all buckets, the default included. */
@@ -86,12 +68,8 @@ export class BucketRegistry {
     return [...new Set([this.#deps.defaults().n, ...configured])]
   }
 
-  get hasReceivedTable(): boolean {
-    return this.#catalog.hasReceivedTable
-  }
-
   get hasDeletions(): boolean {
-    return this.#catalog.deletedNames > 0
+    return this.deletedNames > 0
   }
 
   /** Something in the bucket table that a node of feature level 0 would misread; undefined if there is nothing. */
@@ -106,16 +84,8 @@ export class BucketRegistry {
 
   /** See `ClusterView.settingsOf`. */
   settingsOf(stored: string): SettingsInForce {
-    const resolved = this.#catalog.resolve(stored)
+    const resolved = this.resolve(stored)
     return this.isFinalized(resolved.bucket) ? resolved : { ...resolved, version: NOT_FINALIZED }
-  }
-
-  stateOf(bucket: string): BucketState {
-    return this.#catalog.stateOf(bucket)
-  }
-
-  generationOf(bucket: string): number {
-    return this.#catalog.generationOf(bucket)
   }
 
   /** False while this node has an open promise for the bucket. */
@@ -125,27 +95,22 @@ export class BucketRegistry {
 
   /** The listener runs when this node learns that a bucket was deleted or cleared. The deletion may not be durable yet. */
   onDeleted(listener: (bucket: string) => void): void {
-    this.#catalog.onChange((bucket, before, after) => {
+    this.onChange((bucket, before, after) => {
       if (after.generation > (before?.generation ?? 0)) listener(bucket)
     })
   }
 
   encode(): Buffer {
-    return this.#catalog.message
-  }
-
-  /** Merges a peer's reply to `encode()`. */
-  merge(bytes: Uint8Array): void {
-    this.#catalog.mergeMessage(bytes)
+    return this.message
   }
 
   /** Handles a peer's table or protocol message and returns the reply. Throws `MalformedBytes`. */
   async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
     if (bytes[0] !== TABLE) return this.#finalizer.answer(from, bytes)
-    this.merge(bytes)
-    const table = this.encode()
+    this.mergeMessage(bytes)
+    const table = this.message
     // The peer acts on the reply, so the table must be durable first.
-    await this.#catalog.synced()
+    await this.synced()
     return table
   }
 
@@ -159,9 +124,9 @@ export class BucketRegistry {
       await this.#backOff(attempt)
   }
 
-  delete(bucket: string, kind: 'delete' | 'clear', precondition?: Precondition): Promise<BucketDeletion> {
+  delete(bucket: string, kind: 'delete' | 'clear', precondition?: BucketPrecondition): Promise<BucketDeletion> {
     const { membersBelow } = this.#deps
-    const deps = { catalog: this.#catalog, peers: this.#peers, reservation: this.reservation, membersBelow }
+    const deps = { catalog: this, peers: this.#peers, reservation: this.reservation, membersBelow }
     return deleteBucket(deps, bucket, kind, precondition)
   }
 
@@ -169,7 +134,11 @@ export class BucketRegistry {
    * Changes a bucket's settings. Members that change the same bucket concurrently back off and retry, each after a
    * different pause.
    */
-  async change(bucket: string, changes: Partial<BucketSettings>, precondition?: Precondition): Promise<BucketChange> {
+  async change(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    precondition?: BucketPrecondition,
+  ): Promise<BucketChange> {
     for (let attempt = 1; ; attempt++) {
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
@@ -187,7 +156,7 @@ export class BucketRegistry {
   }
 
   async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange | Contended> {
-    const { settings: before, generation, revision } = this.#catalog.entryOf(bucket)
+    const { settings: before, generation, revision } = this.entryOf(bucket)
     const settings: BucketSettings = { ...before, ...changes }
     const next = { settings, generation, revision: revision + 1 }
     const fixed = FIXED_SETTINGS.find((property) => settings[property] !== before[property])
@@ -206,12 +175,12 @@ export class BucketRegistry {
       // Claiming first gives the change a higher revision than a first write through another member has.
       this.reservation.claim(storedNameOf(bucket, generation))
       if (!changesNothing(this.stateOf(bucket), changes))
-        this.#catalog.mergeEntry(bucket, { ...next, revision: this.#catalog.entryOf(bucket).revision + 1 })
+        this.mergeEntry(bucket, { ...next, revision: this.entryOf(bucket).revision + 1 })
     }
-    await this.#catalog.synced()
+    await this.synced()
     const { others } = this.#peers
     await this.#peers.exchangeTables(others)
-    const { settings: after } = this.#catalog.entryOf(bucket)
+    const { settings: after } = this.entryOf(bucket)
     // Of two concurrent changes one wins as a whole, and a deletion wins over any. The loser is retried on top of it.
     const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
     return isLost || isDeleted() ? { type: 'contended', members: others } : { type: 'ok', settings: after }

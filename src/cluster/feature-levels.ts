@@ -76,9 +76,8 @@ export class FeatureLevels {
   }
 
   /** The members to upgrade before a feature of this level can be used, in name order. */
-  membersBelow(level: number): readonly string[] {
-    return this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
-  }
+  readonly membersBelow = (level: number): readonly string[] =>
+    this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
 
   /** Records the level in the hello of an authenticated and admitted peer. */
   observe({ name, storage, featureLevel }: HelloFrame): void {

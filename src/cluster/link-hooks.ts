@@ -1,7 +1,6 @@
 // The cluster's side of the link layer: what this node sends in hellos and heartbeats, and which component handles each
 // link event.
 
-import type { PeerLinks } from '../link/links.ts'
 import type { RequestHandler } from '../link/peers.ts'
 import { LogRateLimiter } from '../link/log-rate-limiter.ts'
 import type { LocalHello } from '../link/settings.ts'
@@ -10,17 +9,9 @@ import { PROTOCOL_VERSION } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { refusalOfOlderNode } from './admission.ts'
-import type { BucketRegistry } from './bucket-registry.ts'
-import type { PushPullSync } from './push-pull-sync.ts'
-import type { DiskWatermarks } from './disk-watermarks.ts'
-import type { FeatureLevels } from './feature-levels.ts'
-import type { Gossip } from './gossip.ts'
-import type { LostCluster } from './lost-cluster.ts'
-import type { Membership } from './membership.ts'
-import type { PeerClocks } from './peer-clocks.ts'
-import type { Reachability } from './reachability.ts'
+import type { ClusterParts } from './parts.ts'
 
-export interface LinkHookDeps {
+export interface LinkHookDeps extends ClusterParts {
   /** The fields of the hello that are constant for this process. */
   readonly hello: Omit<LocalHello, 'version' | 'peerAddress' | 'clusterId' | 'table'>
   /** Null to advertise the listen address. */
@@ -28,22 +19,13 @@ export interface LinkHookDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly storage: Storage
-  readonly membership: Membership
-  readonly featureLevels: FeatureLevels
-  readonly lostCluster: LostCluster
-  readonly diskWatermarks: DiskWatermarks
-  readonly buckets: BucketRegistry
-  readonly pushPull: PushPullSync
-  readonly gossip: Gossip
-  readonly reachability: Reachability
-  readonly peerClocks: PeerClocks
   readonly handler: RequestHandler
   readonly serving: () => boolean
 }
 
-export function attachToLinks(links: PeerLinks, deps: LinkHookDeps): void {
+export function attachToLinks(deps: LinkHookDeps): void {
   const { clock, logger, storage, membership, featureLevels, diskWatermarks, buckets } = deps
-  const { pushPull, gossip, reachability, peerClocks } = deps
+  const { links, pushPull, gossip, reachability, peerClocks } = deps
   const logLimiter = new LogRateLimiter(() => clock.monotonic())
   links.attach({
     localHello: () => ({

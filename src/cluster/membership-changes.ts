@@ -3,25 +3,12 @@
 // Invariant: listeners run before any link is closed. Closing one fails its requests, whose callbacks may write under
 // the new table.
 
-import type { FailureDetector } from '../core/membership/failure-detector.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
-import type { PeerLinks } from '../link/links.ts'
-import type { BucketRegistry } from './bucket-registry.ts'
 import type { ClusterViewCache } from './cluster-view.ts'
-import type { PushPullSync } from './push-pull-sync.ts'
-import type { FeatureLevels } from './feature-levels.ts'
-import type { Gossip } from './gossip.ts'
-import type { Membership } from './membership.ts'
+import type { ClusterParts } from './parts.ts'
 
-export interface MembershipChangesDeps {
-  readonly membership: Membership
+interface MembershipChangesDeps extends ClusterParts {
   readonly clusterViewCache: ClusterViewCache
-  readonly buckets: BucketRegistry
-  readonly links: PeerLinks
-  readonly featureLevels: FeatureLevels
-  readonly pushPull: PushPullSync
-  readonly detector: FailureDetector
-  readonly gossip: Gossip
 }
 
 type Listener = (change: { readonly beginsTransition: boolean }) => void

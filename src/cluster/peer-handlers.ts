@@ -2,21 +2,16 @@
 // depends on them.
 
 import type { PeerRequests } from '../protocol/peer-requests.ts'
-import type { BucketRegistry } from './bucket-registry.ts'
-import type { Membership } from './membership.ts'
-import type { Reachability } from './reachability.ts'
+import type { ClusterParts } from './parts.ts'
 import { decodeTable } from './tables.ts'
 
-export interface ClusterHandlerDeps {
-  readonly membership: Membership
-  readonly buckets: BucketRegistry
-  readonly reachability: Reachability
-  /** Whether this storage still lacks data that its predecessor held. */
-  readonly isRebuilding: () => boolean
-}
-
-export function registerClusterHandlers(requests: PeerRequests, deps: ClusterHandlerDeps): void {
-  const { membership, buckets, reachability, isRebuilding } = deps
+/** `isRebuilding` says whether this storage still lacks data that its predecessor held. */
+export function registerClusterHandlers(
+  requests: PeerRequests,
+  parts: ClusterParts,
+  isRebuilding: () => boolean,
+): void {
+  const { membership, buckets, reachability } = parts
   requests.register('members', (from, { table }) => {
     membership.receive(from.name, decodeTable(table))
     return { type: 'members', table: membership.encoded }

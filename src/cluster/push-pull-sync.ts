@@ -69,7 +69,7 @@ export class PushPullSync {
         const { reply } = await peers.request(member, { type: 'members', table: membership.encoded }, { budgetMs })
         if (reply.type === 'members') this.#take(member, what, reply.table)
       } else {
-        const { reply } = await peers.request(member, { type: 'settings', settings: buckets.encode() }, { budgetMs })
+        const { reply } = await peers.request(member, { type: 'settings', settings: buckets.message }, { budgetMs })
         if (reply.type === 'settings') this.#take(member, what, reply.settings)
       }
     } catch {
@@ -79,7 +79,7 @@ export class PushPullSync {
 
   #take(member: string, what: Kind, bytes: Uint8Array): void {
     const { membership, buckets } = this.#deps
-    if (what === 'settings') return buckets.merge(bytes)
+    if (what === 'settings') return buckets.mergeMessage(bytes)
     const table = decodeTable(bytes)
     membership.receive(member, table)
   }

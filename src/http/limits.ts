@@ -1,55 +1,44 @@
 // The limits of the HTTP front end and their defaults. Those that apply to every protocol are in service/limits.ts.
 
-import { SERVICE_LIMITS, type ServiceLimits } from '../service/limits.ts'
+import { SERVICE_LIMITS } from '../service/limits.ts'
 
 /** `valueBytesMax` also limits JSON bodies. */
-export interface HttpLimits extends ServiceLimits {
+export const HTTP_LIMITS = {
+  ...SERVICE_LIMITS,
   /**
    * Request line and headers, in bytes: enough for a percent-encoded key, a context, the metadata and the usual
    * headers.
    */
-  readonly headerBytesMax: number
+  headerBytesMax: 32 * 1024,
   /** From a request's first byte to its last. */
-  readonly requestTimeoutMs: number
+  requestTimeoutMs: 30_000,
   /** From a request's first byte to the end of its headers. */
-  readonly headersTimeoutMs: number
+  headersTimeoutMs: 10_000,
   /** How long an idle connection stays open. */
-  readonly keepAliveMs: number
+  keepAliveMs: 65_000,
   /**
    * How long a response waits for a client that does not read it. Node checks once per period, so it may take twice as
    * long.
    */
-  readonly unreadMs: number
+  unreadMs: 90_000,
   /**
    * The bodies of all requests on keys and of all batches in flight, in bytes. The default holds sixteen values of the largest
    * configurable size.
    */
-  readonly bodyBytesMax: number
+  bodyBytesMax: 256 * 1024 * 1024,
   /**
    * Further bytes for bodies of at most `SMALL_BODY_BYTES`, so that large, slow uploads cannot lock out small writes.
    */
-  readonly smallBodyBytesMax: number
+  smallBodyBytesMax: 16 * 1024 * 1024,
   /** The values in all responses to batches and listings that are not sent yet, in bytes. */
-  readonly responseBytesMax: number
+  responseBytesMax: 128 * 1024 * 1024,
   /**
    * Client connections that are served. It also bounds the requests in progress, because each connection has one at a
    * time. Clients occupy at most `CONNECTION_DESCRIPTORS_EXTRA` file descriptors more than this.
    */
-  readonly connectionsMax: number
-}
-
-export const HTTP_LIMITS: HttpLimits = {
-  ...SERVICE_LIMITS,
-  headerBytesMax: 32 * 1024,
-  requestTimeoutMs: 30_000,
-  headersTimeoutMs: 10_000,
-  keepAliveMs: 65_000,
-  unreadMs: 90_000,
-  bodyBytesMax: 256 * 1024 * 1024,
-  smallBodyBytesMax: 16 * 1024 * 1024,
-  responseBytesMax: 128 * 1024 * 1024,
   connectionsMax: 10_000,
 }
+export type HttpLimits = Readonly<typeof HTTP_LIMITS>
 
 /** Connections beyond `connectionsMax` that are kept open to receive a 503, and for how long each. */
 export const SURPLUS_CONNECTIONS_MAX = 32

@@ -13,73 +13,53 @@ import type { AdaptiveTimeout } from './adaptive-timeout.ts'
 import type { RequestHandler } from './peers.ts'
 import type { PauseDetector } from './pause-detector.ts'
 
-export interface LinkSettings {
+export const DEFAULT_LINK_SETTINGS = {
   /** The interval at which members are probed, and at which an unanswered probe is repeated. */
-  readonly heartbeatMs: number
+  heartbeatMs: 500,
   /**
    * How many members are probed per interval. It is constant, so the cost does not depend on the size of the cluster.
    */
-  readonly probesPerInterval: number
+  probesPerInterval: 4,
   /**
    * A probed link that stays silent for this long is closed. The timeout is extended for peers that usually reply
    * slowly.
    */
-  readonly failureTimeoutMs: number
-  readonly connectTimeoutMs: number
+  failureTimeoutMs: 2000,
+  connectTimeoutMs: 1000,
   /** The time allowed for the handshake. */
-  readonly greetingTimeoutMs: number
-  readonly backoffMinMs: number
-  readonly backoffMaxMs: number
+  greetingTimeoutMs: 2000,
+  backoffMinMs: 50,
+  backoffMaxMs: 1000,
   /** The limit on this node's requests waiting for replies, per link. */
-  readonly inFlightMax: number
+  inFlightMax: 16_384,
   /** The limit on the peer's requests being handled, per link. At the limit the link stops reading. */
-  readonly inboundMax: number
+  inboundMax: 4096,
   /** The limit on bytes queued for sending, per link. Above it requests are refused and the link stops reading. */
-  readonly pendingBytesMax: number
+  pendingBytesMax: 32 * 1024 * 1024,
   /** The largest ordinary frame. */
-  readonly frameBytesMax: number
+  frameBytesMax: 24 * 1024 * 1024,
   /**
    * The largest frame of all. One frame above `frameBytesMax` at a time may wait in a link's queue on top of
    * `pendingBytesMax`.
    */
-  readonly oversizeFrameBytesMax: number
+  oversizeFrameBytesMax: 24 * 1024 * 1024,
   /** Larger frames are sent in parts of this size, so that they do not hold up small ones. */
-  readonly partBytes: number
+  partBytes: 128 * 1024,
   /** The largest frame during the handshake, which bounds the memory that an unauthenticated peer can use. */
-  readonly greetingBytesMax: number
+  greetingBytesMax: 1024 * 1024,
   /** The limit on incoming connections that have not finished the handshake. */
-  readonly greetingsMax: number
+  greetingsMax: 64,
   /** How often seeds are resolved again once all of them are linked. */
-  readonly seedIntervalMs: number
+  seedIntervalMs: 5000,
   /**
    * The limit on the TLS records of an encrypted link, in both directions together. The link is renewed at half of it.
    * AES-GCM is safe for 2^24.5 records under one key (RFC 8446, section 5.5), and Node cannot update a connection's keys.
    */
-  readonly recordsMax: number
-  /** How long a link that was renewed may stay open for its requests. It is longer than any request's budget. */
-  readonly drainMsMax: number
-}
-
-export const DEFAULT_LINK_SETTINGS: LinkSettings = {
-  heartbeatMs: 500,
-  probesPerInterval: 4,
-  failureTimeoutMs: 2000,
-  connectTimeoutMs: 1000,
-  greetingTimeoutMs: 2000,
-  backoffMinMs: 50,
-  backoffMaxMs: 1000,
-  inFlightMax: 16_384,
-  inboundMax: 4096,
-  pendingBytesMax: 32 * 1024 * 1024,
-  frameBytesMax: 24 * 1024 * 1024,
-  oversizeFrameBytesMax: 24 * 1024 * 1024,
-  partBytes: 128 * 1024,
-  greetingBytesMax: 1024 * 1024,
-  greetingsMax: 64,
-  seedIntervalMs: 5000,
   recordsMax: 2 ** 24,
+  /** How long a link that was renewed may stay open for its requests. It is longer than any request's budget. */
   drainMsMax: 65_000,
 }
+export type LinkSettings = Readonly<typeof DEFAULT_LINK_SETTINGS>
 
 /** The replication factor that ordinary frames, and with them the queue of each link, are sized for. */
 const ORDINARY_REPLICAS = 3

@@ -1,9 +1,10 @@
 // The interface that a running node offers to its HTTP server and to tests.
 
+import type { BucketChange } from '../cluster/bucket-registry.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
 import type { Change } from '../core/membership/changes.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
-import type { BucketState } from '../cluster/bucket-catalog.ts'
+import type { BucketPrecondition, BucketState } from '../cluster/bucket-catalog.ts'
 import type { BucketDeletion } from '../cluster/bucket-deletion.ts'
 import type { Coordinator } from '../coordinator/calls.ts'
 import type { UpgradeRequired } from '../coordinator/operations.ts'
@@ -20,6 +21,11 @@ import type {
   TransfersStatus,
 } from '../schemas/status.ts'
 
+export interface NotServing {
+  readonly type: 'not-serving'
+  readonly detail: string
+}
+
 export type MembersOverview = Pick<Overview, 'cluster' | 'reports'>
 
 export type MembersOutcome =
@@ -32,7 +38,7 @@ export type MembersOutcome =
    * primaries.
    */
   | { readonly type: 'quorum-at-risk'; readonly partitions: number; readonly stays: string | null }
-  | { readonly type: 'not-serving'; readonly detail: string }
+  | NotServing
 
 export type { BucketState }
 
@@ -40,28 +46,19 @@ export interface ListedBucket extends BucketState {
   readonly name: string
 }
 
+export type DeleteBucketOutcome = BucketDeletion | NotServing
+
+export type BucketOutcome = BucketChange | NotServing | UpgradeRequired
+
+/** Why an operation that needs other members could not be carried out. */
+type NotAgreed = Extract<BucketOutcome, { readonly type: 'members-unreachable' | 'not-serving' | 'upgrade-required' }>
+
+/** `more` is true if unconfigured buckets were left out because there are too many. */
 export type AllBuckets =
-  /** `more` is true if unconfigured buckets were left out because there are too many. */
   | { readonly type: 'ok'; readonly buckets: readonly ListedBucket[]; readonly more: boolean }
-  | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
-  | { readonly type: 'not-serving'; readonly detail: string }
-  | UpgradeRequired
+  | NotAgreed
 
-export type DeleteBucketOutcome = BucketDeletion | { readonly type: 'not-serving'; readonly detail: string }
-
-export type BucketOutcome =
-  | { readonly type: 'ok'; readonly settings: BucketSettings }
-  | { readonly type: 'precondition-failed'; readonly current: BucketState }
-  | { readonly type: 'bucket-fixed'; readonly property: string }
-  /** The changes contradict those of a concurrent request. */
-  | { readonly type: 'contradictory'; readonly detail: string }
-  | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
-  | { readonly type: 'not-serving'; readonly detail: string }
-  | UpgradeRequired
-
-export type RevisionFloorOutcome =
-  | { readonly type: 'ok'; readonly floor: number }
-  | Extract<BucketOutcome, { readonly type: 'members-unreachable' | 'not-serving' | 'upgrade-required' }>
+export type RevisionFloorOutcome = { readonly type: 'ok'; readonly floor: number } | NotAgreed
 
 export interface DevLinks {
   readonly cut: readonly (readonly [string, string])[]
@@ -99,15 +96,11 @@ export interface NodeApi {
   /** Predicts the effect of membership changes, and starts them if `isMade`. */
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
-  putBucket(
-    bucket: string,
-    changes: Partial<BucketSettings>,
-    precondition?: (current: BucketState) => boolean,
-  ): Promise<BucketOutcome>
+  putBucket(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketOutcome>
   /** Deletes a bucket's keys and settings on all members, provided that its state satisfies `precondition`. */
-  deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome>
+  deleteBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome>
   /** Like `deleteBucket`, but keeps the settings. */
-  clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome>
+  clearBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome>
   /**
    * A number at or above every revision that the reachable members know. With `raiseTo`, all keys that are created later get
    * higher revisions than that, which needs every member.

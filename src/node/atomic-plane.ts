@@ -14,7 +14,7 @@ import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Refusal } from '../protocol/messages.ts'
 import type { ReplicaService } from '../replica/replica-service.ts'
 import type { ControlPlane } from './control-plane.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface AtomicPlane {
@@ -33,10 +33,10 @@ const FLOOR_BUDGET_MS = 1000
 export function buildAtomicPlane(
   shared: KeyCoordinatorDeps,
   service: ReplicaService,
-  lifecycle: LifecycleHooks,
+  lifecycle: NodeLifecycle,
   below: StorageLayer & ControlPlane,
 ): AtomicPlane {
-  const { storage, replica, bootstrap, clusterViewCache, featureLevels, requests, buckets } = below
+  const { storage, replica, bootstrap, clusterViewCache, clusterView, featureLevels, requests, buckets } = below
   const { clock, random, replicas, hybrid } = shared
   const ballots = new Ballots(storage)
   const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots })
@@ -44,7 +44,7 @@ export function buildAtomicPlane(
     storage,
     ballots,
     replicas,
-    others: () => clusterViewCache.table?.names.filter((name) => name !== clusterViewCache.required().self) ?? [],
+    others: () => clusterViewCache.table?.names.filter((name) => name !== clusterView().self) ?? [],
     levelOf: (member) => featureLevels.of(member),
     budgetMs: FLOOR_BUDGET_MS,
   })
@@ -55,12 +55,12 @@ export function buildAtomicPlane(
     ballots,
     floors,
     takeover: { at: -Infinity },
-    clusterView: clusterViewCache.required,
+    clusterView,
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
     run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),
-    background: (work: Promise<void>) => lifecycle.background.own(work),
-    isServing: () => lifecycle.notServing() === null,
+    background: lifecycle.background.own,
+    isServing: () => lifecycle.whyNotServing() === null,
   }
   const proposer = new Proposer(deps)
   const router = new Router(deps, proposer)

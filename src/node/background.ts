@@ -42,7 +42,7 @@ export class Background {
   }
 
   /** Tracks a detached task, so that `stop` waits for it. */
-  own(work: Promise<void>): void {
+  readonly own = (work: Promise<void>): void => {
     const end = this.begin()
     work.then(end, (error: unknown) => {
       this.#logger.error({ error: String(error) }, 'background work failed')

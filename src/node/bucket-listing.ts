@@ -29,8 +29,8 @@ export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDe
 }
 
 export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number): Promise<AllBuckets> {
-  const { links, featureLevels, membership, buckets, clusterViewCache } = deps
-  const { self, ring } = clusterViewCache.required()
+  const { links, featureLevels, membership, buckets, clusterView } = deps
+  const { self, ring } = clusterView()
   const older = featureLevels.membersBelow(1).filter((member) => member === self || links.reachable(member))
   if (older.length > 0) return { type: 'upgrade-required', feature: 'listing all buckets', members: older }
   const members = membership.table?.names ?? []

@@ -1,11 +1,10 @@
 // Composes a node from four layers, each of which uses only those before it.
 // Invariant: composing sends and serves nothing; the lifecycle starts and stops what is built here.
 
-import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { VitalsReply } from '../protocol/vitals-messages.ts'
 import { buildControlPlane, type ControlPlane } from './control-plane.ts'
 import { buildDataPlane, type DataPlane } from './data-plane.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { ownVitals } from './overview.ts'
 import { buildRepairLayer, type RepairLayer } from './repair-layer.ts'
@@ -13,12 +12,10 @@ import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 
 /** Everything that exists once the storage is open. */
 export interface Components extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
-  /** Throws a `cluster` error until the node has joined a cluster. */
-  readonly clusterView: () => ClusterView
   readonly vitals: () => VitalsReply
 }
 
-export async function openComponents(options: NodeOptions, lifecycle: LifecycleHooks): Promise<Components> {
+export async function openComponents(options: NodeOptions, lifecycle: NodeLifecycle): Promise<Components> {
   const storage = await openStorageLayer(options, lifecycle)
   const control = buildControlPlane(options, lifecycle, storage)
   const data = buildDataPlane(options, lifecycle, { ...storage, ...control })
@@ -30,5 +27,5 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleH
     storage.clusterViewCache.current() === null ? control.requests.refuse('not-serving') : vitals(),
   )
   control.requests.assertComplete()
-  return { ...layers, clusterView: storage.clusterViewCache.required, vitals }
+  return { ...layers, vitals }
 }

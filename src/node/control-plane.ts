@@ -3,6 +3,7 @@
 
 import { BucketRegistry } from '../cluster/bucket-registry.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'
+import type { ClusterParts } from '../cluster/parts.ts'
 import { PushPullSync } from '../cluster/push-pull-sync.ts'
 import { DiskWatermarks } from '../cluster/disk-watermarks.ts'
 import { FEATURE_LEVEL, FeatureLevels } from '../cluster/feature-levels.ts'
@@ -21,33 +22,24 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import { PeerLinks } from '../link/links.ts'
 import { frameBounds } from '../link/settings.ts'
 import { PeerRequests } from '../protocol/peer-requests.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { tracedHandler } from './spans.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
-export interface ControlPlane {
-  readonly links: PeerLinks
-  readonly peerClocks: PeerClocks
-  readonly reachability: Reachability
-  readonly featureLevels: FeatureLevels
-  readonly lostCluster: LostCluster
-  readonly membership: Membership
-  readonly buckets: BucketRegistry
-  readonly pushPull: PushPullSync
-  readonly gossip: Gossip
+export interface ControlPlane extends ClusterParts {
   /** Later layers subscribe to these. */
   readonly membershipChanges: MembershipChanges
   /** Later layers register their handlers here. */
   readonly requests: PeerRequests
 }
 
-export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHooks, below: StorageLayer): ControlPlane {
+export function buildControlPlane(options: NodeOptions, lifecycle: NodeLifecycle, below: StorageLayer): ControlPlane {
   const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, repairBudgetMs: budgetMs } = options.timings
   const { storage, identity, clusterViewCache, bootstrap, writes } = below
   const { hybrid, clockWatch, serving, fail: onFatal } = lifecycle
-  const background = (work: Promise<void>): void => lifecycle.background.own(work)
+  const background = lifecycle.background.own
   const table = (): MemberTable | null => clusterViewCache.table
   const members = (): readonly string[] => clusterViewCache.table?.names ?? []
   const ownLevel = options.featureLevel ?? FEATURE_LEVEL
@@ -109,7 +101,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     linkedStorageOf: (member) => (links.reachable(member) ? links.storageOf(member) : null),
     indirectStorageOf: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskWatermarks.isOutdated(hello),
-    isFree: () => lifecycle.inFlight() + writes.count + storage.hints.count === 0,
+    isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
     onFatal,
     onFirstEntry: () => lostCluster.noteEntry(),
     onForeignTable: (peer, theirs) => lostCluster.consider(peer, theirs),
@@ -117,7 +109,6 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     resetIdentity: async () => void (await newIdentity(storage, random)),
   })
   const defaults = (): BucketSettings => bucketDefaults(membership)
-  const membersBelow = (level: number): readonly string[] => featureLevels.membersBelow(level)
   const buckets = new BucketRegistry({
     storage,
     peers: links,
@@ -126,7 +117,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     self,
     defaults,
     budgetMs,
-    membersBelow,
+    membersBelow: featureLevels.membersBelow,
     reservedMode: options.reservedMode,
     advertisedLevel: (member) => featureLevels.advertisedBy(member),
   })
@@ -144,15 +135,27 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     holdMs: heartbeatMs * 10,
   })
   const requests = new PeerRequests({ serving, membership, buckets })
-  const built = { links, peerClocks, reachability, featureLevels, lostCluster, membership, buckets, pushPull, gossip }
+  const built = {
+    links,
+    peerClocks,
+    detector,
+    reachability,
+    diskWatermarks,
+    featureLevels,
+    lostCluster,
+    membership,
+    buckets,
+    pushPull,
+    gossip,
+  }
 
-  const membershipChanges = new MembershipChanges({ ...built, clusterViewCache, detector })
+  const membershipChanges = new MembershipChanges({ ...built, clusterViewCache })
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
   })
   buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket was deleted or cleared'))
   reachability.onNews(() => gossip.spreadRumors())
-  registerClusterHandlers(requests, { ...built, isRebuilding: () => bootstrap.isOfStorage })
+  registerClusterHandlers(requests, built, () => bootstrap.isOfStorage)
   const hello = {
     name: self,
     storage: identity,
@@ -164,16 +167,6 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     ...(options.clientTls === true && { clientTls: true }),
   }
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
-  attachToLinks(links, {
-    ...built,
-    hello,
-    advertisedPeerAddress,
-    clock,
-    logger,
-    storage,
-    diskWatermarks,
-    handler,
-    serving,
-  })
+  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, storage, handler, serving })
   return { ...built, membershipChanges, requests }
 }

@@ -28,7 +28,7 @@ import type { ControlPlane } from './control-plane.ts'
 import { dispatcher } from './dispatch.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
 import { KEYS_PER_MEMBER_MAX } from './hot-key-report.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -49,13 +49,13 @@ export interface DataPlane {
 
 export function buildDataPlane(
   options: NodeOptions,
-  lifecycle: LifecycleHooks,
+  lifecycle: NodeLifecycle,
   below: StorageLayer & ControlPlane,
 ): DataPlane {
   const { clock, random, timings } = options
-  const { storage, clusterViewCache, bootstrap, replica, writes, links, buckets, pushPull } = below
+  const { storage, clusterViewCache, clusterView, bootstrap, replica, writes, links, buckets, pushPull } = below
   const { hybrid } = lifecycle
-  const clusterView = clusterViewCache.required
+  const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
   const monotonic = (): number => clock.monotonic()
 
   replica.evictor.follow(() => buckets.withEviction)
@@ -84,12 +84,12 @@ export function buildDataPlane(
     keysMin: options.limits.batchKeysMin,
     levelOf: (member) => (member === options.name ? FEATURE_LEVEL : below.featureLevels.of(member)),
   })
-  const hintWrites = { clusterView, clock, storage, buckets, replica, replicas }
+  const hintWrites = { ...below, clock, replicas }
   let readRepairs = 0
   const deps: KeyCoordinatorDeps = {
     clusterView: clusterViewCache.current,
-    notServing: lifecycle.notServing,
-    membersBelow: (level) => below.featureLevels.membersBelow(level),
+    notServing: lifecycle.whyNotServing,
+    membersBelow: below.featureLevels.membersBelow,
     replicas,
     clock: new CoarseClock(clock),
     hybrid,
@@ -123,7 +123,7 @@ export function buildDataPlane(
       ...deps,
       replica,
       isFull: () => storage.isFull,
-      background: (work) => lifecycle.background.own(work),
+      background: lifecycle.background.own,
       wantRetired: (actor) => void (wantedRetired = actor > wantedRetired ? actor : wantedRetired),
     },
     keys,
@@ -135,9 +135,9 @@ export function buildDataPlane(
   const engines = { versions: keys, registers: atomic.coordinator, 'data-types': dataTypes }
   const hotKeys = new HotKeys({
     clock,
-    nowMs: () => msFromHybrid(hybrid.read(clock.now())),
+    nowMs,
     clusterView: clusterViewCache.current,
-    notServing: lifecycle.notServing,
+    notServing: lifecycle.whyNotServing,
     read: (options) => engines[policyOf(buckets.settingsOf(options.bucket).settings).servedBy].get(options),
     hedgeMs: timings.hedgeMs,
     memoryBytesMax: options.limits.bytesMax,
@@ -152,7 +152,7 @@ export function buildDataPlane(
     clusterView,
     peers: links,
     table,
-    nowMs: () => msFromHybrid(hybrid.read(clock.now())),
+    nowMs,
     isReady: lifecycle.isReady,
     reserve: (plan, lease) => keys.reserve(plan, lease),
     read: (options) => hotKeys.get(options),
@@ -162,7 +162,7 @@ export function buildDataPlane(
     clock,
     isFinalized: (bucket) => buckets.isFinalized(bucket),
     generationOf: (bucket) => buckets.generationOf(bucket),
-    onInFlight: lifecycle.onInFlight,
+    onInFlight: (change) => void (lifecycle.inFlight += change),
   }
   const run = dispatcher({ ...deps, buckets, engines, hotKeys, leases, list: (options) => list(listing, options) })
   return {

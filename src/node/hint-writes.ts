@@ -4,27 +4,23 @@
 // Invariant: a hint that may hold an acknowledged write is never discarded before a primary has it, unless its bucket
 // has been deleted.
 
-import type { BucketRegistry } from '../cluster/bucket-registry.ts'
 import type { OutgoingWrite } from '../coordinator/replica-answers.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
-import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import { NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import { deliverToPrimaries } from '../repair/partition-handoff.ts'
-import type { KeyName, Replica } from '../replica/replica.ts'
+import type { KeyName } from '../replica/replica.ts'
 import type { Hint } from '../storage/hint-store.ts'
-import type { Storage } from '../storage/storage.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { StorageLayer } from './storage-layer.ts'
 
-export interface HintWriteDeps {
-  readonly clusterView: () => ClusterView
+export interface HintWriteDeps extends StorageLayer, ControlPlane {
   readonly clock: Clock
-  readonly storage: Storage
-  readonly buckets: BucketRegistry
-  readonly replica: Replica
   readonly replicas: Replicas
 }
 

@@ -16,7 +16,6 @@ import { SteadyTime } from '../repair/steady-time.ts'
 import { LatencyRecorder } from '../telemetry/latency.ts'
 import type { Readiness } from './api.ts'
 import { Background } from './background.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
 
@@ -28,15 +27,16 @@ export class NodeLifecycle {
   readonly clockWatch: ClockWatch
   /** The time from a write's acknowledgement until its last primary replica has it, hints included. */
   readonly replicationLatency: LatencyRecorder = new LatencyRecorder()
+  readonly hybrid: HybridClock
+  readonly steadyTime: SteadyTime
+  readonly pauses: Pauses
+  /** The number of client requests in flight. */
+  inFlight = 0
   readonly #options: NodeOptions
-  readonly #hybrid: HybridClock
-  readonly #steadyTime: SteadyTime
-  readonly #pauses: Pauses
   readonly #fatalListeners: ((error: QuorateError) => void)[] = []
   #components: Components | null = null
   #state: 'starting' | 'serving' | 'finishing' | 'draining' | 'stopped' = 'starting'
   #failure: QuorateError | null = null
-  #inFlight = 0
   #stopping: Promise<void> | null = null
 
   constructor(options: NodeOptions) {
@@ -44,19 +44,14 @@ export class NodeLifecycle {
     this.background = new Background(options)
     const { clockBoundMs, clockStepHoldMs } = options.timings
     this.clockWatch = new ClockWatch(clockBoundMs, options.clock)
-    this.#hybrid = new HybridClock(clockBoundMs)
-    this.#steadyTime = new SteadyTime(options.clock, clockBoundMs, clockStepHoldMs)
-    this.#pauses = new Pauses(options.clock, options.processCpuMs)
+    this.hybrid = new HybridClock(clockBoundMs)
+    this.steadyTime = new SteadyTime(options.clock, clockBoundMs, clockStepHoldMs)
+    this.pauses = new Pauses(options.clock, options.processCpuMs)
   }
 
   /** Null until the storage is recovered. */
   get components(): Components | null {
     return this.#components
-  }
-
-  /** The number of client requests in flight. */
-  get inFlight(): number {
-    return this.#inFlight
   }
 
   /** Calls `listener` once if the node must stop, for example because its disk failed or the cluster refuses it. */
@@ -69,7 +64,7 @@ export class NodeLifecycle {
   async start(): Promise<void> {
     const { clock, timings, logger } = this.#options
     const startedAt = clock.monotonic()
-    const components = await openComponents(this.#options, this.#hooks())
+    const components = await openComponents(this.#options, this)
     this.#components = components
     if (components.storage.durable) {
       const { isNew, wasClean, tornBytes, keys, hints, elapsedMs } = components.storage.recovery
@@ -114,7 +109,7 @@ export class NodeLifecycle {
     if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
     this.#throwIfStopped()
     this.#state = 'serving'
-    this.#pauses.start()
+    this.pauses.start()
     components.repairScheduler.begin()
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
@@ -199,7 +194,7 @@ export class NodeLifecycle {
     const { clock } = this.#options
     const deadline = clock.monotonic() + deadlineMs
     if (this.#state === 'serving' || this.#state === 'finishing') this.#state = 'draining'
-    const isBusy = (): boolean => this.#inFlight > 0 || this.#components?.atomic.router.isNeededByPeers === true
+    const isBusy = (): boolean => this.inFlight > 0 || this.#components?.atomic.router.isNeededByPeers === true
     while (isBusy() && clock.monotonic() < deadline) await sleep(clock, 10)
     await this.stop()
   }
@@ -214,28 +209,16 @@ export class NodeLifecycle {
     await components?.links.close()
     components?.gossip.stop()
     await this.background.stop()
-    this.#pauses.stop()
+    this.pauses.stop()
     await components?.storage.close()
   }
 
-  #hooks(): LifecycleHooks {
-    return {
-      hybrid: this.#hybrid,
-      clockWatch: this.clockWatch,
-      steadyTime: this.#steadyTime,
-      pauses: this.#pauses,
-      background: this.background,
-      replicationLatency: this.replicationLatency,
-      serving: () =>
-        this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewPrimary),
-      notServing: () => this.whyNotServing(),
-      isReady: () => this.readiness().ready,
-      fail: (error) => this.#fail(error),
-      onStorageFailed: (error) => this.#fail(diskFailure(error)),
-      inFlight: () => this.#inFlight,
-      onInFlight: (change) => void (this.#inFlight += change),
-    }
-  }
+  /** Whether peers may be answered. */
+  readonly serving = (): boolean =>
+    this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewPrimary)
+
+  /** Whether new requests are welcome. Unlike `whyNotServing`, it changes as soon as a drain begins. */
+  readonly isReady = (): boolean => this.readiness().ready
 
   /**
    * Whether a node that is still starting may already answer peers. Writes need a joining node as soon as it is a
@@ -254,24 +237,23 @@ export class NodeLifecycle {
     if (this.#state === 'stopped') throw new QuorateError('closed', 'this node was stopped before it served')
   }
 
-  #fail(error: QuorateError): void {
+  onStorageFailed(error: Error): void {
+    this.fail(diskFailure(error))
+  }
+
+  /** Stops the node. */
+  readonly fail = (error: QuorateError): void => {
     if (this.#failure) return
     this.#failure = error
-    if (error.code === 'left') this.#options.logger.info({}, error.message)
-    else
-      this.#options.logger.error(
-        {
-          code: error.code,
-          error: error.message,
-          cause: error.cause instanceof Error ? error.cause.message : undefined,
-        },
-        'this node must stop',
-      )
+    const { logger } = this.#options
+    const cause = error.cause instanceof Error ? error.cause.message : undefined
+    if (error.code === 'left') logger.info({}, error.message)
+    else logger.error({ code: error.code, error: error.message, cause }, 'this node must stop')
     for (const listener of this.#fatalListeners) listener(error)
   }
 
   /** Returns a readable reason why clients cannot be served, or null if they can. */
-  whyNotServing(): string | null {
+  readonly whyNotServing = (): string | null => {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
     if (this.#components?.lostCluster.reason) return this.#components.lostCluster.reason
@@ -303,7 +285,7 @@ export class NodeLifecycle {
 
   /** A node whose clock seems wrong takes fresh samples from all peers: their clocks may have made the same step. */
   #watchClock({ links }: Components): void {
-    this.#steadyTime.now()
+    this.steadyTime.now()
     if (this.clockWatch.isOff) for (const member of links.members) links.probe(member)
   }
 

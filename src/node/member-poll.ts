@@ -1,32 +1,30 @@
 // Asks the members for status that only they know: their transfer progress and whether they are bootstrapping. A member
 // that does not answer in time is shown as this node last saw it.
 
-import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { storedNameOf } from '../core/bucket-generation.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import type { PeerLinks } from '../link/links.ts'
 import type { ReplyOf, Request } from '../protocol/messages.ts'
 import type { ClusterStatus, KeyPlacement, Progress } from '../schemas/status.ts'
-
-export interface PollDeps {
-  readonly links: Pick<PeerLinks, 'ask'>
-  readonly self: string
-  /** Returns this node's own progress. */
-  readonly progress: () => Progress
-  readonly budgetMs: number
-}
+import type { Components } from './components.ts'
 
 /** Returns null if the member does not answer. */
 export async function progressOf(
+  { links, clusterView, repairScheduler }: Components,
   member: string,
-  { links, self, progress, budgetMs }: PollDeps,
+  budgetMs: number,
 ): Promise<Progress | null> {
-  if (member === self) return progress()
+  if (member === clusterView().self) return repairScheduler.progress
   const reply = await poll(links, member, { type: 'progress' }, budgetMs)
   return reply && { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
 }
 
 /** Marks the reachable members that are bootstrapping with the public status `filling`. */
-export async function withBootstrapping(status: ClusterStatus, { links, budgetMs }: PollDeps): Promise<ClusterStatus> {
+export async function withBootstrapping(
+  links: PeerLinks,
+  status: ClusterStatus,
+  budgetMs: number,
+): Promise<ClusterStatus> {
   const members = status.members.map(async (member) => {
     if (member.status !== 'alive') return member
     const reply = await poll(links, member.name, { type: 'probe', member: member.name }, budgetMs)
@@ -40,12 +38,14 @@ export async function withBootstrapping(status: ClusterStatus, { links, budgetMs
  * flag.
  */
 export async function withBootstrappingReplicas(
+  { links, buckets, clusterView }: Components,
   placement: KeyPlacement,
-  storedName: string,
-  clusterView: ClusterView,
-  { links, self, budgetMs }: PollDeps,
+  bucket: string,
+  budgetMs: number,
 ): Promise<KeyPlacement> {
-  const { settings, version } = clusterView.settingsOf(storedName)
+  const { self, settingsOf, membersDigest } = clusterView()
+  const storedName = storedNameOf(bucket, buckets.generationOf(bucket))
+  const { settings, version } = settingsOf(storedName)
   const question = {
     type: 'list',
     bucket: storedName,
@@ -53,7 +53,7 @@ export async function withBootstrappingReplicas(
     prefix: '',
     after: null,
     limit: 1,
-    membersDigest: clusterView.membersDigest,
+    membersDigest,
     settingsVersion: version,
   } as const
   const replicas = placement.replicas.map(async (replica) => {
@@ -66,7 +66,7 @@ export async function withBootstrappingReplicas(
 
 /** The member's reply, or null after a refusal or an operating failure such as a timeout. */
 export function poll<R extends Request>(
-  links: PollDeps['links'],
+  links: PeerLinks,
   member: string,
   request: R,
   budgetMs: number,

@@ -3,12 +3,11 @@
 // for.
 
 import { FLOOR_LEVEL } from '../atomic/generation-floors.ts'
+import type { BucketPrecondition } from '../cluster/bucket-catalog.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'
-import { storedNameOf } from '../core/bucket-generation.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
 import { type BucketSettings, cacheSettingIn, changesNothing } from '../core/membership/bucket-settings.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
-import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
 import { TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { afterMicrotasks } from '../link/outbox.ts'
@@ -47,7 +46,7 @@ import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
-import { progressOf, type PollDeps, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
+import { progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 
@@ -125,7 +124,7 @@ export class QuorateNode implements NodeApi {
   async putBucket(
     bucket: string,
     changes: Partial<BucketSettings>,
-    precondition?: (current: BucketState) => boolean,
+    precondition?: BucketPrecondition,
   ): Promise<BucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
@@ -140,18 +139,18 @@ export class QuorateNode implements NodeApi {
     return outcome
   }
 
-  deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+  deleteBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome> {
     return this.#dropKeys(bucket, 'delete', precondition)
   }
 
-  clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+  clearBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome> {
     return this.#dropKeys(bucket, 'clear', precondition)
   }
 
   async #dropKeys(
     bucket: string,
     kind: 'delete' | 'clear',
-    precondition?: (current: BucketState) => boolean,
+    precondition?: BucketPrecondition,
   ): Promise<DeleteBucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
@@ -211,22 +210,19 @@ export class QuorateNode implements NodeApi {
   }
 
   cluster(): ClusterStatus {
-    return clusterStatus({ ...this.#joined(), clock: this.#options.clock, self: this.#options })
+    return clusterStatus(this.#joined(), this.#options)
   }
 
   ring(n?: number): RingStatus {
-    return ringStatus(this.#known(), n ?? bucketDefaults(this.#opened().membership).n)
+    return ringStatus(this.#joined(), n)
   }
 
   place(bucket: string, key: string): KeyPlacement {
-    const { links, replica } = this.#opened()
-    return keyPlacement(this.#known(), bucket, key, (member) => links.reachable(member), replica)
+    return keyPlacement(this.#joined(), bucket, key)
   }
 
   hints(): HintStatus {
-    const { storage, links } = this.#opened()
-    const { hintBytesMax } = this.#options.limits
-    return hintStatus(storage.hints.stats(), hintBytesMax, this.nowMs(), (member) => links.reachable(member))
+    return hintStatus(this.#opened(), this.#options)
   }
 
   /** Concurrent callers share one poll, so that they cannot multiply the peer traffic. */
@@ -244,27 +240,22 @@ export class QuorateNode implements NodeApi {
   }
 
   async transfers(): Promise<TransfersStatus> {
-    const { membership } = this.#joined()
-    const names = membership.table?.names ?? []
-    const poll = this.#pollDeps(this.#options.timings.repairBudgetMs)
-    const nodes = await Promise.all(names.map(async (node) => ({ node, progress: await progressOf(node, poll) })))
+    const components = this.#joined()
+    const { repairBudgetMs } = this.#options.timings
+    const names = components.membership.table?.names ?? []
+    const nodes = await Promise.all(
+      names.map(async (node) => ({ node, progress: await progressOf(components, node, repairBudgetMs) })),
+    )
     const { change, replacements } = this.cluster()
     return { change, replacements, nodes }
   }
 
   pollCluster(): Promise<ClusterStatus> {
-    return withBootstrapping(this.cluster(), this.#pollDeps(this.#options.timings.heartbeatMs))
+    return withBootstrapping(this.#opened().links, this.cluster(), this.#options.timings.heartbeatMs)
   }
 
   pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {
-    const poll = this.#pollDeps(this.#options.timings.heartbeatMs)
-    const storedName = storedNameOf(bucket, this.#opened().buckets.generationOf(bucket))
-    return withBootstrappingReplicas(this.place(bucket, key), storedName, this.#known(), poll)
-  }
-
-  #pollDeps(budgetMs: number): PollDeps {
-    const { links, repairScheduler } = this.#opened()
-    return { links, self: this.name, progress: () => repairScheduler.progress, budgetMs }
+    return withBootstrappingReplicas(this.#joined(), this.place(bucket, key), bucket, this.#options.timings.heartbeatMs)
   }
 
   repairStatus(): RepairStatus {
@@ -285,33 +276,16 @@ export class QuorateNode implements NodeApi {
   }
 
   stats(): Record<string, unknown> {
-    const { storage, links, repairScheduler, buckets, replica } = this.#opened()
-    return publicStats({
-      storage,
-      configured: buckets.configured,
-      evictor: replica.evictor,
-      dataBytesMax: this.#options.limits.bytesMax,
-      links: links.status(),
-      linkCounters: links.counters,
-      replicationLatency: this.lifecycle.replicationLatency,
-      repair: repairScheduler.status(),
-      hotKeys: this.#opened().hotKeys.stats,
-      leases: this.#opened().leases.stats,
-      clockOffsetMs: this.lifecycle.clockWatch.offsetMs,
-      requestsInFlight: this.lifecycle.inFlight,
-    })
+    return publicStats(this.#opened(), this.lifecycle, this.#options.limits.bytesMax)
   }
 
   get devLinks(): ((given: DevLinks) => void) | null {
     if (!this.#options.dev) return null
     return ({ cut, delayMs, dropRate }) => {
       const { links, membership } = this.#opened()
-      for (const member of membership.table?.names ?? []) {
-        links.cut(
-          member,
-          cut.some(([a, b]) => (a === this.name && b === member) || (b === this.name && a === member)),
-        )
-      }
+      const isCut = (member: string): boolean =>
+        cut.some(([a, b]) => (a === this.name && b === member) || (b === this.name && a === member))
+      for (const member of membership.table?.names ?? []) links.cut(member, isCut(member))
       links.impair(delayMs, dropRate)
     }
   }
@@ -326,9 +300,5 @@ export class QuorateNode implements NodeApi {
     const components = this.#opened()
     if (!components.membership.table) throw new QuorateError('cluster', this.lifecycle.whyNotServing() ?? 'starting')
     return components
-  }
-
-  #known(): ClusterView {
-    return this.#joined().clusterView()
   }
 }

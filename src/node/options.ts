@@ -67,98 +67,63 @@ export interface NodeOptions {
   readonly repairOptions: RepairOptions
 }
 
-export interface NodeLimits {
-  readonly siblingsMax: number
-  readonly siblingBytesMax: number
-  readonly hintBytesMax: number
-  /** The limit on resident memory or, without `processMemory`, on live data including keys and hints. */
-  readonly bytesMax: number
-  /** The size limit of the data directory. Null means the space of the file system. */
-  readonly diskBytesMax: number | null
-  readonly segmentBytesMax: number
-  readonly checkpointBytesMin: number
-  /** Overwritten data up to this size may always stay in memory, because compacting less is not worth the cost. */
-  readonly deadBytesMin: number
-  /** Larger peer messages are split into parts of this size. */
-  readonly partBytes: number
-  /** The fewest reads or writes that are sent to a peer as a batch. */
-  readonly batchKeysMin: number
-  /** The most hint bytes granted to a peer per handoff request. */
-  readonly handoffBytesMax: number
-  /** The size limit for the records in one page of an anti-entropy sync. */
-  readonly syncBytesMax: number
-  /** How many actors a partition clock may hold, beyond a few per member, before old ones are retired. */
-  readonly endedActorsMax: number
-}
-
-export interface NodeTimings {
-  readonly heartbeatMs: number
-  readonly failureTimeoutMs: number
-  readonly clockBoundMs: number
-  readonly antiEntropyIntervalMs: number
-  readonly purgeIntervalMs: number
-  readonly hintIntervalMs: number
-  /** How long to wait for a replica before asking another one too. */
-  readonly hedgeMs: number
-  readonly reachGraceMs: number
-  /** The timeout of a peer request that no client is waiting for. */
-  readonly repairBudgetMs: number
-  /** The minimum duration of an actor epoch, however many actors have ended. */
-  readonly epochMsMin: number
-  /**
-   * How long a forward step of the wall clock must last before the node trusts the new time to purge expired values.
-   */
-  readonly clockStepHoldMs: number
-}
-
-/** The repair mechanisms. Tests disable each of them to show that the others suffice. */
-export interface RepairOptions {
-  readonly readRepair: boolean
-  readonly handoff: boolean
-  readonly antiEntropy: boolean
-  /** The fraction of reads (0..1) that ask all primary replicas. */
-  readonly readAllRate: number
-  /**
-   * If local work, as opposed to waiting, exceeds this fraction of sync time, partitions are synced one at a time under
-   * client load.
-   */
-  readonly ownShareMax: number
-}
-
-export const DEFAULT_LIMITS: NodeLimits = {
+export const DEFAULT_LIMITS = {
   siblingsMax: 100,
   siblingBytesMax: 4 << 20,
   hintBytesMax: 256 << 20,
+  /** The limit on resident memory or, without `processMemory`, on live data including keys and hints. */
   bytesMax: 4 * 2 ** 30,
-  diskBytesMax: null,
+  /** The size limit of the data directory. Null means the space of the file system. */
+  diskBytesMax: null as number | null,
   segmentBytesMax: 64 << 20,
   checkpointBytesMin: 16 << 20,
+  /** Overwritten data up to this size may always stay in memory, because compacting less is not worth the cost. */
   deadBytesMin: 4 << 20,
+  /** Larger peer messages are split into parts of this size. */
   partBytes: DEFAULT_LINK_SETTINGS.partBytes,
+  /** The fewest reads or writes that are sent to a peer as a batch. */
   batchKeysMin: 2,
+  /** The most hint bytes granted to a peer per handoff request. */
   handoffBytesMax: 1 << 20,
+  /** The size limit for the records in one page of an anti-entropy sync. */
   syncBytesMax: 256 << 10,
+  /** How many actors a partition clock may hold, beyond a few per member, before old ones are retired. */
   endedActorsMax: 16,
 }
+export type NodeLimits = Readonly<typeof DEFAULT_LIMITS>
 
-export const DEFAULT_TIMINGS: NodeTimings = {
+export const DEFAULT_TIMINGS = {
   heartbeatMs: 500,
   failureTimeoutMs: 2000,
   clockBoundMs: 500,
   antiEntropyIntervalMs: 10_000,
   purgeIntervalMs: 10_000,
   hintIntervalMs: 1000,
+  /** How long to wait for a replica before asking another one too. */
   hedgeMs: 250,
   reachGraceMs: 500,
+  /** The timeout of a peer request that no client is waiting for. */
   repairBudgetMs: 5000,
+  /** The minimum duration of an actor epoch, however many actors have ended. */
   epochMsMin: 60_000,
+  /**
+   * How long a forward step of the wall clock must last before the node trusts the new time to purge expired values.
+   */
   clockStepHoldMs: 300_000,
 }
+export type NodeTimings = Readonly<typeof DEFAULT_TIMINGS>
 
-export const DEFAULT_REPAIR_OPTIONS: RepairOptions = {
+/** The repair mechanisms. Tests disable each of them to show that the others suffice. */
+export const DEFAULT_REPAIR_OPTIONS = {
   readRepair: true,
   handoff: true,
   antiEntropy: true,
+  /** The fraction of reads (0..1) that ask all primary replicas. */
   readAllRate: 0.1,
+  /**
+   * If local work, as opposed to waiting, exceeds this fraction of sync time, partitions are synced one at a time under
+   * client load.
+   */
   ownShareMax: OWN_SHARE_MAX,
 }
+export type RepairOptions = Readonly<typeof DEFAULT_REPAIR_OPTIONS>

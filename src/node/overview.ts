@@ -6,32 +6,28 @@ import type { DiskMetrics } from '../storage/disk-budget.ts'
 import { REASON_CHARS_MAX, type VitalsReply } from '../protocol/vitals-messages.ts'
 import { TrafficMeter } from '../telemetry/traffic.ts'
 import type { MembersOverview } from './api.ts'
-import type { ControlPlane } from './control-plane.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { Components } from './components.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import { poll, progressOf } from './member-poll.ts'
 import type { NodeOptions } from './options.ts'
-import type { RepairLayer } from './repair-layer.ts'
 import { hintStatus } from './status.ts'
-import type { StorageLayer } from './storage-layer.ts'
 
 const BUDGET_MS = 750
-
-type Layers = StorageLayer & ControlPlane & RepairLayer
 
 /** This node's own report. It must be a member of a cluster. */
 export function ownVitals(
   options: NodeOptions,
-  lifecycle: Pick<LifecycleHooks, 'notServing'>,
-  { storage, replica, links, membership, repairScheduler }: Layers,
+  lifecycle: NodeLifecycle,
+  { storage, replica, links, membership, repairScheduler }: Omit<Components, 'vitals'>,
 ): VitalsReply {
   const { clock, name } = options
   const { full, fullReason, memory, disk } = storage.capacity
   const repair = repairScheduler.status()
   const failed = repair.peers.find(({ node, error }) => error !== null && links.reachable(node))
-  const { targets } = hintStatus(storage.hints.stats(), 0, clock.now(), () => false)
+  const { targets } = hintStatus({ storage, links }, options)
   const vitals: Vitals = {
     atMs: Math.round(clock.monotonic()),
-    notReady: bounded(lifecycle.notServing()),
+    notReady: bounded(lifecycle.whyNotServing()),
     full: full ? fullReason : null,
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },
@@ -52,20 +48,15 @@ export function ownVitals(
 }
 
 /** `cluster` is read after the replies, so that it is the newest part of the report. */
-export async function overviewOf(
-  components: Layers & { readonly vitals: () => VitalsReply },
-  cluster: () => ClusterStatus,
-): Promise<MembersOverview> {
-  const { links, featureLevels, repairScheduler } = components
-  const { self } = components.clusterViewCache.required()
+export async function overviewOf(components: Components, cluster: () => ClusterStatus): Promise<MembersOverview> {
+  const { links, featureLevels } = components
+  const { self } = components.clusterView()
   const ask = async (name: string): Promise<MemberReport> => {
     const reported = ({ vitals, progress }: VitalsReply): MemberReport => ({ name, vitals, progress })
     if (name === self) return reported(components.vitals())
     if (!links.reachable(name)) return { name, vitals: null, progress: null }
-    if (featureLevels.of(name) < 1) {
-      const deps = { links, self, progress: () => repairScheduler.progress, budgetMs: BUDGET_MS }
-      return { name, vitals: null, progress: await progressOf(name, deps) }
-    }
+    if (featureLevels.of(name) < 1)
+      return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
     const reply = await poll(links, name, { type: 'vitals' }, BUDGET_MS)
     return reply ? reported(reply) : { name, vitals: null, progress: null }
   }

@@ -2,51 +2,32 @@
 // here: renaming an internal property must not change the response. The other public JSON shapes are in
 // `schemas/status.ts`.
 
-import type { HotKeyStats } from '../cache/hot-keys.ts'
-import type { LeaseStats } from '../cache/leases.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
-import type { BucketTable } from '../core/membership/bucket-settings.ts'
 import { pick } from '../core/pick.ts'
 import type { LinkCounters, Traffic } from '../link/counters.ts'
 import type { LinkStatus } from '../link/links.ts'
-import type { Evictor } from '../replica/eviction/evictor.ts'
-import type { RepairStatus } from '../schemas/status.ts'
 import { INDEX_BYTES_PER_KEY } from '../storage/index-page.ts'
 import type { RecoveryReport, Storage } from '../storage/storage.ts'
-import type { LatencyHistogram } from '../telemetry/latency.ts'
+import type { Components } from './components.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 
 type Json = Record<string, unknown>
 
-export interface StatsSources {
-  readonly storage: Storage
-  readonly dataBytesMax: number
-  readonly configured: BucketTable
-  readonly evictor: Evictor
-  readonly links: readonly LinkStatus[]
-  readonly linkCounters: LinkCounters
-  /** Seconds until a write has reached its last primary replica. */
-  readonly replicationLatency: LatencyHistogram
-  readonly repair: RepairStatus
-  readonly hotKeys: HotKeyStats
-  readonly leases: LeaseStats
-  readonly clockOffsetMs: number | null
-  readonly requestsInFlight: number
-}
-
-export function publicStats(sources: StatsSources): Json {
-  const { leases, replicationLatency } = sources
+export function publicStats(components: Components, lifecycle: NodeLifecycle, bytesMax: number): Json {
+  const { storage, links, repairScheduler } = components
+  const [hotKeys, leases] = [components.hotKeys.stats, components.leases.stats]
   return {
-    storage: storageJson(sources.storage, sources.dataBytesMax),
-    buckets: bucketsJson(sources),
-    recovery: recoveryJson(sources.storage.recovery),
-    links: sources.links.map(linkJson),
-    traffic: trafficJson(sources.linkCounters),
-    writes: { toLastHomeSeconds: pick(replicationLatency, 'bounds', 'counts', 'count', 'sum') },
-    repair: sources.repair,
-    hotKeys: pick(sources.hotKeys, 'keys', 'hottestPerSecond', 'coalescedReads', 'localCacheHits', 'localCacheBytes'),
+    storage: storageJson(storage, bytesMax),
+    buckets: bucketsJson(components),
+    recovery: recoveryJson(storage.recovery),
+    links: links.status().map(linkJson),
+    traffic: trafficJson(links.counters),
+    writes: { toLastHomeSeconds: pick(lifecycle.replicationLatency, 'bounds', 'counts', 'count', 'sum') },
+    repair: repairScheduler.status(),
+    hotKeys: pick(hotKeys, 'keys', 'hottestPerSecond', 'coalescedReads', 'localCacheHits', 'localCacheBytes'),
     leases: pick(leases, 'granted', 'early', 'lost', 'staleReads', 'negativeReads', 'waits', 'waitsRefused', 'waiters'),
-    clock: { offsetMs: sources.clockOffsetMs },
-    requestsInFlight: sources.requestsInFlight,
+    clock: { offsetMs: lifecycle.clockWatch.offsetMs },
+    requestsInFlight: lifecycle.inFlight,
   }
 }
 
@@ -67,11 +48,11 @@ function storageJson(storage: Storage, bytesMax: number): Json {
 }
 
 /** Only configured buckets are listed, because any client can create others without limit. */
-function bucketsJson({ storage, configured, evictor }: StatsSources): Json[] {
+function bucketsJson({ storage, buckets: { configured }, replica }: Components): Json[] {
   return [...configured.keys()].sort().map((name) => {
     const stored = storedNameOf(name, configured.get(name)?.generation ?? 0)
     const { keys, bytes } = storage.memtable.usageOf(stored)
-    const cache = evictor.of(stored)
+    const cache = replica.evictor.of(stored)
     if (!cache) return { name, keys, bytes: bytes + keys * INDEX_BYTES_PER_KEY + storage.hints.bytesOf(stored) }
     const removals = pick(cache.removals, 'evicted', 'expired', 'invalidated')
     const reads = pick(cache.reads, 'hits', 'misses')

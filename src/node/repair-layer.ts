@@ -16,9 +16,9 @@ import { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../repair/reported-clocks.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
 import { readForHint, sendHint } from './hint-writes.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -31,11 +31,11 @@ export interface RepairLayer {
 
 export function buildRepairLayer(
   options: NodeOptions,
-  lifecycle: LifecycleHooks,
+  lifecycle: NodeLifecycle,
   below: StorageLayer & ControlPlane & DataPlane,
 ): RepairLayer {
   const { clock, logger, limits, timings } = options
-  const { storage, clusterViewCache, indexes, bootstrap, replica, writes, links, membership } = below
+  const { storage, clusterViewCache, clusterView, indexes, bootstrap, replica, writes, links, membership } = below
   const budgetMs = timings.repairBudgetMs
   const repair = {
     clock,
@@ -49,7 +49,7 @@ export function buildRepairLayer(
   const rebuildTracker = new RebuildTracker({
     storage,
     bootstrap,
-    clusterView: clusterViewCache.required,
+    clusterView,
     isClockRight: below.peerClocks.mayHoldData,
     onHasAllData: (digest) => membership.hasAllData(digest),
   })
@@ -81,7 +81,7 @@ export function buildRepairLayer(
   // A marker cannot be undone and needs no report from a replica, so a majority must confirm this node's clock.
   const mayMark = (): boolean =>
     below.featureLevels.cluster >= EXPIRY_MARKERS_LEVEL &&
-    2 * (lifecycle.clockWatch.agreeing + 1) > clusterViewCache.required().ring.members.length
+    2 * (lifecycle.clockWatch.agreeing + 1) > clusterView().ring.members.length
   const hintTrimming = new HintTrimming({
     ...repair,
     reachable: (member) => below.replicas.reachable(member),
@@ -107,14 +107,9 @@ export function buildRepairLayer(
     epochMsMin: timings.epochMsMin,
   })
   const repairScheduler = new RepairScheduler({
+    ...below,
     options,
     background: lifecycle.background,
-    clusterView: clusterViewCache.required,
-    storage,
-    links,
-    bootstrap,
-    resync: below.resync,
-    hasMemoryBucket: () => below.buckets.configured.values().some(({ settings }) => settings.durability === 'memory'),
     antiEntropy,
     rebuildTracker,
     handoff,
@@ -123,10 +118,7 @@ export function buildRepairLayer(
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
     actorRetirement,
     bucketSweeper: new BucketSweeper(repair),
-    hasEviction: () => below.buckets.withEviction.size > 0,
     reclaim: (signal) => reclaim(repair, signal),
-    indexes,
-    readRepairs: below.readRepairs,
   })
 
   const knowsEviction = (member: string): boolean => below.featureLevels.of(member) >= 1

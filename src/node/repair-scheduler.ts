@@ -5,10 +5,8 @@
 // Invariant: at most one anti-entropy round runs at a time.
 
 import { MalformedBytes } from '../core/bytes.ts'
-import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
 import type { Traffic } from '../link/counters.ts'
-import type { PeerLinks } from '../link/links.ts'
 import { sleep } from '../ports/clock.ts'
 import type { AntiEntropy } from '../repair/anti-entropy.ts'
 import type { ActorRetirement } from '../repair/actor-retirement.ts'
@@ -18,23 +16,16 @@ import type { HintDelivery } from '../repair/hint-delivery.ts'
 import type { HintTrimming } from '../repair/hint-trimming.ts'
 import type { PartitionHandoff } from '../repair/partition-handoff.ts'
 import type { RebuildTracker } from '../repair/rebuild-tracker.ts'
-import type { BootstrapState } from '../replica/bootstrap-state.ts'
-import type { PartitionIndexes } from '../replica/partition-index.ts'
-import type { ResyncState } from '../replica/resync-state.ts'
 import type { Progress, RepairStatus } from '../schemas/status.ts'
-import type { Storage } from '../storage/storage.ts'
 import type { Background } from './background.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { DataPlane } from './data-plane.ts'
 import type { NodeOptions } from './options.ts'
+import type { StorageLayer } from './storage-layer.ts'
 
-export interface RepairSchedulerDeps {
+export interface RepairSchedulerDeps extends StorageLayer, ControlPlane, DataPlane {
   readonly options: NodeOptions
   readonly background: Background
-  readonly clusterView: () => ClusterView
-  readonly storage: Storage
-  readonly links: PeerLinks
-  readonly bootstrap: BootstrapState
-  readonly resync: ResyncState
-  readonly hasMemoryBucket: () => boolean
   readonly antiEntropy: AntiEntropy
   readonly rebuildTracker: RebuildTracker
   readonly handoff: HintDelivery
@@ -43,11 +34,8 @@ export interface RepairSchedulerDeps {
   readonly partitionHandoff: PartitionHandoff
   readonly actorRetirement: ActorRetirement
   readonly bucketSweeper: BucketSweeper
-  readonly hasEviction: () => boolean
   /** Frees the memory that buckets with eviction hold beyond their budgets, or for expired values. */
   readonly reclaim: (signal: AbortSignal) => Promise<void>
-  readonly indexes: PartitionIndexes
-  readonly readRepairs: () => number
 }
 
 interface PeerRounds {
@@ -73,14 +61,7 @@ const LOGGED_ERRORS_MAX = 8
  */
 const JOINING_NODES_BEATS = 4
 
-const REPAIR_FRAMES = [
-  'request.compare',
-  'request.exchange',
-  'request.tree',
-  'reply.compare',
-  'reply.exchange',
-  'reply.tree',
-]
+const REPAIR_FRAMES = ['compare', 'exchange', 'tree'].flatMap((type) => [`request.${type}`, `reply.${type}`])
 
 /** The size of all anti-entropy frames, whichever node started the sync. */
 function repairBytes(traffic: ReadonlyMap<string, Traffic>): number {
@@ -147,8 +128,8 @@ export class RepairScheduler {
 
   /** The task exists only from the first bucket with eviction on. */
   #beginReclaiming(): void {
-    const { options, background, hasEviction, reclaim } = this.#deps
-    if (this.#isReclaiming || !hasEviction()) return
+    const { options, background, buckets, reclaim } = this.#deps
+    if (this.#isReclaiming || buckets.withEviction.size === 0) return
     this.#isReclaiming = true
     background.every('eviction', options.timings.heartbeatMs, reclaim)
   }
@@ -202,8 +183,11 @@ export class RepairScheduler {
 
   /** Only buckets with `memory` durability gain from a resync before the next regular round. */
   get #isResyncDue(): boolean {
-    const { resync, links, hasMemoryBucket } = this.#deps
-    return resync.untried.some((member) => links.reachable(member)) && hasMemoryBucket()
+    const { resync, links, buckets } = this.#deps
+    return (
+      resync.untried.some((member) => links.reachable(member)) &&
+      buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+    )
   }
 
   get #areAllReachable(): boolean {

@@ -1,44 +1,23 @@
 // Builds the cluster, ring, key placement and hint status for operators from this node's own state.
 
+import { bucketDefaults } from '../cluster/cluster-view.ts'
 import { hexOf } from '../core/hash64.ts'
-import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
-import type { FeatureLevels } from '../cluster/feature-levels.ts'
-import type { Membership } from '../cluster/membership.ts'
-import type { Reachability } from '../cluster/reachability.ts'
 import { QuorateError } from '../errors.ts'
-import type { PeerLinks } from '../link/links.ts'
-import type { Clock } from '../ports/clock.ts'
-import type { BootstrapState } from '../replica/bootstrap-state.ts'
-import type { Replica } from '../replica/replica.ts'
 import type { ClusterStatus, HintStatus, KeyPlacement, MemberStatus, RingStatus } from '../schemas/status.ts'
-import type { HintStats } from '../storage/hint-store.ts'
+import type { Components } from './components.ts'
+import type { NodeOptions } from './options.ts'
 
-export function clusterStatus(deps: {
-  readonly membership: Membership
-  readonly featureLevels: FeatureLevels
-  readonly links: PeerLinks
-  readonly reachability: Reachability
-  readonly bootstrap: BootstrapState
-  readonly clock: Clock
-  readonly self: { readonly name: string; readonly version: string; readonly clientTls?: boolean }
-}): ClusterStatus {
-  const { membership, featureLevels, links, reachability, bootstrap, clock, self } = deps
+export function clusterStatus(components: Components, self: NodeOptions): ClusterStatus {
+  const { membership, featureLevels, links, reachability, bootstrap } = components
   const { table, ring } = membership
   if (!table || !ring) throw new QuorateError('cluster', 'not part of a cluster yet')
   const { transitions } = table
-  const defaults = JSON.parse(table.params.defaults) as { n?: number }
-  const ringMembers = new Map(
-    (transitions.layouts.at(-1)?.ringMembers ?? []).map((ringMember) => [ringMember.name, ringMember]),
-  )
+  const { n } = bucketDefaults(membership)
+  const ringMembers = new Set(transitions.layouts.at(-1)?.ringMembers.map(({ name }) => name))
   // Include the weights and zones of pending and queued changes, so that an operator sees a requested change at once.
-  const attributes = new Map(
-    [...transitions.next.ringMembers, ...transitions.awaitedAttributes].map((ringMember) => [
-      ringMember.name,
-      ringMember,
-    ]),
-  )
+  const attributes = [...transitions.next.ringMembers, ...transitions.awaitedAttributes]
   const statusOf = (name: string): MemberStatus['status'] => {
     if (name !== self.name && !links.reachable(name)) return 'unreachable'
     if (!ringMembers.has(name)) return 'joining'
@@ -49,7 +28,7 @@ export function clusterStatus(deps: {
   const members = table.members.map((member): MemberStatus => {
     const isSelf = member.name === self.name
     const heardAt = links.lastHeardAt(member.name)
-    const { weight, zone } = attributes.get(member.name) ?? member
+    const { weight, zone } = attributes.findLast(({ name }) => name === member.name) ?? member
     return {
       name: member.name,
       storage: member.storage,
@@ -61,8 +40,8 @@ export function clusterStatus(deps: {
       weight,
       status: statusOf(member.name),
       reachableFrom: reachability.from(member.name),
-      lastHeartbeatMs: isSelf ? 0 : heardAt === null ? null : Math.round(clock.monotonic() - heardAt),
-      ownedPartitions: ring.ownedPartitions(member.name, defaults.n ?? 3).length,
+      lastHeartbeatMs: isSelf ? 0 : heardAt === null ? null : Math.round(self.clock.monotonic() - heardAt),
+      ownedPartitions: ring.ownedPartitions(member.name, n).length,
       version: isSelf ? self.version : links.softwareOf(member.name),
       featureLevel: featureLevels.of(member.name),
     }
@@ -88,8 +67,8 @@ export function clusterStatus(deps: {
   }
 }
 
-export function ringStatus(clusterView: ClusterView, n: number): RingStatus {
-  const { ring } = clusterView
+export function ringStatus({ clusterView, membership }: Components, n = bucketDefaults(membership).n): RingStatus {
+  const { ring } = clusterView()
   const index = new Map(ring.members.map((name, i) => [name, i] as const))
   return {
     partitions: ring.partitions,
@@ -105,21 +84,15 @@ export function ringStatus(clusterView: ClusterView, n: number): RingStatus {
   }
 }
 
-export function keyPlacement(
-  clusterView: ClusterView,
-  bucket: string,
-  key: string,
-  reachable: (member: string) => boolean,
-  replica: Replica,
-): KeyPlacement {
-  const { ring, self } = clusterView
+export function keyPlacement({ clusterView, links, replica }: Components, bucket: string, key: string): KeyPlacement {
+  const { ring, self, settingsOf } = clusterView()
   const hash = keyHash(bucket, key)
   const partition = partitionOfHash(hash, ring.partitions)
-  const id = partitionId(partition, clusterView.settingsOf(bucket).settings.n)
+  const id = partitionId(partition, settingsOf(bucket).settings.n)
   const { readers: primaries } = ring.quorumsOf(id)
   const stateOf = (node: string): 'reachable' | 'unreachable' | 'filling' => {
     if (node === self) return replica.isBootstrapping(id) ? 'filling' : 'reachable'
-    return reachable(node) ? 'reachable' : 'unreachable'
+    return links.reachable(node) ? 'reachable' : 'unreachable'
   }
   return {
     hash: hexOf(hash),
@@ -132,22 +105,21 @@ export function keyPlacement(
 }
 
 export function hintStatus(
-  stats: HintStats,
-  bytesMax: number,
-  nowMs: number,
-  reachable: (member: string) => boolean,
+  { storage, links }: Pick<Components, 'storage' | 'links'>,
+  { clock, limits }: NodeOptions,
 ): HintStatus {
+  const stats = storage.hints.stats()
   return {
     hints: stats.count,
     bytes: stats.bytes,
-    bytesMax,
+    bytesMax: limits.hintBytesMax,
     targets: stats.perTarget.map(({ target, count, bytes, oldestMs }) => ({
       node: target,
       hints: count,
       bytes,
       // The store's `oldestMs` is a point in time; the API reports an age.
-      oldestMs: Math.max(0, Math.round(nowMs - oldestMs)),
-      reachable: reachable(target),
+      oldestMs: Math.max(0, Math.round(clock.now() - oldestMs)),
+      reachable: links.reachable(target),
     })),
   }
 }

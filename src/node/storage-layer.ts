@@ -3,12 +3,13 @@
 import { ClusterViewCache } from '../cluster/cluster-view.ts'
 import { identityOf, rebuildIdOf } from '../cluster/storage-identity.ts'
 import { WritesInProgress } from '../coordinator/writes-in-progress.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { BootstrapState } from '../replica/bootstrap-state.ts'
 import { PartitionIndexes } from '../replica/partition-index.ts'
 import { Replica } from '../replica/replica.ts'
 import { ResyncState } from '../replica/resync-state.ts'
 import { Storage } from '../storage/storage.ts'
-import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 
 export interface StorageLayer {
@@ -19,6 +20,8 @@ export interface StorageLayer {
   readonly recoveredLsn: number
   /** Empty until the control plane knows the cluster. */
   readonly clusterViewCache: ClusterViewCache
+  /** Throws a `cluster` error until the node has joined a cluster. */
+  readonly clusterView: () => ClusterView
   readonly indexes: PartitionIndexes
   readonly bootstrap: BootstrapState
   readonly resync: ResyncState
@@ -27,14 +30,15 @@ export interface StorageLayer {
   readonly writes: WritesInProgress
 }
 
-export async function openStorageLayer(options: NodeOptions, lifecycle: LifecycleHooks): Promise<StorageLayer> {
+export async function openStorageLayer(options: NodeOptions, lifecycle: NodeLifecycle): Promise<StorageLayer> {
   const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage } = options
   const startedAt = clock.monotonic()
   const storage = await Storage.open({ disk, clock, random, logger, processMemory, collectGarbage, ...limits })
   const recoveredLsn = storage.lastLsn
-  storage.onFailed(lifecycle.onStorageFailed)
+  storage.onFailed((error) => lifecycle.onStorageFailed(error))
   const identity = await identityOf(storage, random)
   const clusterViewCache = new ClusterViewCache(options.name)
+  const clusterView = clusterViewCache.required
   // The cluster's partition count overrides the configured one. Merkle trees are only built once it is known.
   const indexes = new PartitionIndexes(
     storage.memtable,
@@ -43,7 +47,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
   const bootstrap = new BootstrapState(storage, clusterViewCache.current)
   const resync = new ResyncState({
     storage,
-    clusterView: clusterViewCache.required,
+    clusterView,
     startedAt,
     onSynced: () => logger.info({}, 'synced with all members since the unclean shutdown'),
   })
@@ -65,15 +69,6 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     )
     await replica.rebuildAfterCorruption(rebuildIdOf(identity))
   }
-  return {
-    storage,
-    identity,
-    recoveredLsn,
-    clusterViewCache,
-    indexes,
-    bootstrap,
-    resync,
-    replica,
-    writes: new WritesInProgress(),
-  }
+  const writes = new WritesInProgress()
+  return { storage, identity, recoveredLsn, clusterViewCache, clusterView, indexes, bootstrap, resync, replica, writes }
 }

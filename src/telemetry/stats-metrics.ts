@@ -53,12 +53,12 @@ const RELEASED_CLOSE_REASONS: readonly string[] = [
 
 /** Skips fields that are absent, such as those of the disk on a node that runs in memory. */
 export function addStatsMetrics(set: MetricSet, stats: Fields): void {
-  for (const { name, type, field, fieldUnit, deprecatedName, help } of STATS_METRICS) {
+  for (const { name, type, field, deprecatedName, help } of STATS_METRICS) {
     const value = field.split('.').reduce<unknown>((inner, key) => fieldsOf(inner)[key], stats)
     if (type === 'histogram') {
       if (isLatencyHistogram(value)) set.histogram(name, help, [{ labels: {}, histogram: value }])
     } else if (typeof value === 'number' || typeof value === 'boolean') {
-      set[type](name, help, fieldUnit === 'ms' ? Number(value) / 1000 : Number(value))
+      set[type](name, help, /Ms(?![a-z])/.test(field) ? Number(value) / 1000 : Number(value))
       if (deprecatedName !== undefined) addDeprecated(set, deprecatedName, name, Number(value))
     }
   }

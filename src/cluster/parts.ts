@@ -1,0 +1,27 @@
+// The components of this module that call each other through link hooks, request handlers and membership changes.
+
+import type { FailureDetector } from '../core/membership/failure-detector.ts'
+import type { PeerLinks } from '../link/links.ts'
+import type { BucketRegistry } from './bucket-registry.ts'
+import type { DiskWatermarks } from './disk-watermarks.ts'
+import type { FeatureLevels } from './feature-levels.ts'
+import type { Gossip } from './gossip.ts'
+import type { LostCluster } from './lost-cluster.ts'
+import type { Membership } from './membership.ts'
+import type { PeerClocks } from './peer-clocks.ts'
+import type { PushPullSync } from './push-pull-sync.ts'
+import type { Reachability } from './reachability.ts'
+
+export interface ClusterParts {
+  readonly links: PeerLinks
+  readonly peerClocks: PeerClocks
+  readonly detector: FailureDetector
+  readonly reachability: Reachability
+  readonly diskWatermarks: DiskWatermarks
+  readonly featureLevels: FeatureLevels
+  readonly lostCluster: LostCluster
+  readonly membership: Membership
+  readonly buckets: BucketRegistry
+  readonly pushPull: PushPullSync
+  readonly gossip: Gossip
+}
