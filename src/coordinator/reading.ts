@@ -214,7 +214,10 @@ function readRoundOf(
     sloppy: plan.sloppy,
     overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
     askAll:
-      again || (head ? plan.primaries.every((one) => one === plan.self || head.hasAsked(one)) : asksAll(deps, plan)),
+      again ||
+      (head
+        ? plan.primaries.filter((one) => one === plan.self || head.hasAsked(one)).length > plan.r
+        : asksAll(deps, plan)),
     mustInclude,
     trace: plan.options.trace ?? null,
     isLive: (keyState) => shows(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
