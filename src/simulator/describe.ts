@@ -15,6 +15,7 @@ import type {
   Receipt,
   TouchOutcome,
 } from '../coordinator/operations.ts'
+import { claimOf } from './values.ts'
 
 /** The prefix of replay commands. */
 export const SIMULATE = 'npm run simulate --'
@@ -29,6 +30,7 @@ export function describeOptions(options: PutOptions | GetOptions | DeleteOptions
   if ('precondition' in options && options.precondition) words.push(`if ${options.precondition.type}`)
   if ('idempotencyKey' in options && options.idempotencyKey !== undefined) words.push('idempotent')
   if ('ttlMs' in options && options.ttlMs !== undefined) words.push(`for ${options.ttlMs} ms`)
+  if (options.ignoresContext) words.push('as an item')
   if (options.r !== undefined) words.push(`r=${options.r}`)
   if (options.w !== undefined) words.push(`w=${options.w}`)
   if (options.sloppy !== undefined) words.push(options.sloppy ? 'sloppy' : 'not sloppy')
@@ -72,7 +74,7 @@ export function describeVersion(version: Version): string {
   const { dot, content, expiresAtMs, touch } = version
   if (isExpiryMarker(version)) return `expiry marker (${describeDot(dot)})`
   if (content === null) return `tombstone (${describeDot(dot)})`
-  const write = content.meta.find(([name]) => name === 'write')?.[1] ?? '?'
+  const write = content.meta.find(([name]) => name === 'write')?.[1] ?? claimOf(content.bytes)?.writeId ?? '?'
   return `${write}${touch ? ' touched' : ''} (${describeDot(dot)}, ${content.bytes.length} bytes${expiresAtMs === null ? '' : `, until ${expiresAtMs}`})`
 }
 

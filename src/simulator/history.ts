@@ -39,6 +39,8 @@ export class WriteRecord {
   isTouched = false
   /** Whether a lease holder made the write. */
   isFill = false
+  /** Whether the value's metadata names the write. The items of a call have no metadata. */
+  hasMeta = true
   /** The context that the client supplied, or null if the coordinator had to read one. */
   readonly context: DotSet | null
   /** Whether the write has an idempotency key. Each of its attempts then has its own dot. */

@@ -15,9 +15,10 @@ import { SeededRandom } from './seeded-random.ts'
 
 /**
  * How a client uses contexts. A `session` client sends the union of all contexts it has received, on reads too, and
- * mostly uses its own key.
+ * mostly uses its own key. A `pipeline` client sends requests on several keys at once, and ignores contexts in `lww`
+ * buckets, as a Redis client does.
  */
-export type ContextStrategy = 'session' | 'careful' | 'blind' | 'stale' | 'latest'
+export type ContextStrategy = 'session' | 'careful' | 'blind' | 'stale' | 'latest' | 'pipeline'
 
 export interface PlannedBucket {
   readonly name: string
@@ -176,7 +177,10 @@ export interface SeedPlan {
   readonly files: Pick<NodeLimits, 'segmentBytesMax' | 'checkpointBytesMin'>
   /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
-  /** Plain requests are the items of calls, and even a single read or write travels to a replica as a batch. */
+  /**
+   * Requests that start together share a batch, few ask for an explanation, which would skip the opening, and even a
+   * single read or write travels to a replica as a batch.
+   */
   readonly pipelined: boolean
   /**
    * A negative value retires actors even when there are few. At 1000 none is ever retired, as in a newly formed
@@ -200,6 +204,7 @@ export function planOf(seed: number): SeedPlan {
   // Membership changes need anti-entropy, which streams the data to new primaries.
   const areStable = !repairOptions.antiEntropy || !random.fork('members').chance(0.35)
   const hasFallbacks = buckets.some(({ settings }) => settings.sloppy && settings.n < nodes)
+  const pipelined = random.fork('pipelined').chance(0.35)
   const faults = [
     ...faultsOf(random, { destructive, memory, repairOptions, lossesMax }),
     ...(areStable ? [] : MEMBER_KINDS),
@@ -223,6 +228,7 @@ export function planOf(seed: number): SeedPlan {
       ...Array.from({ length: random.integer(3, 6) }, () =>
         random.pick<ContextStrategy>(['session', 'careful', 'careful', 'blind', 'stale', 'latest']),
       ),
+      ...(pipelined ? (['pipeline'] as const) : []),
     ],
     skew: random.pick([0.5, 1, 1.5]),
     faults,
@@ -239,7 +245,7 @@ export function planOf(seed: number): SeedPlan {
     ownLevels: random.chance(0.7),
     sloppyAllowed,
     partBytes: random.fork('parts').pick([1 << 10, 64 << 10]),
-    pipelined: random.fork('pipelined').chance(0.35),
+    pipelined,
     endedActorsMax: random.fork('lives').pick([-1000, -1000, 0, 1000]),
     valueBytesMax: random.pick([60, 300, 3000]),
     ...constantsOf(random.fork('constants')),

@@ -1,6 +1,7 @@
 // Tests that faults have their intended effect, and that the report shows kinds that never occurred.
 
 import { expect, test } from 'vitest'
+import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../src/node/options.ts'
 import { DiskFaultKinds } from '../../src/simulator/faults/disk-faults.ts'
 import { FaultContext } from '../../src/simulator/faults/fault-context.ts'
@@ -49,3 +50,18 @@ test(
     expect(new Report([result, result]).text).toMatch(/^ +wipe +0$/m)
   },
 )
+
+test('the keys of one call meet different faults', { timeout: 60_000 }, async () => {
+  const settings = { ...DEFAULT_BUCKET, conflict: 'lww', w: 'all', sloppy: false } as const
+  const plan = {
+    ...planOf(1),
+    buckets: [{ name: 'b', settings, keys: [] }],
+    ...({ nodes: 6, memory: false, pipelined: true, strategies: ['pipeline', 'pipeline', 'pipeline'] } as const),
+    ...({ faults: ['isolate'], meanFaultIntervalMs: 700, meanFaultDurationMs: 700, meanThinkMs: 120 } as const),
+  }
+  const { violations, operations } = await runSeed(1, { plan, activeUntilMs: 20_000 })
+  expect(violations).toEqual([])
+  for (const method of ['get', 'put'])
+    for (const summary of ['all succeed', 'some fail'])
+      expect(Object.keys(operations)).toContain(`${method} of several keys: ${summary}`)
+})

@@ -35,11 +35,14 @@ describe('seeds', () => {
   )
 
   test(`1..${COUNT} of the atomic workload are linearizable`, { timeout: 10_000 * COUNT }, async () => {
+    const kinds: string[] = []
     for (const seed of SEEDS) {
-      const { violations, operationCount } = await runAtomicSeed(seed)
+      const { violations, operationCount, operations } = await runAtomicSeed(seed)
       expect(violations, `npm run simulate -- --atomic --seed ${seed} --trace`).toEqual([])
       expect(operationCount).toBeGreaterThanOrEqual(20)
+      kinds.push(...Object.keys(operations))
     }
+    expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))
   })
 
   test(

@@ -12,6 +12,7 @@ import type {
 } from '../../coordinator/operations.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Answer, Call, Condition, Expiry, Operation } from '../checkers/linearizability.ts'
+import { Pipeline } from '../clients/pipelined.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { tally, type World } from '../world.ts'
@@ -30,7 +31,9 @@ export interface AtomicKey {
 export interface Plain {
   readonly op: Call['op']
   readonly timeoutMs: number
-  readonly ttlMs?: number
+  readonly ttlMs?: number | null
+  /** Lets the operation become an item of a call. */
+  readonly ignoresContext?: true
 }
 
 type Outcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | IncrementOutcome
@@ -59,11 +62,13 @@ export class AtomicClient {
   readonly #world: World
   readonly #name: string
   readonly #random: SeededRandom
+  readonly #pipeline: Pipeline
   #count = 0
 
   constructor(world: World, name: string) {
     this.#world = world
     this.#name = name
+    this.#pipeline = new Pipeline(world)
     this.#random = world.cluster.random.fork(`atomic client ${name}`)
   }
 
@@ -82,7 +87,8 @@ export class AtomicClient {
     const ttlMs = plain ? (plain.ttlMs ?? null) : random.pick(TTLS_MS)
     const amount = random.integer(1, 2 ** 31)
     const { condition, precondition } = plain || op === 'get' ? ALWAYS : this.#conditionOn(key)
-    const idempotencyKey = key.remembers && op !== 'get' && random.chance(0.6) ? `${this.#name}-${this.#count++}` : null
+    const mayRetry = key.remembers && op !== 'get' && !plain?.ignoresContext
+    const idempotencyKey = mayRetry && random.chance(0.6) ? `${this.#name}-${this.#count++}` : null
     const start = cluster.time.now
     let answer: Answer | 'unknown' | 'not-applied' = 'not-applied'
     for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
@@ -92,9 +98,11 @@ export class AtomicClient {
       const options = {
         ...{ bucket: ATOMIC_BUCKET, key: key.name, timeoutMs, ttlMs },
         ...(precondition && { precondition }),
+        ...(plain?.ignoresContext && { ignoresContext: true }),
         ...(idempotencyKey !== null && { idempotencyKey, retryAgeMs: Math.ceil(cluster.time.now - start) }),
       }
-      const outcome = await this.#within(timeoutMs + LATE_MS, send(host.node.coordinator, op, options, amount))
+      const sent = send(this.#pipeline.to(host.node.coordinator), op, options, amount)
+      const outcome = await this.#within(timeoutMs + LATE_MS, sent)
       const found = outcome === null ? 'unknown' : this.#answerOf(outcome, key, amount)
       tally(operations, `atomic ${op} ${typeof found === 'string' ? found : outcome?.type}`)
       trace(
@@ -117,6 +125,16 @@ export class AtomicClient {
               : { op }
     key.operations.push({ call, start, end, answer: answer === 'unknown' ? null : answer })
     return answer !== 'unknown'
+  }
+
+  /** Sends GETs and PUTs of several keys through one node at once, as a Redis client does. */
+  async pipeline(keys: readonly AtomicKey[], writeRate: number): Promise<void> {
+    const random = this.#random
+    const through = random.shuffle(this.#world.cluster.serving).slice(0, 1)
+    const shared = { timeoutMs: random.pick(TIMEOUTS_MS), ignoresContext: true } as const
+    const plainOf = (): Plain =>
+      random.chance(writeRate) ? { ...shared, op: 'put', ttlMs: random.pick(TTLS_MS) } : { ...shared, op: 'get' }
+    await Promise.all(keys.map((key) => this.operate(key, () => through, plainOf())))
   }
 
   #conditionOn({ seen }: AtomicKey): Conditional {
@@ -151,7 +169,7 @@ export class AtomicClient {
     if (guarantee !== 'linearizable' || replied < Math.min(required, 1))
       this.#world.violations.add('G19', `a ${outcome.type} has the receipt ${JSON.stringify(outcome.receipt)}`)
     const value = outcome.type === 'stored' ? amount : answer.value
-    if (value !== undefined && 'etag' in outcome && outcome.etag !== null) key.seen = { etag: outcome.etag, value }
+    if (value !== undefined && 'etag' in outcome && outcome.etag) key.seen = { etag: outcome.etag, value }
     return outcome.revision === undefined ? answer : { ...answer, revision: outcome.revision }
   }
 }

@@ -1,5 +1,6 @@
-// Runs one atomic seed: a few clients contend for two keys while the ordinary faults come and go. Afterwards every key is
-// read and deleted through the recovered cluster, its history must be linearizable, and its memory must come back.
+// Runs one atomic seed: a few clients contend for two keys while the ordinary faults come and go. In some seeds, one more
+// sends pipelines on these and further keys. Afterwards every key is read and deleted through the recovered cluster, its
+// history must be linearizable, and its memory must come back.
 
 import { whyNotLinearizable } from '../checkers/linearizability.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
@@ -13,6 +14,7 @@ import { Generations } from './generations.ts'
 import { ATOMIC_BUCKET, atomicPlanOf } from './plan.ts'
 
 const CLIENTS = 5
+const CONTENDED_KEYS = 2
 const ACTIVE_MS = 2500
 const AMBUSH_PAUSE_MS = 600
 /** Faults that have not ended by then are cleared. */
@@ -37,7 +39,7 @@ class Workload {
   operationCount = 0
   #generations: Generations | null = null
   readonly #keys = new Map<string, AtomicKey>()
-  /** The keys in use. Only the second gets idempotency keys. */
+  /** The keys in use, the contended ones first. Only the second gets idempotency keys. */
   readonly #current = [this.#named('a', false), this.#named('b', true)]
 
   async work({ world, faults }: Stage): Promise<void> {
@@ -47,6 +49,7 @@ class Workload {
     const clients = Array.from({ length: CLIENTS }, (_, i) =>
       this.#runClient(world, new AtomicClient(world, `client-${i}`), isOver),
     )
+    if (world.plan.pipelined) clients.push(this.#runPipelines(world, isOver))
     const client = new AtomicClient(world, 'ambusher')
     const ambush = async (): Promise<void> => {
       const ambushes = new Ambushes(world, faults, client)
@@ -68,7 +71,7 @@ class Workload {
       const { hot, sides } = world.load ?? {}
       this.operationCount++
       if (hot === undefined || sides === undefined) {
-        await client.operate(this.#keyAt(random.integer(0, this.#current.length)), () => cluster.serving)
+        await client.operate(this.#keyAt(random.integer(0, CONTENDED_KEYS)), () => cluster.serving)
         continue
       }
       // The network is split between nodes that disagree on this key's primary replicas.
@@ -76,6 +79,19 @@ class Workload {
       const on = (side: readonly string[]) => (): readonly Host[] =>
         cluster.serving.filter(({ name }) => side.includes(name))
       await Promise.all(sides.map((side) => client.operate(key, on(side), { op: 'increment', timeoutMs: 1000 })))
+    }
+  }
+
+  async #runPipelines(world: World, isOver: () => boolean): Promise<void> {
+    const client = new AtomicClient(world, 'pipelining')
+    const { random } = client
+    for (const name of ['c', 'd', 'e']) this.#current.push(this.#named(name, false))
+    while (!isOver()) {
+      await wait(world.cluster.time, random.exponential(2 * world.plan.meanThinkMs))
+      const places = random.shuffle([...this.#current.keys()]).slice(random.integer(0, 3))
+      const keys = places.map((place) => this.#keyAt(place))
+      await client.pipeline(keys, random.pick([0.5, 1]))
+      await client.pipeline(keys, 0)
     }
   }
 

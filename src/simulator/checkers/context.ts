@@ -34,7 +34,7 @@ export function checkContextReached(world: World, read: ObservedRead): void {
  */
 export function checkShownContext(world: World, read: ObservedRead): void {
   const { key, outcome, startedAt, endedAt } = read
-  if (!world.disksTrusted || key.suspended || key.suspendedAt >= startedAt) return
+  if (!world.disksTrusted || key.suspended || key.suspendedAt >= startedAt || isContextLeftOut(read)) return
   const versions = outcome.type === 'found' ? outcome.versions : []
   const seen = key.seenBy(outcome.context)
   const what = `a read of ${key.name} through ${read.host}`
@@ -49,6 +49,11 @@ export function checkShownContext(world: World, read: ObservedRead): void {
   const sent = DotSet.of(...key.writes.flatMap(({ dots }) => dots))
   for (const write of missingBeside(sent))
     world.violations.add('G2', `${what} names ${describe(write)} in its context, and does not show it`)
+}
+
+/** A caller that ignores contexts may get an empty one. */
+function isContextLeftOut({ options, outcome }: ObservedRead | ObservedWrite): boolean {
+  return options.ignoresContext === true && outcome.context?.seen.isEmpty === true
 }
 
 /** Checks the key state that a coordinator sends to the replicas for a write with an explicit context. */
@@ -72,7 +77,7 @@ export function checkSent(world: World, key: KeyHistory, write: WriteRecord, key
  */
 export function checkAnsweredContext(world: World, observed: ObservedWrite): void {
   const { key, write, outcome } = observed
-  if (!write || !outcome.context || !outcome.version || !world.disksTrusted) return
+  if (!write || !outcome.context || !outcome.version || !world.disksTrusted || isContextLeftOut(observed)) return
   if (!outcome.context.seen.has(outcome.version)) {
     world.violations.add('G8', `the answer to ${describe(write)} has a context without ${formatDot(outcome.version)}`)
   }

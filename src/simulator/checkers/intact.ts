@@ -23,11 +23,9 @@ export function checkIntact(world: World, key: KeyHistory, version: Version, whe
   if (write.fate === 'void') {
     world.violations.add('G10', `${where} of ${key.name} gives ${write.id} (${dot}), which was answered as not applied`)
   }
-  if (
-    version.content.contentType !== 'text/plain' ||
-    version.content.meta.length !== 1 ||
-    version.content.meta[0]?.[1] !== claim.writeId
-  ) {
+  const { contentType, meta } = version.content
+  const isMetaIntact = write.hasMeta ? meta.length === 1 && meta[0]?.[1] === claim.writeId : meta.length === 0
+  if (contentType !== 'text/plain' || !isMetaIntact) {
     world.violations.add('G13', `${where} of ${key.name} gives ${dot} with the wrong content type or metadata`)
   }
 }

@@ -1,6 +1,6 @@
-// The workload: clients that put, get, delete, touch, fill leases, retry and list, one operation at a time, each with its own
-// context strategy. Every operation draws from its own random stream, so the shrinker can remove one without changing the
-// others.
+// The workload: clients that put, get, delete, touch, fill leases, retry, list and send pipelines, one operation at a time,
+// each with its own context strategy. Every operation draws from its own random stream, so the shrinker can remove one
+// without changing the others.
 
 import type { Content } from '../../core/causality/version.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -45,8 +45,9 @@ export class Client {
     this.#preferredCoordinator = this.#random.pick(world.cluster.hosts)
   }
 
+  /** Pipelines come on top of the other clients' work, so that they make no other operation rarer. */
   get operations(): number {
-    return this.#requests.count - this.#crowdReads
+    return this.#strategy === 'pipeline' ? 0 : this.#requests.count - this.#crowdReads
   }
 
   async run(until: () => boolean): Promise<void> {
@@ -79,6 +80,7 @@ export class Client {
   }
 
   async #one(): Promise<void> {
+    if (this.#strategy === 'pipeline') return this.#pipeline()
     const choice = this.#random.next()
     const { bucket, key } = this.#choose()
     if (this.#world.load?.isReading) return this.#get(bucket, key)
@@ -179,7 +181,7 @@ export class Client {
     return this.#random.chance(chance) ? this.#random.integer(150, 4000) : undefined
   }
 
-  #newPut(key: KeyHistory, given: Partial<PutOptions>): PutRequest {
+  #newPut(key: KeyHistory, given: Partial<PutOptions>, shared?: KeyOptions): PutRequest {
     const { cluster, plan } = this.#world
     const id = `${this.name}-${++this.#sequence}`
     const context = given.context === 'latest' || given.precondition ? null : given.context
@@ -192,13 +194,14 @@ export class Client {
       hasToken: given.idempotencyKey !== undefined,
     })
     write.isFill = given.lease !== undefined
+    write.hasMeta = !shared?.ignoresContext
     key.note(write)
     const { valueBytes } = this.#world.load ?? {}
     const isHuge = valueBytes !== undefined && this.#random.chance(HUGE_RATE)
     const claim = { bucket: key.bucket, key: key.key, writeId: id }
     const bytes = valueFor(claim, this.#random.integer(0, isHuge ? valueBytes : plan.valueBytesMax))
-    const content: Content = { contentType: 'text/plain', meta: [['write', id]], bytes }
-    return { key, write, options: { ...this.#options(key), ...given, content } }
+    const content: Content = { contentType: 'text/plain', meta: write.hasMeta ? [['write', id]] : [], bytes }
+    return { key, write, options: { ...(shared ?? this.#options(key)), key: key.key, ...given, content } }
   }
 
   async #send(request: PutRequest, through: Host | null = this.#coordinator()): Promise<void> {
@@ -245,6 +248,49 @@ export class Client {
     const reads = Array.from({ length: r === 1 ? 20 : 10 }, () => read(random.exponential(8)))
     tally(this.#world.operations, 'crowd of reads')
     await Promise.all([...reads, write()])
+  }
+
+  /**
+   * Requests on several keys in one batch. The keys have different replicas, so they meet different faults. They are then
+   * read through other nodes, whose own replicas may be behind.
+   */
+  async #pipeline(): Promise<void> {
+    const { cluster, history, plan } = this.#world
+    const random = this.#random
+    const ofItems = plan.buckets.filter(({ settings }) => settings.conflict === 'lww')
+    const bucket = random.pick(ofItems.length > 0 && random.chance(0.6) ? ofItems : plan.buckets)
+    // The names differ between seeds, and so do their replicas.
+    const own = Array.from({ length: PIPELINED_KEYS }, (_, at) => `p${plan.seed}-${at}`)
+    const names = random.shuffle([...bucket.keys, ...own]).slice(0, random.integer(2, 7))
+    const keys = names.map((name) => history.of(bucket.name, name))
+    const ignoresContext = bucket.settings.conflict === 'lww'
+    const send = async (key: KeyHistory, shared: KeyOptions, host: Host, writeRate: number): Promise<unknown> => {
+      const options = { ...shared, key: key.key }
+      if (key.quiet) return
+      // Frequent writes to the other clients' keys would overwrite the evidence of their faults.
+      if (!random.chance(own.includes(key.key) ? writeRate : writeRate / 8))
+        return this.#requests.get(key, options, host)
+      if (random.chance(0.1)) return this.#requests.delete(key, options, host)
+      const context = ignoresContext ? null : this.#memory.contextOf(key)
+      const ttlMs = this.#lifetimeMs(0.2)
+      const given = { ...(context && { context }), ...(ttlMs !== undefined && { ttlMs }) }
+      return this.#requests.put(this.#newPut(key, given, shared), host)
+    }
+    // With long timeouts, the client would spend most of a fault waiting for one pipeline.
+    const timeoutMs = random.pick([120, 120, 120, 400, 1000])
+    const sendAll = (host: Host, writeRate: number): Promise<unknown> => {
+      // One faulty node then fails exactly the keys that it is a primary for.
+      const needsAll = random.chance(0.25) && ({ r: 'all', w: 'all', sloppy: false } as const)
+      const shared = { ...this.#options(keys[0] as KeyHistory), ...needsAll, timeoutMs }
+      return Promise.all(
+        keys.map((key) => send(key, ignoresContext ? { ...shared, ignoresContext } : shared, host, writeRate)),
+      )
+    }
+    const [writer] = random.shuffle(cluster.serving)
+    if (writer) await sendAll(writer, this.#world.load?.isReading ? 0 : random.pick([0.5, 1, 1]))
+    const readers = random.shuffle(cluster.serving.filter((host) => host !== writer)).slice(0, 3)
+    await Promise.all(readers.map((host) => sendAll(host, 0)))
+    await wait(cluster.time, random.exponential(plan.meanThinkMs))
   }
 
   async #delete(bucket: PlannedBucket, name: string): Promise<void> {
@@ -386,13 +432,15 @@ export class Client {
       bucket: key.bucket,
       key: key.key,
       timeoutMs: this.#random.pick([120, 400, 1000, 2500]),
-      explain: this.#random.chance(0.7),
+      explain: this.#random.chance(plan.pipelined ? 0.1 : 0.7),
       ...(own && { r: level(1), w: level(leastW) }),
       ...(own && this.#random.chance(0.5) && { sloppy: sloppyAllowed && this.#random.chance(0.5) }),
     }
   }
 }
 
+/** The number of keys in each bucket that only pipelines use. */
+const PIPELINED_KEYS = 6
 const HUGE_RATE = 0.3
 const WATCHED_RATE = 0.15
 const WITNESS_RATE = 0.15

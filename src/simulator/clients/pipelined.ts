@@ -1,35 +1,71 @@
-// Sends a plain request the way the Redis front end sends a pipeline: as an item of a call, which begins with an opening
-// (`coordinator/opening.ts`). An opening explains nothing, so the checkers judge its outcome without the replicas' answers.
+// Hands a client's requests to a coordinator the way the front ends do. Requests that start together form one batch per
+// bucket, and in it the GETs and PUTs that ignore contexts become the items of one call, as in a Redis pipeline. Each
+// request keeps its own outcome, so the checkers judge it like any other.
 
-import type { Call, Coordinator, OutcomeOf } from '../../coordinator/calls.ts'
-import type { Item } from '../../core/receiver.ts'
-import type { GetOptions, GetOutcome, PutOptions, PutOutcome } from '../../coordinator/operations.ts'
+import { type Call, type Coordinator, coordinatorOf, type Method, type OutcomeOf } from '../../coordinator/calls.ts'
+import type { PutOptions } from '../../coordinator/operations.ts'
+import { tally, type World } from '../world.ts'
 
-/** These have other replicas than the key that is read, so the keys of one call meet different faults. */
-const NEVER_WRITTEN: readonly Item[] = [{ key: 'never written' }, { key: 'nor this' }]
+type Outcome = OutcomeOf<Method>
 
-export function getPipelined(coordinator: Coordinator, options: GetOptions): Promise<GetOutcome> {
-  if (options.context) return coordinator.get(options)
-  return lastOf(coordinator, 'get', { ...options, explain: false }, [...NEVER_WRITTEN, options])
-}
+const SUCCESSES: ReadonlySet<Outcome['type']> = new Set(['found', 'not-found', 'stored'])
 
-export function putPipelined(coordinator: Coordinator, options: PutOptions): Promise<PutOutcome> {
-  const { context, precondition, idempotencyKey, lease, returnRepresentation } = options
-  if (context === 'latest' || (precondition ?? idempotencyKey ?? lease ?? returnRepresentation))
-    return coordinator.put(options)
-  return lastOf(coordinator, 'put', { ...options, explain: false }, [options])
-}
+export class Pipeline {
+  readonly #world: World
+  #waiting: { readonly coordinator: Coordinator; readonly call: Call }[] = []
 
-function lastOf<M extends 'get' | 'put'>(
-  coordinator: Coordinator,
-  method: M,
-  options: Call<M>['options'],
-  items: readonly Item[],
-): Promise<OutcomeOf<M>> {
-  return new Promise((resolveLast, reject) => {
-    const resolve = (outcome: OutcomeOf<M>, at?: number): void => {
-      if (at === items.length - 1) resolveLast(outcome)
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  /** Joining takes no simulated time. In a seed that is not `pipelined`, every request is a batch of its own. */
+  to(coordinator: Coordinator): Coordinator {
+    if (!this.#world.plan.pipelined) return coordinator
+    return coordinatorOf((calls) => {
+      if (this.#waiting.length === 0) void Promise.resolve().then(() => this.#flush())
+      for (const call of calls) this.#waiting.push({ coordinator, call })
+    })
+  }
+
+  #flush(): void {
+    for (const [coordinator, waiting] of Map.groupBy(this.#waiting.splice(0), (one) => one.coordinator)) {
+      const calls = waiting.map(({ call }) => call)
+      for (const batch of Map.groupBy(calls, ({ options }) => options.bucket).values()) {
+        const groups = Map.groupBy(batch, (call) => sharedBy(call) ?? call)
+        coordinator.run([...groups].map(([shared, group]) => (typeof shared === 'string' ? this.#join(group) : shared)))
+      }
     }
-    coordinator.run([{ method, options, items, resolve, reject }])
-  })
+  }
+
+  #join(calls: readonly Call[]): Call {
+    const { operations, violations } = this.#world
+    const { method, options } = calls[0] as Call
+    const items = calls.map((call) => {
+      const { key, content, ttlMs } = call.options as PutOptions
+      return { key, content, ttlMs }
+    })
+    const outcomes = new Map<number, Outcome>()
+    const resolve = (outcome: Outcome, at: number = 0): void => {
+      if (outcomes.has(at)) return violations.add('crash', `item ${at} of a ${method} in ${options.bucket} ends twice`)
+      outcomes.set(at, outcome)
+      if (calls.length > 1 && outcomes.size === calls.length)
+        tally(operations, `${method} of several keys: ${summaryOf([...outcomes.values()])}`)
+      calls[at]?.resolve(outcome)
+    }
+    return { method, options, items, resolve, reject: (error, at = 0) => calls[at]?.reject(error) }
+  }
+}
+
+/** What must be equal among the items of one call. Null if the request cannot be an item. */
+function sharedBy({ method, options }: Call): string | null {
+  if ((method !== 'get' && method !== 'put') || !('ignoresContext' in options)) return null
+  return JSON.stringify({ method, ...options, key: null, content: null, ttlMs: null })
+}
+
+/** Tells whether the keys of one call met different faults. */
+function summaryOf(outcomes: readonly Outcome[]): string {
+  const successes = outcomes.filter(({ type }) => SUCCESSES.has(type))
+  if (successes.length < outcomes.length) return successes.length === 0 ? 'all fail' : 'some fail'
+  const guarantees = new Set(successes.map((outcome) => 'receipt' in outcome && outcome.receipt.guarantee))
+  return guarantees.size === 1 ? 'all succeed' : 'guarantees differ'
 }

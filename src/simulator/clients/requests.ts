@@ -29,7 +29,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { TouchRecord } from '../touch-record.ts'
 import { tally, type World } from '../world.ts'
 import type { Memory } from './memory.ts'
-import { getPipelined, putPipelined } from './pipelined.ts'
+import { Pipeline } from './pipelined.ts'
 
 /** A PUT, which may be sent more than once. */
 export interface PutRequest {
@@ -55,6 +55,7 @@ export class Requests {
   readonly #world: World
   readonly #observation: Observation
   readonly #memory: Memory
+  readonly #pipeline: Pipeline
   /** The number of requests sent. */
   count = 0
 
@@ -63,13 +64,12 @@ export class Requests {
     this.#world = world
     this.#observation = observation
     this.#memory = memory
+    this.#pipeline = new Pipeline(world)
   }
 
   put(request: PutRequest, host: Host): Promise<void> {
     const { key, write, options } = request
-    const { plan } = this.#world
-    const start = (coordinator: Coordinator): Promise<Stored | Failure> =>
-      plan.pipelined ? putPipelined(coordinator, options) : coordinator.put(options)
+    const start = (coordinator: Coordinator): Promise<Stored | Failure> => coordinator.put(options)
     // Earlier attempts were reported as not applied, but this one may be applied.
     if (write.fate === 'void') write.fate = 'pending'
     return this.#send({ kind: 'put', key, write, options }, host, start, (observed, outcome) => {
@@ -80,9 +80,7 @@ export class Requests {
 
   /** Returns null if the read failed. */
   async get(key: KeyHistory, options: GetOptions, host: Host): Promise<Found | NotFound | null> {
-    const { plan } = this.#world
-    const start = (coordinator: Coordinator): Promise<Found | NotFound | Failure> =>
-      plan.pipelined ? getPipelined(coordinator, options) : coordinator.get(options)
+    const start = (coordinator: Coordinator): Promise<Found | NotFound | Failure> => coordinator.get(options)
     let answer: Found | NotFound | null = null
     await this.#send({ kind: 'get', key, write: null, options }, host, start, (observed, outcome) => {
       answer = outcome
@@ -247,7 +245,7 @@ export class Requests {
         resolve(null)
       }
       cluster.time.after(20, check)
-      start(node.coordinator)
+      start(this.#pipeline.to(node.coordinator))
         .finally(() => {
           isOver = true
         })

@@ -95,6 +95,18 @@ describe('the context that a read returns', () => {
     expect(runChecker(scene, {})).toEqual([])
   })
 
+  test('may be empty if the caller ignores contexts, but not incomplete', async () => {
+    const scene = await Scene.open()
+    const [a, b] = [scene.write('a'), scene.write('b')]
+    const check = (seen: DotSet): readonly string[] => {
+      const read = readOf(scene, { guarantee: 'eventual', shows: [a, b], seen })
+      checkShownContext(scene.world, { ...read, options: { ...read.options, ignoresContext: true } })
+      return scene.guarantees
+    }
+    expect(check(DotSet.empty())).toEqual([])
+    expect(check(seenOf(a))).toEqual(['G6'])
+  })
+
   test('G6: it does not cover a returned version', async () => {
     const scene = await Scene.open()
     const [a, b] = [scene.write('a'), scene.write('b')]
