@@ -59,10 +59,10 @@ export class Touching {
     if (refusal) return refusal
     const { clock } = this.#deps
     const mustInclude = options.context?.seen ?? null
-    const question = (plan: Plan): Plan => baseReadPlan(withLatestVersion(plan), clock.monotonic())
     /** The failure of an earlier round whose touch some replica may hold. */
     let partial: Failure | null = null
     for (let round = 1, current = first; ; round++) {
+      const question = (plan: Plan): Plan => baseReadPlan(withLatestVersion(plan, round), clock.monotonic())
       const read = await readUnderCurrentSettings(this.#deps, this.#reach, current, question, mustInclude, explanation)
       const { plan, found } = read
       if (found.type !== 'read') return partial ?? found
@@ -72,7 +72,7 @@ export class Touching {
       const versions = shown(found)
       const [held] = versions
       if (held === undefined || preconditionFails(options.precondition, versions, found.keyState.versions)) {
-        const outcome = await this.#untouched(withLatestVersion(plan), found, options)
+        const outcome = await this.#untouched(withLatestVersion(plan, round), found, options)
         // After a strict read, whatever ended or replaced the value is on a quorum and beats the partial touch.
         return outcome.receipt.guarantee === 'strict' ? outcome : (partial ?? outcome)
       }
@@ -139,9 +139,10 @@ const NOT_LIVE = 'refused:not-live'
 
 /**
  * Raises R towards a quorum that overlaps the bucket's writes, since a touch of an outdated version has no effect. It
- * stays within W, which the touch has to reach anyway.
+ * stays within W, which the touch has to reach anyway. In a bucket with eviction, a replica that refused may evict the
+ * value again as it arrives, so later rounds read W replicas, and find the miss.
  */
-function withLatestVersion(plan: Plan): Plan {
-  const r = Math.min(plan.w, plan.n - plan.bucketW + 1)
+function withLatestVersion(plan: Plan, round: number): Plan {
+  const r = round > 1 && plan.settings.eviction ? plan.w : Math.min(plan.w, plan.n - plan.bucketW + 1)
   return r > plan.r ? { ...plan, r } : plan
 }

@@ -73,3 +73,11 @@ test(
     expect((await runSeed(5425)).violations).toEqual([])
   },
 )
+
+test(
+  'a touch at W=all is answered if a replica evicts the value on arrival (seed 91)',
+  { timeout: 60_000 },
+  async () => {
+    expect((await runSeed(91)).violations).toEqual([])
+  },
+)
