@@ -183,7 +183,7 @@ export async function readUnderCurrentSettings(
   let plan = first
   for (let round = 1; ; round++) {
     const begun = round === 1 ? ended : null
-    const reached = begun ? undefined : reach?.enough(question(plan), plan.r)
+    const reached = reach?.enough(question(plan), plan.r)
     if (reached) await reached
     const found = await read(deps, question(plan), mustInclude, explanation, begun)
     const again = planAgain(plan, deps.clusterView())

@@ -59,3 +59,8 @@ test('links come up although each hello is so large that it is sent in parts', a
   await scenario.restart(scenario.r0)
   expect((await scenario.put(scenario.r0, 'value', { w: 'all' })).type).toBe('stored')
 })
+
+test('a GET waits for the links to R primary replicas', async () => {
+  const scenario = await begin(false)
+  expect(await scenario.get(scenario.f)).toMatchObject({ type: 'found' })
+})
