@@ -2,13 +2,18 @@
 // statuses.
 
 import { CommandError, EXIT } from './exit-status.ts'
-import type { Answer } from './http-answer.ts'
 import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
-import type { NodeClient } from './node-client.ts'
 import { escapeText } from './terminal-text.ts'
 import { foreignAnswer, isFromNode } from './wrong-endpoint.ts'
 
-const LOOKUP_TIMEOUT_MS = 5_000
+/** A buffered HTTP response. */
+export interface Answer {
+  readonly origin: string
+  readonly status: number
+  /** Keyed by lower-case name and decoded as UTF-8. Repeated headers are joined (RFC 9110, section 5.3). */
+  readonly headers: ReadonlyMap<string, string>
+  readonly body: Buffer
+}
 
 export function jsonBody(answer: Answer): unknown {
   return parseJson(answer.body.toString()) ?? null
@@ -29,23 +34,13 @@ export function expectSuccess(answer: Answer, json: boolean): void {
   if (answer.status >= 400 || !isFromNode(answer)) throw failure(answer, json)
 }
 
-/** Fetches optional data, such as the facts for a warning. Returns null on any failure. */
-export async function lookUp(node: NodeClient, path: string, field: string): Promise<JsonObject | null> {
-  try {
-    return expectJson(await node.ask('GET', path, { timeoutMs: LOOKUP_TIMEOUT_MS }), field, false)
-  } catch (error) {
-    if (error instanceof CommandError) return null
-    throw error
-  }
-}
-
 /** Builds the error that ends a command after an unsuccessful or unrecognized response. */
 export function failure(answer: Answer, json: boolean): CommandError {
   const body = jsonBody(answer)
   const problem = jsonObject(body)
   const code = textAt(problem, 'code')
-  if (code === null || !isFromNode(answer)) return new CommandError(EXIT.failed, foreignAnswer(answer))
-  return new CommandError(exitStatus(answer.status, code), describe(answer, problem, code), json ? body : undefined)
+  if (code === null || !isFromNode(answer)) return new CommandError(foreignAnswer(answer))
+  return new CommandError(describe(answer, problem, code), exitStatus(answer.status, code), json ? body : undefined)
 }
 
 function exitStatus(status: number, code: string): number {

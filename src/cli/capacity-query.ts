@@ -4,7 +4,7 @@ import { Option, type Command } from 'commander'
 import { MEASURED } from '../capacity/measured.ts'
 import { NODES_MAX, type CapacityQuery } from '../capacity/plan.ts'
 import { REPLICAS_MAX } from '../core/ring/partition.ts'
-import { CommandError, EXIT } from './exit-status.ts'
+import { UsageError } from './exit-status.ts'
 import { integer, level, oneOf } from './flag-values.ts'
 import { bitRate, count, factor, percentage, rate, size, time } from './quantities.ts'
 
@@ -189,7 +189,7 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     [localCache > 0 && r !== 'one' && r !== 1, '--local-cache serves only reads of one replica; add --r 1'],
     [localCache > 0 && (flags.hotReads ?? 0) === 0, '--local-cache serves only hot keys; add --hot-reads'],
   ] as const
-  for (const [isWrong, why] of wrong) if (isWrong) throw new CommandError(EXIT.usage, why)
+  for (const [isWrong, why] of wrong) if (isWrong) throw new UsageError(why)
   return {
     useCase: {
       items: flags.items ?? usual.items,

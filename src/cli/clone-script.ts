@@ -14,5 +14,5 @@ export async function runCloneScript(path: string, args: readonly string[]): Pro
     child.once('error', reject)
     child.once('exit', (code) => resolve(code ?? EXIT.failed))
   }).finally(() => process.off('SIGINT', forward).off('SIGTERM', forward))
-  if (status !== 0) throw new CommandError(status, '')
+  if (status !== 0) throw new CommandError('', status)
 }

@@ -4,7 +4,7 @@
 
 import type { Command, Option } from 'commander'
 import { parseBoolean } from '../config/units.ts'
-import { CommandError, EXIT } from './exit-status.ts'
+import { UsageError } from './exit-status.ts'
 import { suggestionsFor } from './suggestions.ts'
 import { quote } from './terminal-text.ts'
 
@@ -77,7 +77,7 @@ function subcommand(parent: Command, word: string): Command | undefined {
     meant.length > 0
       ? `did you mean ${meant.map((line) => `"quorate ${line}"`).join(' or ')}?`
       : `the commands of "quorate ${parent.name()}" are ${names.join(', ')}`
-  throw new CommandError(EXIT.usage, `error: unknown command ${quote(prefix + word)}; ${advice}`)
+  throw new UsageError(`error: unknown command ${quote(prefix + word)}; ${advice}`)
 }
 
 /** A boolean in the word after a switch is its value only where that word cannot be one of the command's arguments. */
@@ -89,8 +89,7 @@ function withSwitchValues(argv: readonly string[], { command, uses, operands }: 
     if (option.required || option.optional || option.long === undefined) continue
     const isOn = parseBoolean(value ?? (excess > 0 ? (argv[at + 1] ?? '') : ''))
     if (isOn === null && value === undefined) continue
-    if (isOn === null)
-      throw new CommandError(EXIT.usage, `error: ${option.long} takes true or false (got ${quote(value ?? '')})`)
+    if (isOn === null) throw new UsageError(`error: ${option.long} takes true or false (got ${quote(value ?? '')})`)
     if (value === undefined) {
       words[at + 1] = null
       excess--

@@ -2,7 +2,7 @@
 
 import { decodeText } from '../config/text-file.ts'
 import type { CommandIo } from './command-io.ts'
-import { CommandError, EXIT } from './exit-status.ts'
+import { UsageError } from './exit-status.ts'
 import { readNamedFile } from './file-errors.ts'
 import { quote } from './terminal-text.ts'
 
@@ -29,10 +29,7 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
   const token = (flags.token ?? io.env['QUORATE_TOKEN'] ?? '').trim()
   if (!/^[\x21-\x7e]*$/.test(token)) {
     const source = flags.token === undefined ? 'QUORATE_TOKEN' : '--token'
-    throw new CommandError(
-      EXIT.usage,
-      `${source} is not a token: it has a space, or a character outside printable ASCII`,
-    )
+    throw new UsageError(`${source} is not a token: it has a space, or a character outside printable ASCII`)
   }
   const ca = caOf(flags, io)
   const { tlsName } = flags
@@ -46,5 +43,5 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
 function readCa(path: string): string {
   const text = decodeText(readNamedFile(path))
   if (text.includes('CERTIFICATE-----')) return text
-  throw new CommandError(EXIT.usage, `--tls-ca: ${quote(path)} has no certificate in PEM form`)
+  throw new UsageError(`--tls-ca: ${quote(path)} has no certificate in PEM form`)
 }

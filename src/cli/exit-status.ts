@@ -10,7 +10,7 @@ export const EXIT = { done: 0, failed: 1, usage: 2, notFound: 3, quorumNotMet: 4
 export class CommandError extends Error {
   readonly status: number
   readonly json: unknown
-  constructor(status: number, message: string, json?: unknown) {
+  constructor(message: string, status: number = EXIT.failed, json?: unknown) {
     super(message)
     this.name = 'CommandError'
     this.status = status
@@ -18,11 +18,18 @@ export class CommandError extends Error {
   }
 }
 
+/** The command line is wrong. */
+export class UsageError extends CommandError {
+  constructor(message: string, json?: unknown) {
+    super(message, EXIT.usage, json)
+  }
+}
+
 /** A request got no HTTP answer. */
 export class NoAnswerError extends CommandError {
   readonly origin: string
   constructor(origin: string, message: string) {
-    super(EXIT.failed, message)
+    super(message)
     this.origin = origin
   }
 }

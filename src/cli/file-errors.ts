@@ -2,7 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import { getSystemErrorMessage } from 'node:util'
-import { CommandError, EXIT } from './exit-status.ts'
+import { messageOf } from '../errors.ts'
+import { CommandError, UsageError } from './exit-status.ts'
 import { escapeText, quote } from './terminal-text.ts'
 
 export function readNamedFile(path: string): Buffer {
@@ -14,15 +15,14 @@ export function readNamedFile(path: string): Buffer {
 }
 
 export function unreadableFile(path: string, error: unknown): CommandError {
-  return new CommandError(EXIT.usage, `cannot read ${quote(path)}: ${reasonOf(error)}`)
+  return new UsageError(`cannot read ${quote(path)}: ${reasonOf(error)}`)
 }
 
 export function unwritableFile(path: string, error: unknown, status: number): CommandError {
-  return new CommandError(status, `cannot write ${quote(path)}: ${reasonOf(error)}`)
+  return new CommandError(`cannot write ${quote(path)}: ${reasonOf(error)}`, status)
 }
 
 function reasonOf(error: unknown): string {
   const errno = error instanceof Error && 'errno' in error ? error.errno : null
-  const message = error instanceof Error ? error.message : String(error)
-  return typeof errno === 'number' ? getSystemErrorMessage(errno) : escapeText(message)
+  return typeof errno === 'number' ? getSystemErrorMessage(errno) : escapeText(messageOf(error))
 }

@@ -1,12 +1,12 @@
 // What the commands on one key share: their arguments and options, and the request that these become.
 
 import type { Command } from 'commander'
-import { expectSuccess } from './answers.ts'
+import { kvPath } from '../client/http.ts'
+import { type Answer, expectSuccess } from './answers.ts'
 import type { CommandIo } from './command-io.ts'
 import { level, timeout } from './flag-values.ts'
-import type { Answer } from './http-answer.ts'
 import { printAnswer } from './key-report.ts'
-import { type AskOptions, kvPath } from './node-client.ts'
+import type { AskOptions } from './node-client.ts'
 import { addNodeFlags, type NodeFlags, withNode } from './node-command.ts'
 
 export interface KeyFlags extends NodeFlags {

@@ -1,9 +1,8 @@
 // Reports the metadata of a response for a key: version, context, receipt and each replica's response.
 
 import { isUtf8 } from 'node:buffer'
-import { receiptOf } from './answers.ts'
+import { type Answer, receiptOf } from './answers.ts'
 import { printLabelled, type CommandIo } from './command-io.ts'
-import type { Answer } from './http-answer.ts'
 
 const PRINTED_HEADERS = [
   ['version', 'quorate-version'],

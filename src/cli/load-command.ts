@@ -4,7 +4,7 @@ import { InvalidArgumentError, type Command } from 'commander'
 import { print, printJson, printStatus, type CommandIo } from './command-io.ts'
 import { credentialsOf } from './credentials.ts'
 import { printTable } from './display.ts'
-import { CommandError, EXIT } from './exit-status.ts'
+import { CommandError } from './exit-status.ts'
 import { level } from './flag-values.ts'
 import { keyHeaders, type KeyFlags } from './key-command.ts'
 import type { LoadGenerator, LoadPlan, LoadResult } from './load-generator.ts'
@@ -108,7 +108,7 @@ async function report(
   const failed = reads.failed + writes.failed
   if (failed === 0) return
   const reasons = Object.entries(failures).map(([reason, times]) => `  ${times} × ${reason}`)
-  throw new CommandError(EXIT.failed, [`${failed} requests failed:`, ...reasons].join('\n'))
+  throw new CommandError([`${failed} requests failed:`, ...reasons].join('\n'))
 }
 
 type Parser = (text: string) => number

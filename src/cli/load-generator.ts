@@ -4,10 +4,10 @@
 import { randomBytes } from 'node:crypto'
 import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
-import { expectSuccess, receiptOf } from './answers.ts'
+import { kvPath } from '../client/http.ts'
+import { type Answer, expectSuccess, receiptOf } from './answers.ts'
 import { CommandError } from './exit-status.ts'
-import type { Answer } from './http-answer.ts'
-import { kvPath, type NodeClient } from './node-client.ts'
+import type { NodeClient } from './node-client.ts'
 
 export interface LoadPlan {
   readonly bucket: string

@@ -10,7 +10,7 @@ export function findMember(cluster: JsonObject, name: string): JsonObject | unde
 
 export function unknownMember(cluster: JsonObject, name: string): CommandError {
   const names = objectsAt(cluster, 'members').map((member) => escapeText(textAt(member, 'name') ?? '?'))
-  return new CommandError(EXIT.notFound, `${quote(name)} is not a member; the members are ${names.join(', ')}`)
+  return new CommandError(`${quote(name)} is not a member; the members are ${names.join(', ')}`, EXIT.notFound)
 }
 
 /** Whether the node that answered has a working connection to the member. It has one to itself. */

@@ -3,7 +3,7 @@
 
 import { formatAddress, parseAddress } from '../config/address.ts'
 import { unquote } from '../config/units.ts'
-import { CommandError, EXIT } from './exit-status.ts'
+import { UsageError } from './exit-status.ts'
 import { quote } from './terminal-text.ts'
 
 const CLIENT_PORT_DEFAULT = 7480
@@ -39,8 +39,8 @@ export function unusedParts(text: string): string[] {
 
 function urlFrom(given: string, scheme: string = 'http'): URL {
   const text = unquote(given)
-  const refuse = (advice: string): CommandError =>
-    new CommandError(EXIT.usage, `${quote(text.replace(/[^/]*@/, ''))} is not the address of a node: ${advice}`)
+  const refuse = (advice: string): UsageError =>
+    new UsageError(`${quote(text.replace(/[^/]*@/, ''))} is not the address of a node: ${advice}`)
   const port = /^:?(\d{1,5})$/.exec(text)?.[1]
   if (port !== undefined) throw refuse(`add the host, as in 127.0.0.1:${port}`)
 

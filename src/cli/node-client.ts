@@ -2,36 +2,47 @@
 // errors into the command line's diagnosis of a wrong address.
 
 import { type Client, createClient, type Method, QuorateError } from '../client/index.ts'
+import { type Answer, expectJson } from './answers.ts'
 import type { Credentials } from './credentials.ts'
-import { NoAnswerError } from './exit-status.ts'
-import type { Answer } from './http-answer.ts'
+import { CommandError, NoAnswerError } from './exit-status.ts'
+import type { JsonObject } from './json-object.ts'
 import { originOf } from './node-address.ts'
 import { noAnswer } from './wrong-endpoint.ts'
 
 /** Longer than any operation may take (Quorate-Timeout is at most 60 s). */
 const ANSWER_TIMEOUT_MS = 75_000
+const LOOKUP_TIMEOUT_MS = 5_000
 
 export interface AskOptions {
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string | undefined>>
   readonly body?: Uint8Array | string
+  /** Sent as the body, with its content type. */
+  readonly json?: unknown
   /** 0 disables the timeout. */
   readonly timeoutMs?: number
 }
 
 export class NodeClient {
   readonly origin: string
+  /** Whether the command prints JSON, and so also a node's refusal. */
+  readonly isJson: boolean
   readonly #client: Client
   readonly #closing = new AbortController()
 
-  constructor(url: string, credentials: Credentials = {}) {
+  constructor(url: string, credentials: Credentials = {}, isJson = false) {
+    this.isJson = isJson
     this.origin = originOf(url)
     this.#client = createClient(this.origin, { ...credentials, discover: false })
   }
 
   /** Throws a NoAnswerError if no HTTP response arrives. */
-  async ask(method: Method, path: string, { timeoutMs, ...request }: AskOptions = {}): Promise<Answer> {
-    const options = { ...request, timeout: timeoutMs ?? ANSWER_TIMEOUT_MS, signal: this.#closing.signal }
+  async ask(method: Method, path: string, { timeoutMs, json, ...request }: AskOptions = {}): Promise<Answer> {
+    const content = json !== undefined && {
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(json),
+    }
+    const options = { ...request, ...content, timeout: timeoutMs ?? ANSWER_TIMEOUT_MS, signal: this.#closing.signal }
     try {
       const { status, headers, body } = await this.#client.request(method, path, options)
       return {
@@ -46,13 +57,24 @@ export class NodeClient {
     }
   }
 
+  /** Returns the JSON object of a successful response. See `expectJson` for `field`. */
+  async askJson(method: Method, path: string, field: string, options?: AskOptions): Promise<JsonObject> {
+    return expectJson(await this.ask(method, path, options), field, this.isJson)
+  }
+
+  /** Fetches optional data, such as the facts for a warning. Returns null on any failure. */
+  async lookUp(path: string, field: string): Promise<JsonObject | null> {
+    try {
+      return await this.askJson('GET', path, field, { timeoutMs: LOOKUP_TIMEOUT_MS })
+    } catch (error) {
+      if (error instanceof CommandError) return null
+      throw error
+    }
+  }
+
   /** Abandons the requests in flight. */
   close(): Promise<void> {
     this.#closing.abort()
     return this.#client.close()
   }
-}
-
-export function kvPath(bucket: string, key: string): string {
-  return `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }

@@ -2,10 +2,9 @@
 // closed when the command ends.
 
 import type { Command } from 'commander'
-import { expectJson, jsonBody } from './answers.ts'
 import { printJson, warn, type CommandIo } from './command-io.ts'
 import { caOf, type CredentialFlags, credentialsOf } from './credentials.ts'
-import { CommandError, EXIT } from './exit-status.ts'
+import { UsageError } from './exit-status.ts'
 import type { JsonObject } from './json-object.ts'
 import { originOf, splitAddresses, unusedParts } from './node-address.ts'
 import type { AskOptions, NodeClient } from './node-client.ts'
@@ -37,7 +36,7 @@ export function nodeFlags(command: Command): NodeFlags {
   return command.optsWithGlobals<NodeFlags>()
 }
 
-export function urlOf(flags: NodeFlags, io: CommandIo): string {
+function urlOf(flags: NodeFlags, io: CommandIo): string {
   return flags.url ?? (io.env['QUORATE_URL'] || ADDRESS_DEFAULT)
 }
 
@@ -49,9 +48,7 @@ export function originsOf(flags: NodeFlags, io: CommandIo): string[] {
       for (const part of unusedParts(address)) warn(io, `ignoring the ${part} in the URL of ${origin}`)
       return origin
     } catch (error) {
-      throw error instanceof CommandError
-        ? new CommandError(error.status, `${sourceOf(flags)}: ${error.message}`)
-        : error
+      throw error instanceof UsageError ? new UsageError(`${sourceOf(flags)}: ${error.message}`) : error
     }
   })
 }
@@ -63,13 +60,12 @@ function sourceOf(flags: NodeFlags): string {
 export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: NodeClient) => Promise<T>): Promise<T> {
   const [origin = '', ...others] = originsOf(flags, io)
   if (others.length > 0)
-    throw new CommandError(
-      EXIT.usage,
+    throw new UsageError(
       `${sourceOf(flags)} lists ${others.length + 1} nodes, but this command asks one; give it one address`,
     )
   // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
   const { NodeClient: Client } = await import('./node-client.ts')
-  const node = new Client(origin, credentialsOf(flags, io))
+  const node = new Client(origin, credentialsOf(flags, io), flags.json)
   try {
     return await use(node)
   } finally {
@@ -77,15 +73,21 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
   }
 }
 
-/** Gets a JSON object that has `field` from the node. `show` presents it, unless `--json` asks for it as it is. */
-export async function showJson(
+type Show = (io: CommandIo, body: JsonObject) => Promise<void>
+
+/** Presents a node's JSON with `show`, unless `--json` asks for it as it is. */
+export function present({ isJson }: NodeClient, io: CommandIo, body: JsonObject, show: Show): Promise<void> {
+  return isJson ? printJson(io, Object.fromEntries(body)) : show(io, body)
+}
+
+/** Gets a JSON object that has `field` from the node, and presents it. */
+export function showJson(
   command: Command,
   io: CommandIo,
   { path, field, ...options }: AskOptions & { readonly path: string; readonly field: string },
-  show: (body: JsonObject) => Promise<void>,
+  show: Show,
 ): Promise<void> {
-  const flags = nodeFlags(command)
-  const answer = await withNode(flags, io, (node) => node.ask('GET', path, options))
-  const body = expectJson(answer, field, flags.json === true)
-  await (flags.json ? printJson(io, jsonBody(answer)) : show(body))
+  return withNode(nodeFlags(command), io, async (node) =>
+    present(node, io, await node.askJson('GET', path, field, options), show),
+  )
 }

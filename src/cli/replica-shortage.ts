@@ -3,7 +3,6 @@
 // still succeeds.
 
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
-import { lookUp } from './answers.ts'
 import { warn, type CommandIo } from './command-io.ts'
 import { listAt, numberAt, textAt, textsAt, jsonObject, objectsAt, type JsonObject } from './json-object.ts'
 import type { NodeClient } from './node-client.ts'
@@ -19,7 +18,7 @@ export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: Jso
   const largest = Math.max(DEFAULT_BUCKET.n, ...factors)
   if (members >= largest) return
 
-  const listing = await lookUp(node, '/v1/buckets', 'buckets')
+  const listing = await node.lookUp('/v1/buckets', 'buckets')
   const configured = objectsAt(listing ?? jsonObject(null), 'buckets').flatMap((bucket) => {
     const n = numberAt(settingsOf(bucket), 'n') ?? 0
     return n > members ? [`bucket ${quote(textAt(bucket, 'name') ?? '?')} (n=${n})`] : []
@@ -32,7 +31,7 @@ export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: Jso
 }
 
 export async function warnAboutBucket(node: NodeClient, io: CommandIo, bucket: string, n: number): Promise<void> {
-  const cluster = await lookUp(node, '/v1/cluster', 'members')
+  const cluster = await node.lookUp('/v1/cluster', 'members')
   if (cluster === null) return
   const leaving = textsAt(jsonObject(cluster.get('change')), 'leaving')
   const members = objectsAt(cluster, 'members').filter((one) => !leaving.includes(textAt(one, 'name') ?? '')).length

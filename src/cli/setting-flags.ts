@@ -10,8 +10,9 @@ import { SETTINGS, type Setting, type SettingKind, type SettingName } from '../c
 import { decodeText } from '../config/text-file.ts'
 import { formatBytes } from '../config/units.ts'
 import { warn, type CommandIo } from './command-io.ts'
-import { CommandError, EXIT } from './exit-status.ts'
+import { UsageError } from './exit-status.ts'
 import { integer } from './flag-values.ts'
+import { nodeFlags } from './node-command.ts'
 import { hideValuesInUsageErrors } from './usage-errors.ts'
 
 /**
@@ -75,11 +76,7 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
   const heading =
     violations.length === 1 ? 'A setting cannot be used:' : `${violations.length} settings cannot be used:`
   const lines = [heading, ...violations.map((violation) => `  ${violation.message}`)]
-  throw new CommandError(
-    EXIT.usage,
-    lines.join('\n'),
-    command.optsWithGlobals<{ readonly json?: boolean }>().json ? { violations } : undefined,
-  )
+  throw new UsageError(lines.join('\n'), nodeFlags(command).json ? { violations } : undefined)
 }
 
 /** Reads to the end instead of trusting the file's size, because the path may name a pipe. */

@@ -1,6 +1,7 @@
 // Explains why an address does not lead to the client port of a node: nothing answers there, or something else does.
 
-import type { Answer } from './http-answer.ts'
+import { messageOf } from '../errors.ts'
+import type { Answer } from './answers.ts'
 import { textAt, jsonObject, parseJson } from './json-object.ts'
 import { escapeText, quote } from './terminal-text.ts'
 
@@ -19,7 +20,7 @@ export function noAnswer(origin: string, error: unknown): string {
   if (isNotHttp(error)) return `${origin} is not a Quorate node: it does not answer in HTTP; ${CHECK_URL}`
   if (protocol === 'https:' && isNotTls(code))
     return `${origin} does not speak TLS; a node without --tls-cert serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
-  const message = escapeText(error instanceof Error ? error.message : String(error))
+  const message = escapeText(messageOf(error))
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return `the certificate of ${origin} is not valid for ${hostname} (${message}); give a name that it lists to --url or --tls-name`
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')

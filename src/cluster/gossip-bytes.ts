@@ -7,6 +7,7 @@ import type { Rumor, Liveness } from '../core/membership/failure-detector.ts'
 import { isMemberName } from '../core/membership/identity.ts'
 import { MemberTable } from '../core/membership/member-table.ts'
 import { memoByBytes } from '../core/memo.ts'
+import { messageOf } from '../errors.ts'
 
 const LIVENESS_STATES: readonly Liveness[] = ['alive', 'suspected', 'unreachable']
 const CONFIRMERS_MAX = 8
@@ -84,8 +85,6 @@ function inflated(bytes: Uint8Array): Buffer {
   try {
     return inflateRawSync(bytes, { ...SMALL, maxOutputLength: NEWS_BYTES_MAX })
   } catch (error) {
-    throw new MalformedBytes(
-      `cannot decompress the member table delta: ${error instanceof Error ? error.message : String(error)}`,
-    )
+    throw new MalformedBytes(`cannot decompress the member table delta: ${messageOf(error)}`)
   }
 }

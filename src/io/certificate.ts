@@ -2,6 +2,7 @@
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
+import { messageOf } from '../errors.ts'
 
 export interface Certificate {
   /** The chain in PEM form, the server's own certificate first. */
@@ -70,6 +71,6 @@ function explained<T>(problem: string, attempt: () => T): T {
   try {
     return attempt()
   } catch (error) {
-    throw new Error(`${problem} (${error instanceof Error ? error.message : String(error)})`, { cause: error })
+    throw new Error(`${problem} (${messageOf(error)})`, { cause: error })
   }
 }

@@ -5,7 +5,7 @@
 import { constants } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { getSystemErrorMessage } from 'node:util'
-import { QuorateError } from '../errors.ts'
+import { messageOf, QuorateError } from '../errors.ts'
 
 export const WATCHED_FILE_BYTES_MAX: number = 4 * 2 ** 20
 const POLL_MS = 1000
@@ -102,8 +102,4 @@ export async function readSmallFile(path: string): Promise<Buffer> {
     const reason = typeof errno === 'number' ? getSystemErrorMessage(errno) : messageOf(error)
     throw new Error(`${path} cannot be read: ${reason}`, { cause: error })
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

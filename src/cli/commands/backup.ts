@@ -3,21 +3,16 @@
 import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { collect } from '../flag-values.ts'
-import { addNodeFlags, nodeFlags } from '../node-command.ts'
-import type { DumpFlags } from '../transfer/dump.ts'
+import { addNodeFlags } from '../node-command.ts'
 import { addReadFlags } from '../transfer/flags.ts'
-
-interface BackupFlags extends DumpFlags {
-  readonly bucket?: readonly string[]
-}
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<file>', 'the file to write; "-" is standard output')
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
     .addHelpText('after', '\nA backup includes every strict write that was acknowledged before it began.')
-  addReadFlags(command).action(async (file: string, flags: BackupFlags) => {
+  addReadFlags(command).action(async (file: string) => {
     const { runBackup } = await import('../transfer/dump.ts')
-    await runBackup(file, flags.bucket ?? [], { ...flags, ...nodeFlags(command) }, io)
+    await runBackup(file, command.optsWithGlobals(), io)
   })
 }

@@ -7,7 +7,7 @@ import { quote } from '../../config/messages.ts'
 import { IS_CLONE, PROJECT_FOLDER } from '../clone.ts'
 import { runCloneScript } from '../clone-script.ts'
 import { print, printStatus, type CommandIo } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { UsageError } from '../exit-status.ts'
 import { addLoadFlags, runLoad } from '../load-command.ts'
 import { nodeFlags } from '../node-command.ts'
 
@@ -19,7 +19,7 @@ export function register(command: Command, io: CommandIo): void {
   if (!IS_CLONE) {
     command.allowExcessArguments().action(async () => {
       const [name] = command.args
-      if (name !== undefined) throw new CommandError(EXIT.usage, `bench takes no argument ${quote(name)}; ${USE_URL}`)
+      if (name !== undefined) throw new UsageError(`bench takes no argument ${quote(name)}; ${USE_URL}`)
       await runLoad(command, io)
     })
     return
@@ -42,11 +42,8 @@ export function register(command: Command, io: CommandIo): void {
 async function runNamed(name: string, args: readonly string[], hasOptions: boolean): Promise<void> {
   const names = benchmarks()
   if (!names.includes(name))
-    throw new CommandError(
-      EXIT.usage,
-      `there is no benchmark ${quote(name)}; there are: ${names.join(', ')}; ${USE_URL}`,
-    )
-  if (hasOptions) throw new CommandError(EXIT.usage, `put the options of the benchmark "${name}" after its name`)
+    throw new UsageError(`there is no benchmark ${quote(name)}; there are: ${names.join(', ')}; ${USE_URL}`)
+  if (hasOptions) throw new UsageError(`put the options of the benchmark "${name}" after its name`)
   await runCloneScript(`${FOLDER}/${name}.ts`, args)
 }
 

@@ -1,17 +1,18 @@
 // `quorate bucket`: lists buckets, shows, clears or deletes one, or sets its properties (`quorate bucket carts conflict=lww`).
 
 import type { Command } from 'commander'
+import { bucketPath } from '../../client/http.ts'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../config/units.ts'
 import { DEFAULT_BUCKET, PRESETS } from '../../core/membership/bucket-settings.ts'
-import { expectJson, failure, jsonBody } from '../answers.ts'
+import { failure } from '../answers.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { printFacts, printTable, type Cell } from '../display.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError, UsageError } from '../exit-status.ts'
 import { oneOf } from '../flag-values.ts'
-import { numberAt, textAt, objectsAt } from '../json-object.ts'
+import { type JsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
 import type { NodeClient } from '../node-client.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
 import { quote } from '../terminal-text.ts'
 
@@ -41,46 +42,28 @@ export function register(command: Command, io: CommandIo): void {
     .option('-y, --yes', 'do not ask before deleting or clearing')
     .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
       const { preset, all = false, yes = false } = flags
-      if (all && bucket !== undefined)
-        throw new CommandError(EXIT.usage, '--all lists buckets and takes no bucket name')
+      if (all && bucket !== undefined) throw new UsageError('--all lists buckets and takes no bucket name')
       if (preset !== undefined && bucket === undefined)
-        throw new CommandError(EXIT.usage, `--preset needs a bucket, as in "quorate bucket pages --preset ${preset}"`)
+        throw new UsageError(`--preset needs a bucket, as in "quorate bucket pages --preset ${preset}"`)
       const pairs = preset === undefined ? given : [`preset=${preset}`, ...given]
-      const { json = false } = nodeFlags(command)
       if (bucket !== undefined && VERBS.test(bucket) && pairs.some((pair) => !pair.includes('=')))
-        throw new CommandError(EXIT.usage, `"quorate bucket" has no command ${quote(bucket)}: ${USAGE}`)
-      if (flags.delete === true && flags.clear === true)
-        throw new CommandError(
-          EXIT.usage,
-          '--clear keeps the settings and --delete drops them; give only one of the two',
-        )
-      if (flags.delete === true || flags.clear === true) {
-        const kind = flags.clear === true ? 'clear' : 'delete'
+        throw new UsageError(`"quorate bucket" has no command ${quote(bucket)}: ${USAGE}`)
+      if (flags.delete && flags.clear)
+        throw new UsageError('--clear keeps the settings and --delete drops them; give only one of the two')
+      if (flags.delete || flags.clear) {
+        const kind = flags.clear ? 'clear' : 'delete'
         if (!bucket || pairs.length > 0)
-          throw new CommandError(
-            EXIT.usage,
-            `--${kind} takes one bucket and no properties: "quorate bucket <bucket> --${kind}"`,
-          )
-        return withNode(nodeFlags(command), io, (node) => dropKeys(node, io, bucket, kind, yes, json))
+          throw new UsageError(`--${kind} takes one bucket and no properties: "quorate bucket <bucket> --${kind}"`)
+        return withNode(nodeFlags(command), io, (node) => dropKeys(node, io, bucket, kind, yes))
       }
       const changes = parseChanges(pairs, io)
       await withNode(nodeFlags(command), io, async (node) => {
-        if (bucket === undefined) return listBuckets(node, io, all, json)
-        const path = `/v1/buckets/${encodeURIComponent(bucket)}`
-        const answer =
-          pairs.length === 0
-            ? await node.ask('GET', path)
-            : await node.ask('PUT', path, {
-                headers: { 'content-type': 'application/json' },
-                body: JSON.stringify(changes),
-              })
-        const settings = expectJson(answer, 'n', json)
-        if (json) await printJson(io, jsonBody(answer))
-        else
-          await printFacts(
-            io,
-            [...settings].map(([name, value]) => [name, cell(value)]),
-          )
+        if (bucket === undefined) return listBuckets(node, io, all)
+        const path = bucketPath(bucket)
+        const settings = await (pairs.length === 0
+          ? node.askJson('GET', path, 'n')
+          : node.askJson('PUT', path, 'n', { json: changes }))
+        await present(node, io, settings, showSettings)
         if (pairs.length > 0) await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
         if ((pairs.length === 0 && VERBS.test(bucket)) || PROPERTIES.some((name) => bucket.startsWith(`${name}=`)))
           printStatus(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
@@ -94,27 +77,25 @@ async function dropKeys(
   bucket: string,
   kind: 'delete' | 'clear',
   yes: boolean,
-  json: boolean,
 ): Promise<void> {
-  const path = `/v1/buckets/${encodeURIComponent(bucket)}`
+  const path = bucketPath(bucket)
   const [what, done] =
     kind === 'delete'
       ? [`the bucket ${quote(bucket)} and all its keys`, 'deleted']
       : [`all keys of the bucket ${quote(bucket)}`, 'cleared']
   const question = `Delete ${what}? This cannot be undone.`
   if (!yes && isInteractive(io) && !(await confirm(io, question)))
-    throw new CommandError(EXIT.failed, `the bucket ${quote(bucket)} was not ${done}`)
+    throw new CommandError(`the bucket ${quote(bucket)} was not ${done}`)
   const answer = await (kind === 'delete' ? node.ask('DELETE', path) : node.ask('POST', `${path}/clear`))
-  if (answer.status !== 204) throw failure(answer, json)
-  if (json) await printJson(io, { bucket, [done]: true })
+  if (answer.status !== 204) throw failure(answer, node.isJson)
+  if (node.isJson) await printJson(io, { bucket, [done]: true })
   else printStatus(io, `${done} the bucket ${quote(bucket)}`)
 }
 
-async function listBuckets(node: NodeClient, io: CommandIo, all: boolean, json: boolean): Promise<void> {
-  const answer = await node.ask('GET', all ? '/v1/buckets?all=true' : '/v1/buckets')
-  const body = expectJson(answer, 'buckets', json)
+async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promise<void> {
+  const body = await node.askJson('GET', all ? '/v1/buckets?all=true' : '/v1/buckets', 'buckets')
+  if (node.isJson) return printJson(io, Object.fromEntries(body))
   const buckets = objectsAt(body, 'buckets')
-  if (json) return printJson(io, jsonBody(answer))
   const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
   const listed = hasEviction ? [...LISTED, 'eviction', 'maxBytes'] : LISTED
   const rows = buckets.map((one) => {
@@ -126,6 +107,11 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean, json: 
   if (rows.length > 0) return
   if (all) printStatus(io, 'no bucket is configured or holds keys')
   else printStatus(io, 'no bucket is configured; buckets that use the default settings are not listed without --all')
+}
+
+function showSettings(io: CommandIo, settings: JsonObject): Promise<void> {
+  const facts = [...settings].map(([name, value]) => [name, cell(value)] as const)
+  return printFacts(io, facts)
 }
 
 function cell(value: unknown): Cell {
@@ -143,7 +129,7 @@ function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, u
     const name = plain === 'ttl' ? 'ttlSeconds' : PROPERTIES.find((known) => known.toLowerCase() === plain)
     if (name === undefined) {
       const problem = given === '' ? `${quote(pair)} is not property=value` : `there is no property ${quote(given)}`
-      throw new CommandError(EXIT.usage, `${problem}; the properties are ${PROPERTIES.join(', ')}`)
+      throw new UsageError(`${problem}; the properties are ${PROPERTIES.join(', ')}`)
     }
     if (name in changes) warn(io, `${name} is given more than once; only the last value is used`)
     changes[name] = parseProperty(name, unquote(text).toLowerCase())
@@ -159,11 +145,11 @@ function parseProperty(name: string, text: string): unknown {
   if (name === 'maxBytes') {
     const bytes = parseSize(text)
     if (isNone || bytes !== null) return bytes
-    throw new CommandError(EXIT.usage, `maxBytes must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
+    throw new UsageError(`maxBytes must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
   }
   if (!name.endsWith('Seconds') && !name.endsWith('Ms')) return text
   if (isNone) return name === 'ttlSeconds' ? null : 0
   const ms = parseDuration(text)
   if (ms !== null) return name.endsWith('Ms') ? ms : ms / 1000
-  throw new CommandError(EXIT.usage, `${name} must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
+  throw new UsageError(`${name} must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
 }

@@ -2,25 +2,31 @@
 
 import type { Command } from 'commander'
 import { unquote } from '../../config/units.ts'
-import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { formatAge, printTable, type Cell } from '../display.ts'
-import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
+import { CommandError, NoAnswerError, UsageError } from '../exit-status.ts'
 import { followChange } from '../follow-change.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../json-object.ts'
 import { findMember, isReachable, unknownMember } from '../members.ts'
-import { addNodeFlags, nodeFlags, type NodeFlags, withNode } from '../node-command.ts'
+import { addNodeFlags, nodeFlags, type NodeFlags, present, withNode } from '../node-command.ts'
 import type { NodeClient } from '../node-client.ts'
 import { warnAfterChange } from '../replica-shortage.ts'
 import { escapeText, quote } from '../terminal-text.ts'
 
 export function register(command: Command, io: CommandIo): void {
+  const subcommand = (name: string, description: string): Command =>
+    addNodeFlags(command.command(name, { isDefault: name === 'status' }).description(description))
   addNodeFlags(command)
-  addNodeFlags(command.command('status', { isDefault: true }).description('show the members'))
+  subcommand('status', 'show the members')
     .option('--wait', WAIT)
-    .action((_flags: unknown, status: Command) => showMembers(status, io))
-  addNodeFlags(command.command('plan').description('show what a membership change would move, without making it'))
+    .action((_flags: unknown, status: Command) =>
+      withNode(nodeFlags(status), io, async (node) => {
+        await present(node, io, await readCluster(node), showMembers)
+        if (isAwaited(status)) await followChange(node, io, false)
+      }),
+    )
+  subcommand('plan', 'show what a membership change would move, without making it')
     .option('--join <name...>', 'nodes that would join; write name=zone to give one a zone')
     .option('--leave <name...>', 'members that would hand over their data and leave')
     .option('--remove <name...>', 'dead members that would be removed')
@@ -30,10 +36,7 @@ export function register(command: Command, io: CommandIo): void {
     .action(async (given: Partial<Record<Planned, readonly string[]>>, plan: Command) => {
       const { join = [], leave = [], remove = [], replace = [], weigh = [], zone = [] } = given
       if ([join, leave, remove, replace, weigh, zone].every((names) => names.length === 0))
-        throw new CommandError(
-          EXIT.usage,
-          'nothing to plan: give --join, --leave, --remove, --replace, --weigh or --zone',
-        )
+        throw new UsageError('nothing to plan: give --join, --leave, --remove, --replace, --weigh or --zone')
       const weights = new Map(weigh.map((pair) => splitPair('weigh', pair)))
       const zones = new Map(zone.map((pair) => splitPair('zone', pair)))
       const set = [...new Set([...weights.keys(), ...zones.keys()])].map((name) => ({
@@ -58,15 +61,13 @@ export function register(command: Command, io: CommandIo): void {
           warn(io, `--join ${name} has no effect: it is a member already`)
       }
     })
-  addNodeFlags(
-    command.command('leave').description('make a member (default: the node at --url) hand over its data and exit'),
-  )
+  subcommand('leave', 'make a member (default: the node at --url) hand over its data and exit')
     .argument('[member]')
     .option('--wait', WAIT)
     .action(async (member: string | undefined, _flags: unknown, leave: Command) => {
       const flags = nodeFlags(leave)
       // The leave request must go to the leaving node itself, so its address is looked up first.
-      if (member === undefined) return void (await change(leave, io, 'POST', LEAVE, null))
+      if (member === undefined) return void (await change(leave, io, 'POST', LEAVE, undefined))
       const { url, tlsName, isAsked, isDown } = await locateMember(flags, io, member)
       await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url, tlsName }).catch((error: unknown) => {
         throw error instanceof NoAnswerError ? cannotLeave(member, isDown, error) : error
@@ -74,45 +75,37 @@ export function register(command: Command, io: CommandIo): void {
       // Progress is polled from the node at --url. Silence from the leaving node would not prove that it has left.
       if (isAwaited(leave)) await withNode(flags, io, (node) => followChange(node, io, isAsked))
     })
-  addNodeFlags(command.command('remove').description('drop a dead member, without a handover'))
+  subcommand('remove', 'drop a dead member, without a handover')
     .argument('<member>')
     .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
     .option('-y, --yes', 'do not ask before removing a member that is still reachable')
     .action((member: string, { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
       withNode(nodeFlags(remove), io, async (node) => {
-        await confirmRemoval(node, io, member, yes, nodeFlags(remove).json ?? false)
-        await changeThrough(node, remove, io, 'POST', `/v1/cluster/members/${encodeURIComponent(member)}/remove`, {
-          force,
-        })
+        await confirmRemoval(node, io, member, yes)
+        await changeThrough(node, remove, io, 'POST', `${memberPath(member)}/remove`, { force })
       }),
     )
-  addNodeFlags(
-    command.command('replace').description('let a new node take over the partitions of a member, dead or alive'),
-  )
+  subcommand('replace', 'let a new node take over the partitions of a member, dead or alive')
     .argument('<member>')
     .requiredOption('--with <name>', 'the new node; start it with --join, before or after this command')
     .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
     .action(async (member: string, given: { with: string; force?: boolean }, replace: Command) => {
-      await change(replace, io, 'POST', `/v1/cluster/members/${encodeURIComponent(member)}/replace`, {
+      await change(replace, io, 'POST', `${memberPath(member)}/replace`, {
         with: given.with,
         force: given.force ?? false,
       })
     })
-  addNodeFlags(command.command('set').description('change how much data a member holds, or its zone'))
+  subcommand('set', 'change how much data a member holds, or its zone')
     .argument('<member>')
     .option('--weight <number>', "the member's relative share of the data: twice the weight, twice the data")
     .option('--zone <name>', 'its failure domain, such as a rack; "" for none')
     .option('--wait', WAIT)
     .action(async (member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
-      if (weight === undefined && zone === undefined)
-        throw new CommandError(EXIT.usage, 'nothing to set: --weight or --zone')
-      const body = {
-        ...(weight !== undefined && { weight: weightOf('weight', weight) }),
-        ...(zone !== undefined && { zone }),
-      }
-      await change(set, io, 'PATCH', `/v1/cluster/members/${encodeURIComponent(member)}`, body)
+      if (weight === undefined && zone === undefined) throw new UsageError('nothing to set: --weight or --zone')
+      const body = { weight: weight === undefined ? weight : weightOf('weight', weight), zone }
+      await change(set, io, 'PATCH', memberPath(member), body)
     })
 }
 
@@ -121,7 +114,7 @@ type Planned = 'join' | 'leave' | 'remove' | 'replace' | 'weigh' | 'zone'
 function splitPair(flag: string, pair: string): readonly [string, string] {
   const [name = '', value = '', more] = pair.split('=')
   if (name === '' || value === '' || more !== undefined)
-    throw new CommandError(EXIT.usage, `--${flag} takes name=value (got ${quote(pair)})`)
+    throw new UsageError(`--${flag} takes name=value (got ${quote(pair)})`)
   return [name, value]
 }
 
@@ -129,68 +122,54 @@ function splitPair(flag: string, pair: string): readonly [string, string] {
 function weightOf(flag: string, text: string): number {
   const weight = Number(unquote(text) || Number.NaN)
   if (Number.isFinite(weight)) return weight
-  throw new CommandError(EXIT.usage, `--${flag}: a weight is a number such as 2 or 0.5 (got ${quote(text)})`)
+  throw new UsageError(`--${flag}: a weight is a number such as 2 or 0.5 (got ${quote(text)})`)
 }
 
 /** Removal skips the handover, so a member that still runs should leave instead. Throws if the user declines. */
-async function confirmRemoval(
-  node: NodeClient,
-  io: CommandIo,
-  name: string,
-  yes: boolean,
-  json: boolean,
-): Promise<void> {
-  const member = findMember(expectJson(await node.ask('GET', '/v1/cluster'), 'members', json), name)
+async function confirmRemoval(node: NodeClient, io: CommandIo, name: string, yes: boolean): Promise<void> {
+  const member = findMember(await readCluster(node), name)
   if (member === undefined || !isReachable(member)) return
   warn(
     io,
     `${name} is reachable, and "remove" drops its replicas without a handover; "quorate cluster leave ${name}" hands them over first`,
   )
   if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
-  throw new CommandError(EXIT.failed, `${escapeText(name)} was not removed`)
+  throw new CommandError(`${escapeText(name)} was not removed`)
 }
 
-async function showMembers(command: Command, io: CommandIo): Promise<void> {
-  const flags = nodeFlags(command)
-  const json = flags.json ?? false
-  await withNode(flags, io, async (node) => {
-    const answer = await node.ask('GET', '/v1/cluster')
-    const cluster = expectJson(answer, 'members', json)
-    if (json) {
-      await printJson(io, jsonBody(answer))
-      if (isAwaited(command)) await followChange(node, io, false)
-      return
-    }
-    const members = objectsAt(cluster, 'members')
-    const showsLinks = members.some((member) => member.get('linkEncrypted') === true)
-    const rows = members.map((member) => [
-      textAt(member, 'name'),
-      coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
-      textAt(member, 'clientUrl')?.startsWith('https:') ? textAt(member, 'clientUrl') : textAt(member, 'clientAddress'),
-      textAt(member, 'peerAddress'),
-      textAt(member, 'zone'),
-      numberAt(member, 'weight'),
-      numberAt(member, 'ownedPartitions'),
-      textAt(member, 'status') === 'self' ? 'now' : formatAge(numberAt(member, 'lastHeartbeatMs')),
-      textAt(member, 'storage')?.slice(0, 8) ?? null,
-      textAt(member, 'version'),
-      ...(showsLinks ? [linkOf(member)] : []),
-    ])
-    await printTable(io, showsLinks ? [...HEAD, 'link'] : HEAD, rows)
-    const id = textAt(cluster, 'id') ?? '?'
+function readCluster(node: NodeClient): Promise<JsonObject> {
+  return node.askJson('GET', '/v1/cluster', 'members')
+}
+
+async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
+  const members = objectsAt(cluster, 'members')
+  const showsLinks = members.some((member) => member.get('linkEncrypted') === true)
+  const rows = members.map((member) => [
+    textAt(member, 'name'),
+    coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
+    textAt(member, 'clientUrl')?.startsWith('https:') ? textAt(member, 'clientUrl') : textAt(member, 'clientAddress'),
+    textAt(member, 'peerAddress'),
+    textAt(member, 'zone'),
+    numberAt(member, 'weight'),
+    numberAt(member, 'ownedPartitions'),
+    textAt(member, 'status') === 'self' ? 'now' : formatAge(numberAt(member, 'lastHeartbeatMs')),
+    textAt(member, 'storage')?.slice(0, 8) ?? null,
+    textAt(member, 'version'),
+    ...(showsLinks ? [linkOf(member)] : []),
+  ])
+  await printTable(io, showsLinks ? [...HEAD, 'link'] : HEAD, rows)
+  const id = textAt(cluster, 'id') ?? '?'
+  printStatus(
+    io,
+    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${members.length} members, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
+  )
+  const pending = cluster.get('change')
+  if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
+  for (const replacement of objectsAt(cluster, 'replacements'))
     printStatus(
       io,
-      `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${members.length} members, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
+      `${textAt(replacement, 'member')} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join`,
     )
-    const pending = cluster.get('change')
-    if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
-    for (const replacement of objectsAt(cluster, 'replacements'))
-      printStatus(
-        io,
-        `${textAt(replacement, 'member')} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join`,
-      )
-    if (isAwaited(command)) await followChange(node, io, false)
-  })
 }
 
 function linkOf(member: JsonObject): Cell {
@@ -213,15 +192,14 @@ async function locateMember(
   io: CommandIo,
   name: string,
 ): Promise<{ readonly url: string; readonly tlsName: string; readonly isAsked: boolean; readonly isDown: boolean }> {
-  const answer = await withNode(flags, io, (node) => node.ask('GET', '/v1/cluster'))
-  const cluster = expectJson(answer, 'members', flags.json ?? false)
+  const [origin, cluster] = await withNode(flags, io, async (node) => [node.origin, await readCluster(node)] as const)
   const member = findMember(cluster, name)
   if (member === undefined) throw unknownMember(cluster, name)
   // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
   const isAsked = textAt(member, 'status') === 'self' || numberAt(member, 'lastHeartbeatMs') === 0
   const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
   // Members advertise IP addresses, which a certificate for the cluster's name does not list.
-  const tlsName = flags.tlsName ?? new URL(answer.origin).hostname
+  const tlsName = flags.tlsName ?? new URL(origin).hostname
   return { url, tlsName, isAsked, isDown: !isReachable(member) }
 }
 
@@ -230,10 +208,7 @@ function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): Com
   const advice = isDown
     ? `the cluster cannot reach it either; start it again, or use "quorate cluster remove ${name}" if it is gone for good`
     : 'run "quorate cluster leave" with a --url that reaches it from here'
-  return new CommandError(
-    EXIT.failed,
-    `${name} must hand over its data itself, but does not answer at ${cause.origin}: ${advice}`,
-  )
+  return new CommandError(`${name} must hand over its data itself, but does not answer at ${cause.origin}: ${advice}`)
 }
 
 /** Makes or plans a change, prints what it moves, and returns that plan. */
@@ -256,12 +231,8 @@ async function changeThrough(
   path: string,
   body: unknown,
 ): Promise<JsonObject> {
-  const { json = false } = nodeFlags(command)
-  const sent = body === null ? {} : { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-  const answer = await node.ask(method, path, sent)
-  const plan = expectJson(answer, 'members', json)
-  if (json) await printJson(io, jsonBody(answer))
-  else await showPlan(io, plan)
+  const plan = await node.askJson(method, path, 'members', { json: body })
+  await present(node, io, plan, showPlan)
   await warnAfterChange(node, io, plan)
   if (isAwaited(command)) await followChange(node, io, path === LEAVE)
   return plan
@@ -280,6 +251,10 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
     io,
     `${moved} of ${primaries} partition replicas move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
   )
+}
+
+function memberPath(member: string): string {
+  return `/v1/cluster/members/${encodeURIComponent(member)}`
 }
 
 function isAwaited(command: Command): boolean {

@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { describeConfig } from '../../config/describe.ts'
 import { printJson, type CommandIo } from '../command-io.ts'
 import { printTable } from '../display.ts'
+import { nodeFlags } from '../node-command.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
 
 export function register(command: Command, io: CommandIo): void {
@@ -11,13 +12,8 @@ export function register(command: Command, io: CommandIo): void {
     .option('--json', 'print JSON')
     .action(async () => {
       const described = describeConfig(configurationOf(command, io))
-      const { json } = command.optsWithGlobals<{ readonly json?: boolean }>()
-      if (json) {
-        return printJson(
-          io,
-          Object.fromEntries(described.map(({ name, value, source, from }) => [name, { value, source, from }])),
-        )
-      }
+      const entries = described.map(({ name, value, source, from }) => [name, { value, source, from }] as const)
+      if (nodeFlags(command).json) return printJson(io, Object.fromEntries(entries))
       const rows = described.map(({ name, value, from }) => [
         name,
         Array.isArray(value) ? value.join(', ') : String(value),

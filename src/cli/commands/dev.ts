@@ -9,9 +9,10 @@ import { formatAddress, parseAddress } from '../../config/address.ts'
 import { defaultMemoryBudget } from '../../config/memory-default.ts'
 import { MASK } from '../../config/messages.ts'
 import { parseBoolean, parseDuration } from '../../config/units.ts'
+import { messageOf } from '../../errors.ts'
 import { ChildNode, type ChildNodePlan, type Exit } from '../child-node.ts'
 import { print, printStatus, styled, warn, type CommandIo } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError, UsageError } from '../exit-status.ts'
 import { portsInUse } from '../free-ports.ts'
 import { integer } from '../flag-values.ts'
 import { onNpmGone } from '../npm-parent.ts'
@@ -59,13 +60,9 @@ export function register(command: Command, io: CommandIo): void {
     .option('--tls-key <path>', 'the private key of the certificate')
     .argument('[options...]', 'after "--": more options of "quorate start", for every node')
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
-      if (flags.memory && flags.data !== undefined)
-        throw new CommandError(EXIT.usage, 'give --data or --memory, not both')
+      if (flags.memory && flags.data !== undefined) throw new UsageError('give --data or --memory, not both')
       if (flags.basePort + PORT_STEP * (flags.nodes - 1) + 2 > PORT_MAX) {
-        throw new CommandError(
-          EXIT.usage,
-          `${flags.nodes} nodes starting at port ${flags.basePort} need ports beyond ${PORT_MAX}`,
-        )
+        throw new UsageError(`${flags.nodes} nodes starting at port ${flags.basePort} need ports beyond ${PORT_MAX}`)
       }
       warnOfLittleMemory(flags.nodes, io)
       const folder = flags.memory ? mkdtempSync(join(tmpdir(), 'quorate-dev-')) : resolve(flags.data ?? './.quorate')
@@ -154,7 +151,6 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
   const taken = await portsInUse(HOST, ports)
   if (taken.length > 0) {
     throw new CommandError(
-      EXIT.failed,
       `port ${taken.join(', ')} ${taken.length === 1 ? 'is' : 'are'} in use; is another cluster running? Choose other ports with --base-port, and another folder with --data if that cluster uses this one`,
     )
   }
@@ -176,20 +172,16 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
     const lines = await Promise.race([allReady, asked.promise, after(flags.readyWithin)])
     if (lines === undefined) return
     if (lines === 'late') {
-      throw new CommandError(
-        EXIT.failed,
-        `the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}`,
-      )
+      throw new CommandError(`the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}`)
     }
     for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
     await print(io, tryNext(nodes, lines, flags.memory ?? false, io))
     await Promise.race([asked.promise, Promise.all(nodes.map((node) => node.exited))])
-    if (!stopping) throw new CommandError(EXIT.failed, 'all nodes have exited')
+    if (!stopping) throw new CommandError('all nodes have exited')
   } catch (error) {
     if (error instanceof CommandError) throw error
-    const reason = error instanceof Error ? error.message : String(error)
-    throw new CommandError(EXIT.failed, `${reason}; its log:\n${tails(nodes.filter((node) => !node.running))}`)
+    throw new CommandError(`${messageOf(error)}; its log:\n${tails(nodes.filter((node) => !node.running))}`)
   } finally {
     stopping = true
     const alive = nodes.filter((node) => node.running)

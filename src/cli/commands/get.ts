@@ -2,11 +2,10 @@
 
 import type { Command } from 'commander'
 import { decodeHeader } from '../../client/http.ts'
-import { jsonBody } from '../answers.ts'
+import { type Answer, jsonBody } from '../answers.ts'
 import { printJson, printValue, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatSize, printTable } from '../display.ts'
 import { context } from '../flag-values.ts'
-import type { Answer } from '../http-answer.ts'
 import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../json-object.ts'
 import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
 import { answerFacts, printAnswer, valueFields } from '../key-report.ts'

@@ -3,22 +3,22 @@
 import type { Command } from 'commander'
 import { printStatus, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printTable } from '../display.ts'
-import { flagAt, numberAt, textAt, objectsAt } from '../json-object.ts'
+import { flagAt, type JsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
-  addNodeFlags(command).action(() =>
-    showJson(command, io, { path: '/v1/hints', field: 'targets' }, async (hints) => {
-      const rows = objectsAt(hints, 'targets').map((target) => [
-        textAt(target, 'node'),
-        numberAt(target, 'hints'),
-        formatSize(numberAt(target, 'bytes') ?? 0),
-        formatAge(numberAt(target, 'oldestMs')),
-        flagAt(target, 'reachable'),
-      ])
-      await printTable(io, ['for', 'hints', 'bytes', 'oldest', 'reachable'], rows)
-      const used = `${formatSize(numberAt(hints, 'bytes') ?? 0)} of ${formatSize(numberAt(hints, 'bytesMax') ?? 0)}`
-      printStatus(io, `${numberAt(hints, 'hints') ?? 0} hints, ${used}`)
-    }),
-  )
+  addNodeFlags(command).action(() => showJson(command, io, { path: '/v1/hints', field: 'targets' }, showHints))
+}
+
+async function showHints(io: CommandIo, hints: JsonObject): Promise<void> {
+  const rows = objectsAt(hints, 'targets').map((target) => [
+    textAt(target, 'node'),
+    numberAt(target, 'hints'),
+    formatSize(numberAt(target, 'bytes') ?? 0),
+    formatAge(numberAt(target, 'oldestMs')),
+    flagAt(target, 'reachable'),
+  ])
+  await printTable(io, ['for', 'hints', 'bytes', 'oldest', 'reachable'], rows)
+  const used = `${formatSize(numberAt(hints, 'bytes') ?? 0)} of ${formatSize(numberAt(hints, 'bytesMax') ?? 0)}`
+  printStatus(io, `${numberAt(hints, 'hints') ?? 0} hints, ${used}`)
 }

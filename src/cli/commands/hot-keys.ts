@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { printTable } from '../display.ts'
 import { integer } from '../flag-values.ts'
-import { numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
+import { type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
 import { quoteIfNeeded } from '../terminal-text.ts'
 
@@ -14,18 +14,20 @@ export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .option('--limit <count>', 'show at most this many keys (default: 20)', integer(1, LIMIT_MAX))
     .action(({ limit }: { readonly limit?: number }) =>
-      showJson(command, io, { path: '/v1/hot-keys', query: { limit }, field: 'keys' }, async (report) => {
-        const rows = objectsAt(report, 'keys').map((rate) => [
-          quoteIfNeeded(textAt(rate, 'bucket') ?? ''),
-          quoteIfNeeded(textAt(rate, 'key') ?? ''),
-          numberAt(rate, 'readsPerSecond')?.toFixed(1),
-          numberAt(rate, 'writesPerSecond')?.toFixed(1),
-        ])
-        if (rows.length > 0) await printTable(io, ['bucket', 'key', 'reads/s', 'writes/s'], rows)
-        else printStatus(io, 'no key was requested in the last few seconds, in the buckets that you may read')
-        const unreported = textsAt(report, 'unreported')
-        if (unreported.length > 0)
-          warn(io, `requests through these members are not counted (unreachable, or older): ${unreported.join(', ')}`)
-      }),
+      showJson(command, io, { path: '/v1/hot-keys', query: { limit }, field: 'keys' }, showHotKeys),
     )
+}
+
+async function showHotKeys(io: CommandIo, report: JsonObject): Promise<void> {
+  const rows = objectsAt(report, 'keys').map((rate) => [
+    quoteIfNeeded(textAt(rate, 'bucket') ?? ''),
+    quoteIfNeeded(textAt(rate, 'key') ?? ''),
+    numberAt(rate, 'readsPerSecond')?.toFixed(1),
+    numberAt(rate, 'writesPerSecond')?.toFixed(1),
+  ])
+  if (rows.length > 0) await printTable(io, ['bucket', 'key', 'reads/s', 'writes/s'], rows)
+  else printStatus(io, 'no key was requested in the last few seconds, in the buckets that you may read')
+  const unreported = textsAt(report, 'unreported')
+  if (unreported.length > 0)
+    warn(io, `requests through these members are not counted (unreachable, or older): ${unreported.join(', ')}`)
 }

@@ -3,9 +3,8 @@
 import { InvalidArgumentError, type Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { integer, oneOf, ttl } from '../flag-values.ts'
-import { addNodeFlags, nodeFlags } from '../node-command.ts'
+import { addNodeFlags } from '../node-command.ts'
 import { addWriteFlags } from '../transfer/flags.ts'
-import type { ImportFlags } from '../transfer/import.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -27,9 +26,9 @@ export function register(command: Command, io: CommandIo): void {
     .option('--columns <names>', "CSV: the columns' names; without --header-line, the file has no header", names)
     .option('--short-rows', 'CSV: read cells that are missing at the end of a row as empty')
     .option('--run <id>', 'a name for this run in the JSON summary; any run resumes an earlier one', runId)
-  addWriteFlags(command).action(async (file: string, flags: ImportFlags) => {
+  addWriteFlags(command).action(async (file: string) => {
     const { runImport } = await import('../transfer/import.ts')
-    await runImport(file, { ...flags, ...nodeFlags(command) }, io)
+    await runImport(file, command.optsWithGlobals(), io)
   })
 }
 

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { expectJson } from '../answers.ts'
 import { print, printStatus, warn, type CommandIo } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { UsageError } from '../exit-status.ts'
 import { integer } from '../flag-values.ts'
 import { flagAt, textAt, textsAt } from '../json-object.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
@@ -29,7 +29,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('-q, --quiet', 'do not print the count and cursor to stderr')
     .action(async (bucket: string, flags: KeysFlags) => {
       const { json = false } = nodeFlags(command)
-      if (json && flags.null) throw new CommandError(EXIT.usage, 'give --json or --null, not both')
+      if (json && flags.null) throw new UsageError('give --json or --null, not both')
       const terminator = json || io.stdout.isTTY ? null : flags.null ? '\0' : '\n'
       const path = `/v1/kv/${encodeURIComponent(bucket)}`
       await withNode(nodeFlags(command), io, async (node) => {

@@ -2,10 +2,10 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import { lockTtlWarning } from '../../client/arguments.ts'
+import { bucketPath } from '../../client/http.ts'
 import { createClient, InvalidRequestError, type Lock, QuorateError } from '../../client/index.ts'
 import { messageOf } from '../../client/errors.ts'
 import { parseDuration } from '../../config/units.ts'
-import { expectJson } from '../answers.ts'
 import { type CommandIo, printStatus, warn } from '../command-io.ts'
 import { credentialsOf } from '../credentials.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
@@ -70,12 +70,8 @@ async function runLocked(job: Job, flags: NodeFlags, io: CommandIo): Promise<voi
   const origins = originsOf(flags, io)
   // The client would retry a wrong address until its timeout. One plain request says at once what is wrong with it.
   if (origins.length === 1)
-    await withNode({ ...flags, url: origins.join() }, io, async (node) =>
-      expectJson(
-        await node.ask('GET', `/v1/buckets/${encodeURIComponent(job.bucket)}`),
-        'conflict',
-        flags.json === true,
-      ),
+    await withNode({ ...flags, url: origins.join() }, io, (node) =>
+      node.askJson('GET', bucketPath(job.bucket), 'conflict'),
     )
   const client = createClient(origins, credentialsOf(flags, io))
   const interrupted = new AbortController()
@@ -88,7 +84,7 @@ async function runLocked(job: Job, flags: NodeFlags, io: CommandIo): Promise<voi
     await guard(child, lock, killAfter * 1000, io)
   } catch (error) {
     if (interrupted.signal.aborted)
-      throw new CommandError(statusOfSignal(interrupted.signal.reason as NodeJS.Signals), '')
+      throw new CommandError('', statusOfSignal(interrupted.signal.reason as NodeJS.Signals))
     throw error instanceof QuorateError ? failureOf(error, flags.json === true) : error
   } finally {
     await client.close()
@@ -106,15 +102,15 @@ async function guard(child: GuardedCommand, lock: Lock, killAfterMs: number, io:
   const { signal } = lock
   if (signal.aborted) {
     await child.stopped()
-    throw new CommandError(EXIT.failed, '')
+    throw new CommandError('')
   }
   signal.removeEventListener('abort', onLost)
   const wasHeld = await lock.release().catch((error: unknown) => {
     warn(io, `the lock stays until its TTL has passed: ${escapeText(messageOf(error))}`)
     return true
   })
-  if (!wasHeld) throw new CommandError(EXIT.failed, 'the lock was lost before the command ended')
-  if (status !== EXIT.done) throw new CommandError(status, '')
+  if (!wasHeld) throw new CommandError('the lock was lost before the command ended')
+  if (status !== EXIT.done) throw new CommandError('', status)
 }
 
 function failureOf(error: QuorateError, json: boolean): CommandError {
@@ -122,5 +118,5 @@ function failureOf(error: QuorateError, json: boolean): CommandError {
   const status =
     error instanceof InvalidRequestError ? EXIT.usage : code === 'quorum-not-met' ? EXIT.quorumNotMet : EXIT.failed
   const problem = json ? (error.problem ?? { code, detail: message }) : undefined
-  return new CommandError(status, `${code}: ${message}\nthe command was not run`, problem)
+  return new CommandError(`${code}: ${message}\nthe command was not run`, status, problem)
 }

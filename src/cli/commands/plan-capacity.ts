@@ -18,19 +18,20 @@ import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../
 import { lossesOf, percent, printPlan, RESOURCE_NAMES, whole } from '../capacity-report.ts'
 import { printJson, printStatus, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
+import { nodeFlags } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addCapacityFlags(command)
     .option('--json', 'print JSON')
     .action(async (flags: CapacityFlags) => {
-      const { json = false } = command.optsWithGlobals<{ readonly json?: boolean }>()
+      const { json = false } = nodeFlags(command)
       const query = queryOf(flags)
       const answer = planFor(query)
       if (answer.type !== 'plan') {
         const why = answer.type === 'no-copies' ? whyNoCopies(query) : whyNoNodes(query)
         throw new CommandError(
-          EXIT.failed,
           why,
+          EXIT.failed,
           json ? { question: questionJson(query), plan: null, why: answer.type } : undefined,
         )
       }
@@ -53,7 +54,7 @@ export function register(command: Command, io: CommandIo): void {
         await printPlan(io, query, plan, loss, alternatives)
       }
       const shortcoming = shortcomingOf(query, plan)
-      if (shortcoming !== null) throw new CommandError(EXIT.failed, `\n${shortcoming}`)
+      if (shortcoming !== null) throw new CommandError(`\n${shortcoming}`)
     })
 }
 

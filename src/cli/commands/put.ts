@@ -4,7 +4,7 @@ import { extname } from 'node:path'
 import { InvalidArgumentError, type Command } from 'commander'
 import { jsonBody } from '../answers.ts'
 import { printJson, printValue, readAll, warn, type CommandIo } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { UsageError } from '../exit-status.ts'
 import { readNamedFile } from '../file-errors.ts'
 import { context, entityTag, headerText, ttl } from '../flag-values.ts'
 import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
@@ -72,7 +72,7 @@ async function valueOf(
   io: CommandIo,
 ): Promise<{ readonly bytes: Buffer; readonly contentType: string }> {
   if (flags.file !== undefined) {
-    if (argument !== undefined) throw new CommandError(EXIT.usage, 'give a value or --file, not both')
+    if (argument !== undefined) throw new UsageError('give a value or --file, not both')
     const guessed = BY_EXTENSION.get(extname(flags.file).toLowerCase()) ?? BINARY
     return { bytes: readNamedFile(flags.file), contentType: flags.contentType ?? guessed }
   }
@@ -80,8 +80,7 @@ async function valueOf(
     return { bytes: Buffer.from(argument), contentType: flags.contentType ?? TEXT }
   }
   if (io.stdin.isTTY && argument === undefined) {
-    throw new CommandError(
-      EXIT.usage,
+    throw new UsageError(
       `no value for key ${quote(key)} in bucket ${quote(bucket)}: use "quorate put <bucket> <key> <value>", --file, or standard input`,
     )
   }

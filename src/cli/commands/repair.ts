@@ -2,33 +2,28 @@
 // that round failed or no other member was reachable, but not because of earlier rounds.
 
 import type { Command } from 'commander'
-import { expectJson, jsonBody, lookUp } from '../answers.ts'
-import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printFacts, printTable } from '../display.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError } from '../exit-status.ts'
 import { flagAt, numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../json-object.ts'
 import { isConnected } from '../members.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { escapeText } from '../terminal-text.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .option('--status', 'show the anti-entropy status without starting a round')
-    .action(async (options: { readonly status?: boolean }) => {
-      const { json = false } = nodeFlags(command)
-      await withNode(nodeFlags(command), io, async (node) => {
+    .action(({ status }: { readonly status?: boolean }) =>
+      withNode(nodeFlags(command), io, async (node) => {
         // The answer to a repair does not list the members that the round skipped.
-        const cluster = options.status ? null : await lookUp(node, '/v1/cluster', 'members')
-        const answer = await node.ask(options.status ? 'GET' : 'POST', '/v1/repair', { timeoutMs: 0 })
-        const repair = expectJson(answer, 'rounds', json)
-        if (json) await printJson(io, jsonBody(answer))
-        else await showRepair(io, repair)
+        const cluster = status ? null : await node.lookUp('/v1/cluster', 'members')
+        const repair = await node.askJson(status ? 'GET' : 'POST', '/v1/repair', 'rounds', { timeoutMs: 0 })
+        await present(node, io, repair, showRepair)
         if (cluster !== null) reportSkipped(io, node.origin, objectsAt(cluster, 'members'))
         const failed = textsAt(repair, 'failed')
-        if (failed.length > 0)
-          throw new CommandError(EXIT.failed, `this round failed with ${escapeText(failed.join('; '))}`)
-      })
-    })
+        if (failed.length > 0) throw new CommandError(`this round failed with ${escapeText(failed.join('; '))}`)
+      }),
+    )
 }
 
 /** Throws if the node has peers and reaches none of them. */
@@ -41,7 +36,6 @@ function reportSkipped(io: CommandIo, origin: string, members: readonly JsonObje
   if (skipped.length < members.length - 1)
     return warn(io, `not compared with ${names} (unreachable from this node); repair again once all members are back`)
   throw new CommandError(
-    EXIT.failed,
     `nothing was repaired: no peer is reachable from ${origin} (unreachable: ${names}); start them or check the network between the peer ports, then repair again`,
   )
 }

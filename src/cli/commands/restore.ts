@@ -3,9 +3,8 @@
 import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { collect } from '../flag-values.ts'
-import { addNodeFlags, nodeFlags } from '../node-command.ts'
+import { addNodeFlags } from '../node-command.ts'
 import { addWriteFlags } from '../transfer/flags.ts'
-import type { RestoreFlags } from '../transfer/restore.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -15,8 +14,8 @@ export function register(command: Command, io: CommandIo): void {
     .option('--overwrite', "replace other values and settings by the backup's (default: keep them)")
     .option('--keep-settings', 'configure no bucket, and restore into the buckets as they are')
     .addHelpText('after', '\nTo resume an interrupted restore, run it again: stored keys are not written twice.')
-  addWriteFlags(command).action(async (file: string, flags: RestoreFlags) => {
+  addWriteFlags(command).action(async (file: string) => {
     const { runRestore } = await import('../transfer/restore.ts')
-    await runRestore(file, { ...flags, ...nodeFlags(command) }, io)
+    await runRestore(file, command.optsWithGlobals(), io)
   })
 }

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { printStatus, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable } from '../display.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { UsageError } from '../exit-status.ts'
 import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../json-object.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
 
@@ -13,8 +13,8 @@ export function register(command: Command, io: CommandIo): void {
     .argument('[key]')
     .action((first: string | undefined, second: string | undefined) =>
       first === undefined
-        ? showJson(command, io, { path: '/v1/ring', field: 'partitions' }, (ring) => showRing(io, ring))
-        : showJson(command, io, { path: keyPath(first, second), field: 'preferenceList' }, (key) => showKey(io, key)),
+        ? showJson(command, io, { path: '/v1/ring', field: 'partitions' }, showRing)
+        : showJson(command, io, { path: keyPath(first, second), field: 'preferenceList' }, showKey),
     )
 }
 
@@ -23,10 +23,7 @@ function keyPath(first: string, second: string | undefined): string {
   const bucket = second === undefined && slash > 0 ? first.slice(0, slash) : first
   const key = second ?? (slash > 0 ? first.slice(slash + 1) : '')
   if (key === '')
-    throw new CommandError(
-      EXIT.usage,
-      'the key is missing: use "quorate ring <bucket> <key>", or "quorate ring" for the whole ring',
-    )
+    throw new UsageError('the key is missing: use "quorate ring <bucket> <key>", or "quorate ring" for the whole ring')
   return `/v1/ring/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }
 

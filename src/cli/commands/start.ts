@@ -11,7 +11,7 @@ import { systemCode } from '../../io/system-error.ts'
 import { styled, type CommandIo } from '../command-io.ts'
 import type { ComposedNode } from '../compose-node.ts'
 import { tuneEngine } from '../engine-flags.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError } from '../exit-status.ts'
 import { onNpmGone } from '../npm-parent.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
 import { packageVersion } from '../version.ts'
@@ -110,9 +110,9 @@ async function explained<T>(promise: Promise<T>): Promise<T> {
   try {
     return await promise
   } catch (error) {
-    if (error instanceof QuorateError) throw new CommandError(EXIT.failed, error.message)
+    if (error instanceof QuorateError) throw new CommandError(error.message)
     if (error instanceof Error && systemCode(error) !== null)
-      throw new CommandError(EXIT.failed, `this node cannot run: ${error.message}`)
+      throw new CommandError(`this node cannot run: ${error.message}`)
     throw error
   }
 }

@@ -18,7 +18,7 @@ import {
 } from '../auth-file.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
 import { printTable } from '../display.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError, EXIT, UsageError } from '../exit-status.ts'
 import { escapeText, quote } from '../terminal-text.ts'
 
 interface TokenFlags {
@@ -76,7 +76,7 @@ async function create(flags: TokenFlags & { name: string; scope: string[] }, io:
   await update(path, (content) => {
     const entries = content === null || content.length === 0 ? [] : parseAuthFile(content, path)
     if (entries.some((entry) => entry.name === name))
-      throw new CommandError(EXIT.failed, `a token named ${name} exists; revoke it first, or choose another --name`)
+      throw new CommandError(`a token named ${name} exists; revoke it first, or choose another --name`)
     if (entries.length >= TOKENS_MAX) throw new Error(`it has the limit of ${TOKENS_MAX} tokens`)
     return [...entries, { name, hash: hashToken(token), scopes, createdAt }]
   })
@@ -96,10 +96,7 @@ async function list(flags: TokenFlags, io: CommandIo): Promise<void> {
 
 async function revoke(name: string, flags: TokenFlags, io: CommandIo): Promise<void> {
   if (looksLikeToken(name))
-    throw new CommandError(
-      EXIT.usage,
-      'give the name of the token, not the token; "quorate token list" shows the names',
-    )
+    throw new UsageError('give the name of the token, not the token; "quorate token list" shows the names')
   const path = pathOf(flags, io)
   let left = 0
   await update(path, (content) => {
@@ -108,8 +105,8 @@ async function revoke(name: string, flags: TokenFlags, io: CommandIo): Promise<v
     const others = entries.filter((entry) => entry.name !== name)
     if (others.length === entries.length)
       throw new CommandError(
-        EXIT.notFound,
         `${quote(path)} has no token named ${quote(name)}; "quorate token list" shows the names`,
+        EXIT.notFound,
       )
     left = others.length
     return others
@@ -122,7 +119,7 @@ async function revoke(name: string, flags: TokenFlags, io: CommandIo): Promise<v
 function pathOf({ authFile }: TokenFlags, io: CommandIo): string {
   const path = authFile ?? io.env['QUORATE_AUTH_FILE']
   if (path) return path
-  throw new CommandError(EXIT.usage, 'name the auth file with --auth-file or QUORATE_AUTH_FILE')
+  throw new UsageError('name the auth file with --auth-file or QUORATE_AUTH_FILE')
 }
 
 function update(path: string, change: (content: Buffer | null) => readonly TokenEntry[]): Promise<void> {
@@ -140,6 +137,6 @@ async function explained<T>(prefix: string, attempt: () => Promise<T>): Promise<
     return await attempt()
   } catch (error) {
     if (error instanceof CommandError || !(error instanceof Error)) throw error
-    throw new CommandError(EXIT.failed, prefix + escapeText(error.message))
+    throw new CommandError(prefix + escapeText(error.message))
   }
 }

@@ -117,7 +117,7 @@ async function* readKeys(
     const [key, failure] = lasting ?? [...failed][0] ?? []
     if (key !== undefined && failure !== undefined && (lasting !== undefined || !(await backoff.wait()))) {
       const status = failure.code === 'quorum-not-met' ? EXIT.quorumNotMet : EXIT.failed
-      throw new CommandError(status, `cannot read ${quote(key)} in ${quote(bucket)}: ${escapeText(failure.reason)}`)
+      throw new CommandError(`cannot read ${quote(key)} in ${quote(bucket)}: ${escapeText(failure.reason)}`, status)
     }
     connection.retries += failed.size
     open = [...failed.keys()]

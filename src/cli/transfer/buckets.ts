@@ -1,8 +1,9 @@
 // Looks up buckets and their settings, and chooses the level at which they are read.
 
+import { bucketPath } from '../../client/http.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import { expectJson, jsonBody } from '../answers.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError, UsageError } from '../exit-status.ts'
 import { flagAt, jsonObject, type JsonObject, listAt, numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
 import type { Connection } from './connection.ts'
 import { type DataType, dataTypeOf } from './data-types.ts'
@@ -29,14 +30,10 @@ export interface Bucket {
   readonly readLevels: readonly Level[]
 }
 
-export function bucketPath(name: string): string {
-  return `/v1/buckets/${encodeURIComponent(name)}`
-}
-
 /** `node` is the origin of the node to ask first. */
 export async function lookUpBucket(connection: Connection, name: string, node?: string): Promise<Bucket> {
   if (name === '' || name === '.' || name === '..' || !name.isWellFormed())
-    throw new CommandError(EXIT.usage, 'a bucket name must be valid Unicode, and cannot be empty, "." or ".."')
+    throw new UsageError('a bucket name must be valid Unicode, and cannot be empty, "." or ".."')
   const settings = await connection.get(bucketPath(name), 'n', node)
   const primaries = listAt(
     await connection.get(`/v1/ring/${encodeURIComponent(name)}/k`, 'preferenceList', node),
@@ -81,7 +78,7 @@ export async function configuredBuckets(connection: Connection): Promise<BucketE
 /** The buckets that are configured or hold keys. Throws if the list could lack some. */
 export async function allBuckets(connection: Connection): Promise<BucketEntry[]> {
   const refuse = (why: string, advice: string): CommandError =>
-    new CommandError(EXIT.failed, `a backup could miss buckets, because ${why}; ${advice} with --bucket`)
+    new CommandError(`a backup could miss buckets, because ${why}; ${advice} with --bucket`)
   const answer = await connection.ask(() => ({ method: 'GET', path: '/v1/buckets?all=true' }))
   const listing = answer.status === 409 ? null : expectJson(answer, 'buckets', false)
   // An older node ignores the parameter, and its answer has no `more`.

@@ -3,15 +3,15 @@
 
 import { decodeHeader } from '../../client/http.ts'
 import { type Client, createClient, type Method, QuorateError, UnavailableError } from '../../client/index.ts'
-import { expectJson } from '../answers.ts'
+import { type Answer, expectJson } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
 import { type Credentials, credentialsOf } from '../credentials.ts'
 import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
-import type { Answer } from '../http-answer.ts'
 import { type JsonObject, textAt } from '../json-object.ts'
 import { NodeClient } from '../node-client.ts'
-import { type NodeFlags, originsOf } from '../node-command.ts'
+import { originsOf } from '../node-command.ts'
 import { escapeText } from '../terminal-text.ts'
+import type { TransferFlags } from './flags.ts'
 import { Backoff, isTransient } from './retry.ts'
 
 export interface Request {
@@ -44,7 +44,8 @@ export class Connection implements AsyncDisposable {
   readonly #client: Client
 
   /** Fails at once if none of the addresses leads to a node, and warns about those that do not. */
-  static async open(flags: NodeFlags, io: CommandIo, retryMs: number): Promise<Connection> {
+  static async open(flags: TransferFlags, io: CommandIo): Promise<Connection> {
+    const retryMs = flags.retryFor * 1000
     const origins = originsOf(flags, io)
     const credentials = credentialsOf(flags, io)
     const backoff = new Backoff(retryMs)
@@ -57,7 +58,7 @@ export class Connection implements AsyncDisposable {
         return new Connection(createClient(origins, credentials), id, retryMs)
       }
       if (!probes.some((one) => 'mayPass' in one && one.mayPass) || !(await backoff.wait()))
-        throw new CommandError(errors[0]?.status ?? EXIT.failed, errors.map(({ message }) => message).join('\n'))
+        throw new CommandError(errors.map(({ message }) => message).join('\n'), errors[0]?.status ?? EXIT.failed)
     }
   }
 
@@ -78,7 +79,7 @@ export class Connection implements AsyncDisposable {
       return { origin: response.url, status: response.status, headers, rawHeaders, body }
     } catch (error) {
       if (error instanceof UnavailableError) throw new NoAnswerError('', escapeText(error.message))
-      throw error instanceof QuorateError ? new CommandError(EXIT.failed, escapeText(error.message)) : error
+      throw error instanceof QuorateError ? new CommandError(escapeText(error.message)) : error
     }
   }
 
@@ -116,7 +117,7 @@ async function probe(origin: string, credentials: Credentials): Promise<Probe> {
     status = answer.status
     const id = textAt(expectJson(answer, 'members', false), 'id')
     if (id !== null) return { id }
-    return { error: new CommandError(EXIT.failed, `${origin} is not part of a cluster yet`), mayPass: true }
+    return { error: new CommandError(`${origin} is not part of a cluster yet`), mayPass: true }
   } catch (error) {
     if (error instanceof CommandError) return { error, mayPass: isTransient(status) }
     throw error

@@ -3,24 +3,22 @@
 
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
-import type { NodeFlags } from '../node-command.ts'
+import { CommandError, UsageError } from '../exit-status.ts'
 import { startProgress } from '../progress.ts'
 import { escapeText, quote } from '../terminal-text.ts'
 import { bucketLine, compress, headerLine, trailer } from './backup-format.ts'
 import { readBucket } from './bucket-reader.ts'
 import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from './buckets.ts'
 import { Connection } from './connection.ts'
+import type { TransferFlags } from './flags.ts'
 import { openOutput, type Output } from './output.ts'
 import { lineOf } from './record.ts'
 import { revisionFloorOf } from './revisions.ts'
 import { counted, Stopwatch } from './summary.ts'
 
-export interface DumpFlags extends NodeFlags {
+interface DumpFlags extends TransferFlags {
   readonly r?: Level
   readonly resume?: boolean
-  readonly retryFor: number
-  readonly quiet?: boolean
 }
 
 /** Everything that a resumed run needs. */
@@ -43,18 +41,18 @@ interface Layout {
 
 export function runExport(
   file: string,
-  bucket: string,
-  prefix: string,
-  flags: DumpFlags,
+  flags: DumpFlags & { bucket: string; prefix?: string },
   io: CommandIo,
 ): Promise<void> {
+  const { bucket, prefix = '' } = flags
   return dump(file, { command: 'export', prefix, begin: () => Promise.resolve([bucket]) }, [bucket], flags, io)
 }
 
-/** Without `names`, it takes all buckets. */
-export function runBackup(file: string, names: readonly string[], flags: DumpFlags, io: CommandIo): Promise<void> {
+/** Without `--bucket`, it takes all buckets. */
+export function runBackup(file: string, flags: DumpFlags & { bucket?: string[] }, io: CommandIo): Promise<void> {
+  const names = flags.bucket ?? []
   if (file === '-' && io.stdout.isTTY)
-    throw new CommandError(EXIT.usage, 'a backup is compressed and is not shown on a terminal; name a file')
+    throw new UsageError('a backup is compressed and is not shown on a terminal; name a file')
   const begin: Layout['begin'] = async (connection, output, startedAt) => {
     const buckets = names.length === 0 ? await allBuckets(connection) : await namedBuckets(connection, names)
     const isAtomic = buckets.some(({ settings }) => settings['conflict'] === 'atomic')
@@ -82,7 +80,7 @@ async function dump(
   io: CommandIo,
 ): Promise<void> {
   const { command, prefix } = layout
-  await using connection = await Connection.open(flags, io, flags.retryFor * 1000)
+  await using connection = await Connection.open(flags, io)
   const job = JSON.stringify([command, connection.clusterId, names, prefix])
   await using output = await openOutput(file, job, flags.resume === true, io)
   const stopwatch = new Stopwatch()
@@ -169,5 +167,5 @@ async function incomplete(error: unknown, command: Layout['command'], output: Ou
   if (output.partialPath === null && command === 'export')
     await output.write(Buffer.from('THIS EXPORT IS INCOMPLETE\n')).catch(() => {})
   const advice = output.partialPath === null ? '' : `; add --resume to continue ${quote(output.partialPath)}`
-  return new CommandError(error.status, `${error.message}\n${command} incomplete${advice}`)
+  return new CommandError(`${error.message}\n${command} incomplete${advice}`, error.status)
 }

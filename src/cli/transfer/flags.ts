@@ -1,9 +1,23 @@
 // The options that several transfer commands share.
 
 import type { Command } from 'commander'
+import type { Level } from '../../core/membership/bucket-settings.ts'
 import { integer, level, secondsUpTo } from '../flag-values.ts'
+import type { NodeFlags } from '../node-command.ts'
 
-export function addTransferFlags(command: Command): Command {
+export interface TransferFlags extends NodeFlags {
+  /** In seconds. */
+  readonly retryFor: number
+  readonly quiet?: boolean
+}
+
+export interface WriteFlags extends TransferFlags {
+  readonly concurrency: number
+  readonly w?: Level
+  readonly failuresMax: number
+}
+
+function addTransferFlags(command: Command): Command {
   return command
     .option(
       '--retry-for <duration>',

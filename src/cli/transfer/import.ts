@@ -4,16 +4,16 @@
 import { randomBytes } from 'node:crypto'
 import { accessSync, constants, createReadStream, statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
-import type { Level } from '../../core/membership/bucket-settings.ts'
+import { messageOf } from '../../errors.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError, UsageError } from '../exit-status.ts'
 import { unreadableFile } from '../file-errors.ts'
-import type { NodeFlags } from '../node-command.ts'
 import { startProgress } from '../progress.ts'
 import { escapeText, quote } from '../terminal-text.ts'
 import { BucketWriter } from './bucket-writer.ts'
 import { type Bucket, lookUpBucket } from './buckets.ts'
 import { Connection } from './connection.ts'
+import type { WriteFlags } from './flags.ts'
 import { BrokenInput } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
 import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
@@ -21,18 +21,13 @@ import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts
 import type { KeyRecord } from './record.ts'
 import { counted, Stopwatch, Tally } from './summary.ts'
 
-export interface ImportFlags extends NodeFlags, Omit<InputOptions, 'name' | 'rule'> {
+export interface ImportFlags extends WriteFlags, Omit<InputOptions, 'name' | 'rule'> {
   readonly bucket: string
   readonly keyField?: string
   readonly keyTemplate?: string
-  readonly concurrency: number
-  readonly w?: Level
   readonly ttl?: string
   readonly overwrite?: boolean
   readonly run?: string
-  readonly retryFor: number
-  readonly failuresMax: number
-  readonly quiet?: boolean
 }
 
 /** Further ones are only counted. */
@@ -43,7 +38,7 @@ export async function runImport(file: string, flags: ImportFlags, io: CommandIo)
   const input = { ...flags, name: file, rule: keyRule(flags, io) }
   const source = open(file, io)
   try {
-    await using connection = await Connection.open(flags, io, flags.retryFor * 1000)
+    await using connection = await Connection.open(flags, io)
     const importing = new Import(connection, await lookUpBucket(connection, flags.bucket), source, flags, io)
     await importing.run(input)
     await importing.conclude()
@@ -73,9 +68,9 @@ function open(file: string, io: CommandIo): Source {
 
 function keyRule({ keyField, keyTemplate, entries }: ImportFlags, io: CommandIo): KeyRule {
   if (keyField !== undefined && keyTemplate !== undefined)
-    throw new CommandError(EXIT.usage, 'give --key-field or --key-template, not both')
+    throw new UsageError('give --key-field or --key-template, not both')
   if (entries === true && (keyField ?? keyTemplate) !== undefined)
-    throw new CommandError(EXIT.usage, "--entries takes the keys from the object's names; leave out the key option")
+    throw new UsageError("--entries takes the keys from the object's names; leave out the key option")
   const rule =
     keyTemplate !== undefined
       ? ruleOfTemplate(keyTemplate)
@@ -170,7 +165,7 @@ class Import {
         yield chunk
       }
     } catch (error) {
-      throw new BrokenInput(`reading it failed: ${error instanceof Error ? error.message : String(error)}`)
+      throw new BrokenInput(`reading it failed: ${messageOf(error)}`)
     }
   }
 
@@ -220,9 +215,6 @@ class Import {
     if (failed === 0 && this.#broken === null) return
     this.#tally.printReasons()
     if (this.#broken !== null) printStatus(this.#io, `  the input is broken: ${this.#broken}`)
-    throw new CommandError(
-      EXIT.failed,
-      'import incomplete; fix the cause and run it again: stored items are not written twice',
-    )
+    throw new CommandError('import incomplete; fix the cause and run it again: stored items are not written twice')
   }
 }

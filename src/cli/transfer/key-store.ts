@@ -1,13 +1,11 @@
 // Reads and writes many keys of one bucket, with one attempt each. It uses `POST /v1/batch`, and single requests for
 // nodes without that route and for values that a batch cannot carry.
 
-import { encodeHeader } from '../../client/http.ts'
-import { jsonBody } from '../answers.ts'
+import { encodeHeader, kvPath } from '../../client/http.ts'
+import { type Answer, jsonBody } from '../answers.ts'
 import { NoAnswerError } from '../exit-status.ts'
 import { isAscii, textOfHeader } from '../header-text.ts'
-import type { Answer } from '../http-answer.ts'
 import { jsonObject, type JsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
-import { kvPath } from '../node-client.ts'
 import { foreignAnswer, isFromNode } from '../wrong-endpoint.ts'
 import type { Connection, RawAnswer, Request } from './connection.ts'
 import type { Change } from './data-types.ts'

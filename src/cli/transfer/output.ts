@@ -5,7 +5,7 @@ import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { type CommandIo, print, printRaw, printStatus } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError, EXIT, UsageError } from '../exit-status.ts'
 import { unwritableFile } from '../file-errors.ts'
 import { jsonObject, numberAt, parseJson, textAt } from '../json-object.ts'
 import { quote } from '../terminal-text.ts'
@@ -31,7 +31,7 @@ export async function openOutput(file: string, job: string, resume: boolean, io:
   const found = file === '-' ? null : await stat(file).catch(() => null)
   if (found?.isDirectory()) throw unwritableFile(file, new Error('it is a directory; name a file in it'), EXIT.usage)
   const isStream = file === '-' || file === '/dev/stdout' || found?.isFile() === false
-  if (isStream && resume) throw new CommandError(EXIT.usage, '--resume needs a regular file to continue')
+  if (isStream && resume) throw new UsageError('--resume needs a regular file to continue')
   try {
     if (file === '-' || file === '/dev/stdout')
       return streamOutput((data) => (io.stdout.isTTY ? print(io, data.toString()) : printRaw(io, data)), null)
@@ -103,10 +103,7 @@ class PartialFile implements Output {
 
   async #continue(saved: string): Promise<void> {
     const refuse = (why: string): CommandError =>
-      new CommandError(
-        EXIT.failed,
-        `cannot resume ${quote(this.partialPath)}: ${why}; leave out --resume to start again`,
-      )
+      new CommandError(`cannot resume ${quote(this.partialPath)}: ${why}; leave out --resume to start again`)
     const checkpoint = jsonObject(parseJson(saved))
     const bytes = numberAt(checkpoint, 'bytes') ?? 0
     if (bytes > 0 && textAt(checkpoint, 'job') !== this.#job)

@@ -1,13 +1,14 @@
 // Gives the buckets of a backup their settings in the target cluster. All buckets are checked before any is changed.
 
 import { isDeepStrictEqual } from 'node:util'
+import { bucketPath } from '../../client/http.ts'
 import { DEFAULT_BUCKET, FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
 import { expectJson } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError } from '../exit-status.ts'
 import { escapeText, quote } from '../terminal-text.ts'
 import { listPage } from './bucket-reader.ts'
-import { type Bucket, type BucketEntry, bucketPath, configuredBuckets, lookUpBucket, type Settings } from './buckets.ts'
+import { type Bucket, type BucketEntry, configuredBuckets, lookUpBucket, type Settings } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { counted } from './summary.ts'
 
@@ -53,7 +54,6 @@ export async function prepareBuckets(
   if (conflicts.length > 0) {
     const advice = 'delete such a bucket, or add --keep-settings to restore into it as it is'
     throw new CommandError(
-      EXIT.failed,
       `${conflicts.join('\n')}\nnothing was restored, because these settings cannot change; ${advice}`,
     )
   }
@@ -97,6 +97,6 @@ async function configure(connection: Connection, name: string, settings: Setting
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
     const advice = 'no key was restored; --keep-settings restores the keys without configuring buckets'
-    throw new CommandError(EXIT.failed, `cannot configure the bucket ${quote(name)}: ${error.message}\n${advice}`)
+    throw new CommandError(`cannot configure the bucket ${quote(name)}: ${error.message}\n${advice}`)
   }
 }

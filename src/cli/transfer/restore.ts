@@ -5,11 +5,9 @@ import { createReadStream } from 'node:fs'
 import { type FileHandle, mkdtemp, open, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Level } from '../../core/membership/bucket-settings.ts'
 import { type CommandIo, print, printJson, warn } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { CommandError, EXIT, UsageError } from '../exit-status.ts'
 import { unreadableFile } from '../file-errors.ts'
-import type { NodeFlags } from '../node-command.ts'
 import { startProgress } from '../progress.ts'
 import { escapeText, quote } from '../terminal-text.ts'
 import { BackupFile, type BackupHeader } from './backup-format.ts'
@@ -17,20 +15,16 @@ import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import type { Bucket } from './buckets.ts'
 import { Connection } from './connection.ts'
 import { dataTypeOf } from './data-types.ts'
+import type { WriteFlags } from './flags.ts'
 import { BrokenInput } from './input/item.ts'
 import { prepareBuckets, type SettingsFlags } from './restore-buckets.ts'
 import { raiseRevisions } from './revisions.ts'
 import { counted, Stopwatch, Tally } from './summary.ts'
 
-export interface RestoreFlags extends NodeFlags, SettingsFlags {
+export interface RestoreFlags extends WriteFlags, SettingsFlags {
   readonly verify?: boolean
   /** The buckets to restore; by default all. */
   readonly bucket?: readonly string[]
-  readonly concurrency: number
-  readonly w?: Level
-  readonly retryFor: number
-  readonly failuresMax: number
-  readonly quiet?: boolean
 }
 
 interface Contents {
@@ -51,10 +45,10 @@ export async function runRestore(file: string, flags: RestoreFlags, io: CommandI
   const absent = wanted.find((name) => !contents.counts.has(name))
   if (absent !== undefined) {
     const names = [...contents.counts.keys()].map(quote).join(', ') || 'none'
-    throw new CommandError(EXIT.notFound, `the backup has no bucket ${quote(absent)}; it has ${names}`)
+    throw new CommandError(`the backup has no bucket ${quote(absent)}; it has ${names}`, EXIT.notFound)
   }
   if (flags.verify === true) return describe(contents, file, flags, io)
-  await using connection = await Connection.open(flags, io, flags.retryFor * 1000)
+  await using connection = await Connection.open(flags, io)
   const entries = contents.header.buckets.filter(({ name }) => wanted.includes(name))
   const buckets = await prepareBuckets(connection, entries, flags, io)
   if ([...buckets.values()].some(({ isAtomic }) => isAtomic)) await raiseRevisions(connection, contents.header, io)
@@ -79,10 +73,7 @@ export async function runRestore(file: string, flags: RestoreFlags, io: CommandI
   if (kept > 0) warn(io, `${counted(kept, 'key')} kept another value than the backup's; --overwrite replaces them`)
   if (failed === 0) return
   tally.printReasons()
-  throw new CommandError(
-    EXIT.failed,
-    'restore incomplete; fix the cause and run it again: stored keys are not written twice',
-  )
+  throw new CommandError('restore incomplete; fix the cause and run it again: stored keys are not written twice')
 }
 
 /** A pipe can be read only once, so it is copied to a temporary file that has no name. */
@@ -100,10 +91,7 @@ async function openInput(file: string, io: CommandIo): Promise<FileHandle> {
     const isPartial = (await stat(`${file}.partial`).catch(() => null)) !== null
     const unreadable = unreadableFile(file, error)
     if (!isPartial) throw unreadable
-    throw new CommandError(
-      EXIT.usage,
-      `${unreadable.message}; the backup is incomplete, and "quorate backup --resume" continues it`,
-    )
+    throw new UsageError(`${unreadable.message}; the backup is incomplete, and "quorate backup --resume" continues it`)
   }
 }
 
@@ -128,7 +116,7 @@ async function verify(backup: BackupFile, file: string, flags: RestoreFlags, io:
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
     const effect = flags.verify === true ? '' : '\nnothing was restored'
-    throw new CommandError(EXIT.failed, `${quote(file)} is not a valid backup: ${escapeText(error.message)}${effect}`)
+    throw new CommandError(`${quote(file)} is not a valid backup: ${escapeText(error.message)}${effect}`)
   } finally {
     progress.stop()
   }
@@ -208,10 +196,7 @@ async function load(
     return tally
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
-    throw new CommandError(
-      EXIT.failed,
-      `restore incomplete, because the backup has changed: ${escapeText(error.message)}`,
-    )
+    throw new CommandError(`restore incomplete, because the backup has changed: ${escapeText(error.message)}`)
   } finally {
     writer?.stop()
     progress.stop()

@@ -1,6 +1,6 @@
 // What the readers of all formats produce, and how they fail.
 
-import { CommandError, EXIT } from '../../exit-status.ts'
+import { UsageError } from '../../exit-status.ts'
 
 /** One JSON value, or one row of a table as a JSON object. */
 export interface Item {
@@ -39,6 +39,6 @@ export const NOT_DECODABLE =
 export class BrokenInput extends Error {}
 
 /** The input can be read in several ways, or only with an option. This is thrown before the first item. */
-export function needsOption(message: string): CommandError {
-  return new CommandError(EXIT.usage, message)
+export function needsOption(message: string): UsageError {
+  return new UsageError(message)
 }
