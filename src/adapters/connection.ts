@@ -4,8 +4,9 @@
 // expects its mode; after a refusal, the adapter creates the bucket again. A deleted `siblings` bucket keeps its mode, so
 // there the adapter watches the ETag of the settings instead.
 
-import { checkOptions, CLIENT_OPTIONS } from '../client/arguments.ts'
-import { isWrongMode } from '../client/atomic.ts'
+import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
+import { isConflict } from '../client/errors.ts'
+import { bucketPath } from '../client/http.ts'
 import {
   AuthError,
   type Bucket,
@@ -14,9 +15,7 @@ import {
   type Client,
   type ClientOptions,
   type Codec,
-  ConflictError,
   createClient,
-  InvalidRequestError,
 } from '../client/index.ts'
 
 export type Urls = string | URL | readonly (string | URL)[]
@@ -78,11 +77,11 @@ export class Connection<T> {
     const known = [...OPTIONS, ...needs.ownOptions, ...CLIENT_OPTIONS]
     checkOptions(Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)), known)
     if (client === undefined && url === undefined)
-      throw badOption(`${needs.adapter} needs a client or the URL of a node, such as { url: "http://127.0.0.1:7480" }`)
+      throw invalid(`${needs.adapter} needs a client or the URL of a node, such as { url: "http://127.0.0.1:7480" }`)
     if (client !== undefined && typeof client?.bucket !== 'function')
-      throw badOption(`the client of ${needs.adapter} must come from createClient() or from await connect()`)
+      throw invalid(`the client of ${needs.adapter} must come from createClient() or from await connect()`)
     if (client !== undefined && extra !== undefined)
-      throw badOption(`${needs.adapter} does not take the option ${JSON.stringify(extra[0])} together with a client`)
+      throw invalid(`${needs.adapter} does not take the option ${JSON.stringify(extra[0])} together with a client`)
     this.client = client ?? createClient(url ?? [], clientOptions)
     this.#reader = this.client.bucket(bucket, { codec })
     this.#codec = codec
@@ -122,7 +121,7 @@ export class Connection<T> {
         }
         return result
       } catch (error) {
-        if (!isWrongMode(error) || attempt === ATTEMPTS_MAX) throw error
+        if (!isConflict(error, 'wrong-bucket-mode') || attempt === ATTEMPTS_MAX) throw error
         this.#last = null
         drop()
       }
@@ -171,7 +170,7 @@ export class Connection<T> {
 
   /** It covers the settings and whether they are configured. Null if the node does not say. */
   async #etag(): Promise<string | null> {
-    const path = `/v1/buckets/${encodeURIComponent(this.#reader.name)}`
+    const path = bucketPath(this.#reader.name)
     const response = await this.client.request('GET', path, { timeout: ETAG_TIMEOUT_MS }).catch(() => null)
     return response?.headers['etag'] ?? null
   }
@@ -201,7 +200,7 @@ export class Connection<T> {
     try {
       return await this.client.createBucket(this.#reader.name, wanted, { keepExisting: true })
     } catch (error) {
-      const isFixed = error instanceof ConflictError && error.code === 'bucket-fixed'
+      const isFixed = isConflict(error, 'bucket-fixed')
       if (!isFixed && !(error instanceof AuthError)) throw error
       // Another process may have created it meanwhile.
       const existing = await this.#lookUp()
@@ -222,12 +221,8 @@ export class Connection<T> {
   #check(settings: Parameters<BucketNeeds['whyUnusable']>[0]): void {
     const why = this.#needs.whyUnusable(settings)
     if (why !== null)
-      throw badOption(`${this.#needs.adapter} cannot use the bucket ${JSON.stringify(this.#reader.name)}: ${why}`)
+      throw invalid(`${this.#needs.adapter} cannot use the bucket ${JSON.stringify(this.#reader.name)}: ${why}`)
   }
-}
-
-export function badOption(message: string): InvalidRequestError {
-  return new InvalidRequestError('bad-argument', message)
 }
 
 export function isUrls(given: unknown): given is Urls {

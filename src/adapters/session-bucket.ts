@@ -7,7 +7,8 @@
 // Invariant: a record is written only under a context that covers no marker, and it includes the merge of every record
 // that the context covers.
 
-import { type Codec, ConflictError, type WriteResult } from '../client/index.ts'
+import { isConflict } from '../client/errors.ts'
+import type { Codec, WriteResult } from '../client/index.ts'
 import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import {
   isMarker,
@@ -134,7 +135,7 @@ export class SessionBucket {
       if (result.siblings > 1) await this.#merge(id, [record])
       return result.context
     } catch (error) {
-      if (!hasTooManySiblings(error)) throw error
+      if (!isConflict(error, 'too-many-siblings')) throw error
       await this.#merge(id, [record])
       return context
     }
@@ -158,7 +159,7 @@ export class SessionBucket {
         else await this.#writeMarker(id, { ...state, record })
         return
       } catch (error) {
-        if (!hasTooManySiblings(error) || attempt === MERGE_ATTEMPTS_MAX) throw error
+        if (!isConflict(error, 'too-many-siblings') || attempt === MERGE_ATTEMPTS_MAX) throw error
       }
     }
   }
@@ -175,8 +176,4 @@ export class SessionBucket {
     // A marker wins over everything, so it may replace values that were never read.
     await this.#connection.write((bucket) => bucket.set(id, { destroyed: true, ttlMs }, { ttl: ttlOf(ttlMs) }))
   }
-}
-
-function hasTooManySiblings(error: unknown): boolean {
-  return error instanceof ConflictError && error.code === 'too-many-siblings'
 }

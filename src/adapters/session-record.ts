@@ -5,6 +5,8 @@
 // a save raises only for the fields that differ from the record that the request loaded. Records merge as a map of
 // last-write-wins registers (Shapiro et al., 2011): the result does not depend on order or repetition.
 
+import { isRecord } from '../client/operations.ts'
+
 export type SessionFields = Readonly<Record<string, unknown>>
 
 export interface SessionRecord {
@@ -47,9 +49,9 @@ export function isMarker(stored: StoredSession): stored is LogoutMarker {
 }
 
 export function isStoredSession(value: unknown): value is StoredSession {
-  if (!isObject(value)) return false
+  if (!isRecord(value)) return false
   if ('destroyed' in value) return value['destroyed'] === true && typeof value['ttlMs'] === 'number'
-  return isObject(value['session']) && isObject(value['changedAt'])
+  return isRecord(value['session']) && isRecord(value['changedAt'])
 }
 
 /** The record that results from saving `session`, which was loaded as `base`. */
@@ -110,7 +112,7 @@ function isSameCookie(before: unknown, after: unknown): boolean {
 }
 
 function cookieOf(cookie: unknown): CookieFields {
-  return isObject(cookie) ? cookie : {}
+  return isRecord(cookie) ? cookie : {}
 }
 
 function expiryOf(cookie: unknown): number | null {
@@ -142,8 +144,4 @@ function recordOf(registers: ReadonlyMap<string, Register>): SessionRecord {
 /** A field may have the name of an inherited property, such as `constructor`. */
 function ownField<Value>(fields: Readonly<Record<string, Value>>, name: string): Value | undefined {
   return Object.hasOwn(fields, name) ? fields[name] : undefined
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -5,7 +5,8 @@
 
 import { EventEmitter } from 'node:events'
 import { callbackify } from 'node:util'
-import { badOption, type ConnectionOptions } from './connection.ts'
+import { invalid } from '../client/arguments.ts'
+import type { ConnectionOptions } from './connection.ts'
 import { createSession, generate } from './express-session.ts'
 import { forEachListed } from './in-groups.ts'
 import { SessionBucket } from './session-bucket.ts'
@@ -40,7 +41,7 @@ export class QuorateStore extends EventEmitter {
     super()
     const { ttl = TTL_SECONDS_DEFAULT, ...connection } = { ...options }
     if (!(ttl > 0 && Number.isFinite(ttl)))
-      throw badOption(`ttl must be a positive number of seconds (got ${JSON.stringify(ttl)})`)
+      throw invalid(`ttl must be a positive number of seconds (got ${JSON.stringify(ttl)})`)
     this.#sessions = new SessionBucket(connection, ttl * 1000)
   }
 

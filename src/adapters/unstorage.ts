@@ -1,8 +1,9 @@
 // `quorate/unstorage`: a driver for unstorage, and so for Nitro and Nuxt. Its types are declared here, so that this
 // package does not depend on unstorage.
 
+import { invalid } from '../client/arguments.ts'
 import type { Client } from '../client/index.ts'
-import { badOption, type ConnectionOptions, isUrls, type Urls } from './connection.ts'
+import { type ConnectionOptions, isUrls, type Urls } from './connection.ts'
 import { inGroups } from './in-groups.ts'
 import { KeySpace } from './key-space.ts'
 
@@ -93,7 +94,7 @@ function ttlMsOf(ttl: unknown): number | undefined {
   // Nitro's configuration may come from environment variables.
   const seconds = typeof ttl === 'string' ? Number(ttl) : ttl
   if (typeof seconds === 'number' && !Number.isNaN(seconds)) return seconds * 1000
-  throw badOption(`ttl must be a number of seconds (got ${JSON.stringify(ttl)})`)
+  throw invalid(`ttl must be a number of seconds (got ${JSON.stringify(ttl)})`)
 }
 
 /** `getItem` of a raw item gives its text, as with unstorage's file system driver. */

@@ -5,7 +5,8 @@ import { randomUUID } from 'node:crypto'
 import { shown } from './arguments.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
-import { ConflictError, type Outcome, type QuorateError } from './errors.ts'
+import { ConflictError, isConflict, type Outcome, type QuorateError } from './errors.ts'
+import { bucketPath } from './http.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import type { Session } from './session.ts'
 import type { SettingsCache } from './settings-cache.ts'
@@ -16,14 +17,6 @@ const SETTINGS_SPREAD_MS = 200
 
 export function isLinearizable({ receipt }: Success): boolean {
   return receipt.guarantee === 'linearizable'
-}
-
-export function isUnmet(error: unknown): boolean {
-  return error instanceof ConflictError && error.code === 'precondition-failed'
-}
-
-export function isWrongMode(error: unknown): error is ConflictError {
-  return error instanceof ConflictError && error.code === 'wrong-bucket-mode'
 }
 
 /** The attempts of one write. */
@@ -87,7 +80,7 @@ export async function requireAtomic(session: Session, call: Call, bucket: string
   const preparing = session.settings.prepare(bucket, call)
   if (preparing !== null) await preparing
   for (let asked = 1; session.settings.known(bucket)?.isAtomic !== true; asked++) {
-    const json = await session.json(call, () => ({ method: 'GET', path: `/v1/buckets/${encodeURIComponent(bucket)}` }))
+    const json = await session.json(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
     if (json['conflict'] === 'atomic') return session.settings.learn(bucket, json)
     if (asked === 2) throw notAtomic(verb, bucket, `has conflict=${String(json['conflict'])}`, 'not-applied')
     await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
@@ -106,8 +99,8 @@ export async function create(session: Session, call: Call, put: Operation, verb:
     if (isLinearizable(result)) return result
     throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', 'unknown')
   } catch (error) {
-    if (isUnmet(error)) return null
-    if (isWrongMode(error) && put.expectConflict === undefined)
+    if (isConflict(error, 'precondition-failed')) return null
+    if (isConflict(error, 'wrong-bucket-mode') && put.expectConflict === undefined)
       throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', error.outcome ?? 'unknown')
     throw error
   }

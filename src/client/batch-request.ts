@@ -6,6 +6,7 @@ import type { Endpoint } from './endpoint.ts'
 import { failureOfResponse } from './http.ts'
 import {
   failureOf,
+  type Fields,
   isRecord,
   type LeaseResult,
   malformed,
@@ -87,7 +88,7 @@ function fieldsOf(operation: Operation, { clock }: Endpoint): Record<string, unk
   return fields
 }
 
-function resultOf(fields: Readonly<Record<string, unknown>>, operation: Operation | undefined): Result | Alone {
+function resultOf(fields: Fields, operation: Operation | undefined): Result | Alone {
   const { code, context, version, siblings, retryAfter } = fields
   const status = Number(fields['status'])
   if (code === 'result-too-large') return 'alone'
@@ -121,7 +122,7 @@ function resultOf(fields: Readonly<Record<string, unknown>>, operation: Operatio
   }
 }
 
-function leaseOf({ leaseToken, negative, retryAfter }: Readonly<Record<string, unknown>>): LeaseResult {
+function leaseOf({ leaseToken, negative, retryAfter }: Fields): LeaseResult {
   const token = typeof leaseToken === 'string' ? leaseToken : undefined
   return { token, isNegative: negative === true, isPending: retryAfter !== undefined }
 }

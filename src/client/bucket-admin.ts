@@ -2,8 +2,9 @@
 
 import { beforeWrite, checkName, checkOptions, invalid, shown } from './arguments.ts'
 import type { Call } from './call.ts'
-import { ConflictError, QuorateError } from './errors.ts'
+import { ConflictError, isConflict, QuorateError } from './errors.ts'
 import type { HttpRequest } from './http.ts'
+import type { Fields } from './operations.ts'
 import type { Session } from './session.ts'
 import { canonicalSettings, checkAgainstExisting } from './settings.ts'
 import type {
@@ -15,8 +16,6 @@ import type {
   ListBucketsOptions,
   WaitOptions,
 } from './types.ts'
-
-type Json = Readonly<Record<string, unknown>>
 
 const WAIT = ['timeout', 'signal']
 
@@ -33,18 +32,18 @@ export async function createBucket(
     throw invalid(`keepExisting must be true or false (got ${shown(keepExisting)})`)
   const settings = canonicalSettings(given)
   const headers = { 'content-type': 'application/json', ...(keepExisting && { 'if-none-match': '*' }) }
-  const put = (call: Call): Promise<Json> =>
+  const put = (call: Call): Promise<Fields> =>
     session.json(call, () => ({ method: 'PUT', path, headers, body: JSON.stringify(settings) }))
 
   // The listing comes first because older nodes need `admin` for any PUT, and release 0.1.0 ignores its precondition.
-  const putUnlessExisting = async (call: Call): Promise<Json> => {
+  const putUnlessExisting = async (call: Call): Promise<Fields> => {
     const listed = (await session.json(call, () => ({ method: 'GET', path: '/v1/buckets' })))['buckets'] as BucketInfo[]
-    let existing = listed.find((bucket) => bucket.name === name)?.settings as Json | undefined
+    let existing = listed.find((bucket) => bucket.name === name)?.settings as Fields | undefined
     try {
       if (existing === undefined) return await put(call)
     } catch (error) {
       // Another client came first.
-      if (!(error instanceof ConflictError && error.code === 'precondition-failed')) throw error
+      if (!isConflict(error, 'precondition-failed')) throw error
       existing = await session.json(call, () => ({ method: 'GET', path }))
     }
     checkAgainstExisting(name, settings, existing)
@@ -111,7 +110,7 @@ export async function clearBucket(
   }
 }
 
-function ask(session: Session, what: string, request: HttpRequest, options: WaitOptions): Promise<Json> {
+function ask(session: Session, what: string, request: HttpRequest, options: WaitOptions): Promise<Fields> {
   checkOptions(options, WAIT)
   return session.call(
     () => what,

@@ -114,7 +114,7 @@ export class BucketHandle<T> implements Bucket<T> {
     compute: (key: string) => T | undefined | PromiseLike<T | undefined>,
     options: ComputeOptions = {},
   ): Promise<T | undefined> {
-    const put = { ...this.#operation('put', key, options, COMPUTE), ...expiryOf(options, this.#defaults.ttl) }
+    const put = this.#valueOperation('put', key, options, COMPUTE)
     const { lease = LEASE_DEFAULT, timeout = this.#defaults.timeout, signal, onError } = options
     if (typeof compute !== 'function') throw invalid(`getOrCompute takes a function (got ${shown(compute)})`)
     if (onError !== undefined && typeof onError !== 'function')
@@ -181,7 +181,7 @@ export class BucketHandle<T> implements Bucket<T> {
   ): Promise<T> {
     const put = beforeWrite(() => {
       if (typeof change !== 'function') throw invalid(`update takes a function (got ${shown(change)})`)
-      return { ...this.#operation('put', key, options, VALUE), ...expiryOf(options, this.#defaults.ttl) }
+      return this.#valueOperation('put', key, options, VALUE)
     })
     const session = this.#session
     const id = keyId(this.name, key)
@@ -202,8 +202,7 @@ export class BucketHandle<T> implements Bucket<T> {
 
   async create(key: string, value: T, options: ValueOptions = {}): Promise<boolean> {
     const put = beforeWrite(() => ({
-      ...this.#operation('put', key, options, VALUE),
-      ...expiryOf(options, this.#defaults.ttl),
+      ...this.#valueOperation('put', key, options, VALUE),
       content: this.#values.encode(key, value, options),
     }))
     return (
@@ -316,8 +315,7 @@ export class BucketHandle<T> implements Bucket<T> {
     operand: () => Pick<Operation, 'by' | 'content'>,
   ): Promise<Success> {
     const operation = beforeWrite(() => ({
-      ...this.#operation(op, key, options, known),
-      ...expiryOf(options, this.#defaults.ttl),
+      ...this.#valueOperation(op, key, options, known),
       ...operand(),
       context: options.context === undefined ? undefined : tokenOf('context', options.context),
       idempotencyKey: tokenOf('idempotencyKey', options.idempotencyKey ?? randomUUID()),
@@ -386,6 +384,10 @@ export class BucketHandle<T> implements Bucket<T> {
     const { r = defaults.r, w = defaults.w, sloppy = defaults.sloppy } = options
     if (op === 'get') return { op, bucket: this.name, key, r, sloppy }
     return { op, bucket: this.name, key, r, w, sloppy, expectConflict: defaults.expectConflict }
+  }
+
+  #valueOperation(op: Operation['op'], key: string, options: ValueOptions, known: readonly string[]): Operation {
+    return { ...this.#operation(op, key, options, known), ...expiryOf(options, this.#defaults.ttl) }
   }
 
   #enqueue<R>(

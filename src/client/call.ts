@@ -3,6 +3,7 @@
 // The caller's promise is rejected the moment that the deadline passes or the signal fires. The work behind it stops at
 // its next step; a write that is in flight is awaited, so that later calls for the key do not overtake it.
 
+import { addAbortListener } from 'node:events'
 import type { Endpoint } from './endpoint.ts'
 import {
   AbortError,
@@ -26,15 +27,14 @@ export interface CallSpec {
 }
 
 /** One listener per signal, because many calls may share a signal and Node warns about more than ten listeners. */
-const callsBySignal = new WeakMap<AbortSignal, Set<Call>>()
+const listenersBySignal = new WeakMap<AbortSignal, Set<() => void>>()
 
-function callsOf(signal: AbortSignal): Set<Call> {
-  const known = callsBySignal.get(signal)
-  if (known !== undefined) return known
-  const calls = new Set<Call>()
-  callsBySignal.set(signal, calls)
-  signal.addEventListener('abort', () => calls.forEach((call) => call.abort()), { once: true })
-  return calls
+/** Returns a function that stops listening. */
+export function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  const listeners = listenersBySignal.get(signal) ?? new Set()
+  if (!listenersBySignal.has(signal)) addAbortListener(signal, () => listeners.forEach((each) => each()))
+  listenersBySignal.set(signal, listeners.add(listener))
+  return () => void listeners.delete(listener)
 }
 
 export class Call {
@@ -69,12 +69,13 @@ export class Call {
     const { signal } = this.#spec
     return new Promise<T>((resolve, reject) => {
       const timer = setTimeout(() => this.#stop(this.timedOut()), this.timeoutMs)
+      const stopListening = signal && onAbort(signal, () => this.abort())
       let hasEnded = false
       const end = (): void => {
         if (hasEnded) return
         hasEnded = true
         clearTimeout(timer)
-        if (signal !== undefined) callsBySignal.get(signal)?.delete(this)
+        stopListening?.()
         onEnd()
       }
       this.#reject = (error) => {
@@ -82,7 +83,6 @@ export class Call {
         reject(error)
       }
       if (signal?.aborted === true) return this.abort()
-      if (signal !== undefined) callsOf(signal).add(this)
       work(this).then((value) => {
         end()
         resolve(value)

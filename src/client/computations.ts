@@ -4,9 +4,8 @@
 // Invariant: a call shares no flight that began before a write of the key by this client. If it joins a computation
 // whose fill is then refused, it starts over, because the write that voided the lease may have preceded the call.
 
-import { addAbortListener } from 'node:events'
 import { shown } from './arguments.ts'
-import type { Call } from './call.ts'
+import { type Call, onAbort } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { AbortError, ClosedError, InvalidRequestError } from './errors.ts'
 import { leased } from './key-operations.ts'
@@ -212,16 +211,6 @@ function follow({ state, outcome }: Flight, { get, signal }: Computation): Promi
     })
     outcome.finally(stop).then(resolve, reject)
   })
-}
-
-/** One listener per signal, because many calls may share a signal and Node warns about more than ten listeners. */
-const listenersBySignal = new WeakMap<AbortSignal, Set<() => void>>()
-
-function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  const listeners = listenersBySignal.get(signal) ?? new Set()
-  if (!listenersBySignal.has(signal)) addAbortListener(signal, () => listeners.forEach((each) => each()))
-  listenersBySignal.set(signal, listeners.add(listener))
-  return () => void listeners.delete(listener)
 }
 
 function describe({ bucket, key }: Operation): string {

@@ -120,6 +120,10 @@ for (const [name, ErrorClass] of Object.entries(CLASSES)) {
   })
 }
 
+export function isConflict(error: unknown, code: string): error is ConflictError {
+  return error instanceof ConflictError && error.code === code
+}
+
 export function errorClassOf(status: number): typeof QuorateError {
   if (status === 401 || status === 403) return AuthError
   if (status === 409 || status === 412) return ConflictError

@@ -6,8 +6,7 @@
 
 import type { Lock } from './api.ts'
 import { shown } from './arguments.ts'
-import { isUnmet, isWrongMode } from './atomic.ts'
-import { LockLostError, messageOf, QuorateError } from './errors.ts'
+import { isConflict, LockLostError, messageOf, QuorateError } from './errors.ts'
 import type { Operation } from './operations.ts'
 import type { Session } from './session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
@@ -160,7 +159,7 @@ export class HeldLock implements Lock {
       const result = await session.call(describe, true, { timeout, signal }, (call) => session.execute(call, operation))
       return result.status !== 404
     } catch (error) {
-      if (isUnmet(error) || isWrongMode(error)) return false
+      if (isConflict(error, 'precondition-failed') || isConflict(error, 'wrong-bucket-mode')) return false
       throw error
     }
   }

@@ -3,6 +3,8 @@
 //
 // The measure is a share and not a rate, because many slow clients overload a node as one fast client does.
 
+import { keyId } from './context-memory.ts'
+
 const WINDOW_READS = 512
 /** A key is hot from this many reads in one window until the end of the next. */
 const HOT_READS = 32
@@ -18,7 +20,7 @@ export class HotReads {
       this.#previous = this.#counts
       this.#counts = new Map()
     }
-    const id = `${bucket.length}:${bucket}${key}`
+    const id = keyId(bucket, key)
     const count = (this.#counts.get(id) ?? 0) + 1
     this.#counts.set(id, count)
     return count >= HOT_READS || (this.#previous.get(id) ?? 0) >= HOT_READS

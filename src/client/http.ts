@@ -1,7 +1,7 @@
 // The requests and responses that the client exchanges with nodes, and how their parts are encoded.
 
 import { isUtf8 } from 'node:buffer'
-import { type Failure, failureOf, isRecord } from './operations.ts'
+import { type Failure, failureOf, type Fields, isRecord } from './operations.ts'
 import type { Method } from './types.ts'
 
 export interface HttpRequest {
@@ -26,6 +26,14 @@ export function hostOf(hostname: string): string {
   return hostname.replace(/^\[(.*)\]$/, '$1')
 }
 
+export function bucketPath(bucket: string): string {
+  return `/v1/buckets/${encodeURIComponent(bucket)}`
+}
+
+export function kvPath(bucket: string, key: string): string {
+  return `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
+}
+
 export function headerOf({ headers }: HttpResponse, name: string): string | undefined {
   const value = headers[name]
   return Array.isArray(value) ? value.join(', ') : value
@@ -46,7 +54,7 @@ export function failureOfResponse(response: HttpResponse): Failure {
 
 export interface JsonReply {
   readonly ok: true
-  readonly json: Readonly<Record<string, unknown>>
+  readonly json: Fields
 }
 
 /** Accepts 204, or 200 with a JSON object. */

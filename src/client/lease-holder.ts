@@ -1,6 +1,6 @@
 // Holds one lease while the user's function computes the value: renews it, and ends it with a fill or a release.
 
-import { ConflictError } from './errors.ts'
+import { isConflict } from './errors.ts'
 import type { Content, Operation, Success } from './operations.ts'
 import { clearInterval, clock, setInterval } from './time.ts'
 
@@ -43,7 +43,7 @@ export class LeaseHolder {
       )
       return true
     } catch (error) {
-      if (error instanceof ConflictError && error.code === 'lease-lost') return false
+      if (isConflict(error, 'lease-lost')) return false
       throw error
     } finally {
       clearInterval(this.#timer)

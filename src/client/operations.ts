@@ -3,6 +3,8 @@
 import type { Outcome } from './errors.ts'
 import type { BucketSettings, Level, Receipt, Sibling } from './types.ts'
 
+export type Fields = Readonly<Record<string, unknown>>
+
 export type Mode = BucketSettings['conflict']
 
 export interface Content {
@@ -85,7 +87,7 @@ export interface Failure {
   readonly fault: 'node' | 'busy' | 'cluster' | 'request'
   readonly status?: number
   readonly retryAfterMs?: number
-  readonly problem?: Readonly<Record<string, unknown>>
+  readonly problem?: Fields
   readonly cause?: unknown
 }
 
@@ -94,7 +96,7 @@ export type Result = Success | Failure
 export const NO_VALUES: readonly StoredSibling[] = []
 export const NO_META: Readonly<Record<string, string>> = Object.freeze({})
 
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+export function isRecord(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 

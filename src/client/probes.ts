@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import type { Endpoint } from './endpoint.ts'
 import { jsonReplyOf } from './http.ts'
-import { type Failure, isRecord, malformed } from './operations.ts'
+import { type Failure, type Fields, isRecord, malformed } from './operations.ts'
 
 export const PROBE_TIMEOUT_MS = 3000
 
@@ -63,13 +63,13 @@ export async function identify(endpoint: Endpoint, id: string): Promise<Identifi
   return clusterFingerprint === undefined ? reportAt(endpoint, true) : OTHER_CLUSTER
 }
 
-const NO_FIELDS: Readonly<Record<string, unknown>> = {}
+const NO_FIELDS: Fields = {}
 
 export function fingerprintOf(clusterId: string): string {
   return createHash('sha256').update(clusterId).digest('hex').slice(0, 16)
 }
 
-function reportOf({ id, members }: Readonly<Record<string, unknown>>): ClusterReport | Failure {
+function reportOf({ id, members }: Fields): ClusterReport | Failure {
   if (!Array.isArray(members) || !members.every(isRecord)) return malformed('/v1/cluster lists no members')
   if (typeof id !== 'string') return NO_CLUSTER
   const self = members.find(({ status }) => status === 'self')

@@ -3,6 +3,8 @@
 // The key hash is XXH64(key, seed = XXH64(bucket)), and its top bits select the partition. The server's module for it
 // uses top-level await, which would keep `require` from loading the client, so a property test pins the two together.
 
+import type { Fields } from './operations.ts'
+
 import xxhash from 'xxhash-wasm'
 
 export class Ring {
@@ -25,7 +27,7 @@ export class Ring {
 let hasher: ReturnType<typeof xxhash> | undefined
 
 /** Null if `json` is not a ring. */
-export async function ringOf(json: Readonly<Record<string, unknown>>): Promise<Ring | null> {
+export async function ringOf(json: Fields): Promise<Ring | null> {
   const { members, preferenceLists } = json
   if (!Array.isArray(members) || !Array.isArray(preferenceLists)) return null
   if (!Number.isInteger(Math.log2(preferenceLists.length)) || !preferenceLists.every(Array.isArray)) return null

@@ -6,8 +6,8 @@
 
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
-import { type JsonReply, jsonReplyOf } from './http.ts'
-import type { Failure, Mode } from './operations.ts'
+import { bucketPath, type JsonReply, jsonReplyOf } from './http.ts'
+import type { Failure, Fields, Mode } from './operations.ts'
 import { clock } from './time.ts'
 import type { Topology } from './topology.ts'
 
@@ -72,7 +72,7 @@ export class SettingsCache {
   }
 
   /** Takes the settings from a response, and resolves when the bucket's ring is loaded too. */
-  async learn(bucket: string, json: Readonly<Record<string, unknown>>): Promise<void> {
+  async learn(bucket: string, json: Fields): Promise<void> {
     await this.#store(this.#add(bucket), json)
   }
 
@@ -117,10 +117,7 @@ export class SettingsCache {
     if (reply.ok) await this.#store(cached, reply.json)
   }
 
-  async #store(
-    cached: Cached,
-    { n, r, conflict, eviction, localCacheMs }: Readonly<Record<string, unknown>>,
-  ): Promise<void> {
+  async #store(cached: Cached, { n, r, conflict, eviction, localCacheMs }: Fields): Promise<void> {
     if (typeof n !== 'number') return
     cached.settings = {
       n,
@@ -141,8 +138,7 @@ function guarded(mode: unknown): Mode | undefined {
 }
 
 async function ask(endpoint: Endpoint, bucket: string, timeoutMs: number): Promise<JsonReply | Failure> {
-  const path = `/v1/buckets/${encodeURIComponent(bucket)}`
-  return jsonReplyOf(await endpoint.send({ method: 'GET', path }, timeoutMs))
+  return jsonReplyOf(await endpoint.send({ method: 'GET', path: bucketPath(bucket) }, timeoutMs))
 }
 
 export function isMajority(level: unknown, n: number): boolean {

@@ -2,9 +2,7 @@
 
 import { invalid, millisecondsOf, shown } from './arguments.ts'
 import { ConflictError } from './errors.ts'
-import { isRecord } from './operations.ts'
-
-type Settings = Readonly<Record<string, unknown>>
+import { type Fields, isRecord } from './operations.ts'
 
 const FIXED = ['n', 'conflict', 'durability', 'eviction']
 export const SETTING_NAMES: readonly string[] = [
@@ -12,14 +10,14 @@ export const SETTING_NAMES: readonly string[] = [
   ...['r', 'w', 'sloppy', 'ttlSeconds', 'ttlJitter', 'maxBytes'],
   ...['staleWhileRevalidateSeconds', 'negativeTtlSeconds', 'localCacheMs', 'preset'],
 ]
-export const FIXED_BY_PRESET: ReadonlyMap<unknown, Settings> = new Map([
+export const FIXED_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
   ['sessions', { conflict: 'siblings', durability: 'durable' }],
   ['cache', { conflict: 'lww', durability: 'memory', eviction: true }],
   ['locks', { conflict: 'atomic', durability: 'durable' }],
 ])
 
 /** Converts the spellings of `quorate bucket` to those that every release reads. Nodes refuse what remains invalid. */
-export function canonicalSettings(given: unknown): Settings {
+export function canonicalSettings(given: unknown): Fields {
   if (!isRecord(given)) throw invalid(`the settings must be an object (got ${shown(given)})`)
   const entries = Object.entries(given).filter(([, value]) => value !== undefined)
   return Object.fromEntries(
@@ -45,7 +43,7 @@ function valueOf(name: string, text: string): unknown {
 }
 
 /** Refuses what a node would have, for settings that are not sent because the bucket exists. */
-export function checkAgainstExisting(bucket: string, settings: Settings, existing: Settings): void {
+export function checkAgainstExisting(bucket: string, settings: Fields, existing: Fields): void {
   const unknown = Object.keys(settings).find((name) => !SETTING_NAMES.includes(name) && !(name in existing))
   if (unknown !== undefined)
     throw invalid(`unknown setting ${shown(unknown)}; use any of: ttl, ${SETTING_NAMES.join(', ')}`, 'unknown-property')
@@ -54,7 +52,7 @@ export function checkAgainstExisting(bucket: string, settings: Settings, existin
     throw invalid(`preset must be one of: ${[...FIXED_BY_PRESET.keys()].join(', ')} (got ${shown(preset)})`, 'bad-body')
   const wanted = { ...FIXED_BY_PRESET.get(preset), ...settings }
   // A node leaves `eviction` out while it is false.
-  const actual: Settings = { eviction: false, ...existing }
+  const actual: Fields = { eviction: false, ...existing }
   const name = FIXED.find((one) => one in wanted && wanted[one] !== actual[one])
   if (name === undefined) return
   const found = `bucket ${shown(bucket)} has ${name}=${String(actual[name])}, not ${String(wanted[name])}`

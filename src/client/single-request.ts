@@ -3,9 +3,10 @@
 import { isUint8Array } from 'node:util/types'
 import { integerOf } from './data-types.ts'
 import type { Endpoint } from './endpoint.ts'
-import { decodeHeader, encodeHeader, failureOfResponse, headerOf, type HttpResponse, jsonOf } from './http.ts'
+import { decodeHeader, encodeHeader, failureOfResponse, headerOf, type HttpResponse, jsonOf, kvPath } from './http.ts'
 import {
   type Failure,
+  type Fields,
   isRecord,
   type LeaseResult,
   malformed,
@@ -18,25 +19,15 @@ import {
 import { clock } from './time.ts'
 import type { Receipt } from './types.ts'
 
-const METHODS = {
-  get: 'GET',
-  put: 'PUT',
-  delete: 'DELETE',
-  touch: 'POST',
-  increment: 'POST',
-  update: 'POST',
-  renew: 'POST',
-  release: 'DELETE',
-} as const
-const SUFFIXES = {
-  get: '',
-  put: '',
-  delete: '',
-  touch: '/touch',
-  increment: '/increment',
-  update: '/update',
-  renew: '/lease',
-  release: '/lease',
+const ROUTES = {
+  get: ['GET', ''],
+  put: ['PUT', ''],
+  delete: ['DELETE', ''],
+  touch: ['POST', '/touch'],
+  increment: ['POST', '/increment'],
+  update: ['POST', '/update'],
+  renew: ['POST', '/lease'],
+  release: ['DELETE', '/lease'],
 } as const
 /** How long a lease read waits at the node before the client asks again. */
 const LEASE_WAIT_MS = 1000
@@ -51,11 +42,12 @@ export function nodeTimeoutMs(timeoutMs: number): number {
 export async function sendSingle(endpoint: Endpoint, operation: Operation, timeoutMs: number): Promise<Result> {
   const { op, bucket, key, content } = operation
   const deadline = clock.now() + timeoutMs
-  const path = `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}${SUFFIXES[op]}`
+  const [method, suffix] = ROUTES[op]
+  const path = kvPath(bucket, key) + suffix
   const headers = headersOf(operation, timeoutMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
   const body = op === 'increment' ? Buffer.from(JSON.stringify({ by: operation.by })) : content?.bytes
-  const response = await endpoint.send({ method: METHODS[op], path, headers, body }, timeoutMs)
+  const response = await endpoint.send({ method, path, headers, body }, timeoutMs)
   if (!response.ok) return response
   const { status } = response
   if (status > 300) {
@@ -177,13 +169,13 @@ async function siblingsOf(
 }
 
 /** The value of a sibling in a 300, a batch or a listing. Null if it was left out. */
-export function bytesOf({ bytes, text, base64 }: Readonly<Record<string, unknown>>): Uint8Array | null {
+export function bytesOf({ bytes, text, base64 }: Fields): Uint8Array | null {
   if (isUint8Array(bytes)) return bytes
   if (typeof text === 'string') return Buffer.from(text)
   return typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
 }
 
-export function siblingOf(item: Readonly<Record<string, unknown>>, value: Uint8Array): StoredSibling {
+export function siblingOf(item: Fields, value: Uint8Array): StoredSibling {
   const { version, lastModified, contentType, contentEncoding, meta, expires } = item
   return {
     value,

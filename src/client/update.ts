@@ -2,9 +2,9 @@
 // is a compare-and-set. The read's receipt says which kind of bucket it is, so cached settings cannot mislead.
 
 import { shown } from './arguments.ts'
-import { isLinearizable, isUnmet } from './atomic.ts'
+import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
-import { ConflictError, TimeoutError } from './errors.ts'
+import { isConflict, TimeoutError } from './errors.ts'
 import { read, write } from './key-operations.ts'
 import type { Content, Operation, Success } from './operations.ts'
 import { backOff } from './retry.ts'
@@ -33,8 +33,8 @@ export async function update(
     try {
       return await write(session, call, { ...put, content, ...(isAtomic ? conditionOn(found) : contextOf(found)) })
     } catch (error) {
-      const isFull = error instanceof ConflictError && error.code === 'too-many-siblings'
-      if (!(isAtomic ? isUnmet(error) && !call.isInDoubt : isFull)) throw error
+      const isFull = isConflict(error, 'too-many-siblings')
+      if (!(isAtomic ? isConflict(error, 'precondition-failed') && !call.isInDoubt : isFull)) throw error
     }
     if (!isAtomic) await backOff(call, round, 0)
     else await afterConflict(call, put, round, clock.now() - startedAt)
