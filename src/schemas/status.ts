@@ -275,6 +275,19 @@ export const WhoamiJson = Type.Object({
   authentication: flag('Whether this node requires tokens.'),
 })
 
+const MemberLinksJson = Type.Object({
+  name: text(),
+  cut: texts('The members whose links it has been told to cut. It forgets them when it restarts.'),
+  delayMs: number(),
+  dropRate: number(),
+  unreachable: texts('The members to which it has no working link. A cut appears here after the failure timeout.'),
+  hints: rows({ node: text(), hints: integer() }, 'How many hints it holds for each other member.'),
+})
+export const LinksJson = Type.Object({
+  members: listOf(MemberLinksJson),
+  unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
+})
+
 export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
 export type MemberPlan = Shape<typeof MemberPlanJson>
@@ -291,3 +304,4 @@ export type Overview = Shape<typeof OverviewJson>
 export type MemberReport = Overview['reports'][number]
 export type HotKeyReport = Shape<typeof HotKeysJson>
 export type Identity = Shape<typeof WhoamiJson>
+export type Links = Shape<typeof LinksJson>

@@ -57,15 +57,15 @@ export async function send(path: string, options: Options = {}): Promise<Respons
   return response
 }
 
-/** Rejects with an `ApiError` unless the status is 2xx. */
 export async function request<T>(path: string, options: Options = {}): Promise<T> {
-  const response = await send(path, options)
-  if (!response.ok) throw await errorOf(response)
+  const response = await successful(await send(path, options))
   return (response.status === 204 ? undefined : await response.json()) as T
 }
 
-export async function errorOf(response: Response): Promise<ApiError> {
-  return problemIn(response.status, await response.text())
+/** Rejects with an `ApiError` unless the status is 2xx. */
+export async function successful(response: Response): Promise<Response> {
+  if (response.ok) return response
+  throw problemIn(response.status, await response.text())
 }
 
 /** A proxy's error page is not a problem document. */

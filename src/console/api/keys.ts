@@ -1,6 +1,6 @@
 // Reads and writes one key, and reports each request with its receipt. A read fetches only the start of a large value.
 
-import { ApiError, errorOf, type Options, segment, send } from './http.ts'
+import { ApiError, type Options, segment, send, successful } from './http.ts'
 import { type Exchange, exchangeOf } from './receipt.ts'
 
 /** A value up to this size is read whole, and can be edited in the page. */
@@ -14,6 +14,9 @@ export type Bytes = Uint8Array<ArrayBuffer>
 /** `stored` is the value as its header has it, one character for each byte. An entry that the user typed has none. */
 export type MetaEntry = readonly [name: string, value: string, stored?: string]
 
+/** The start of a value, and its whole size. */
+type Content = { readonly head: Bytes; readonly size: number }
+
 export interface Version {
   readonly id: string
   readonly contentType: string
@@ -22,8 +25,8 @@ export interface Version {
   /** On the browser's clock. */
   readonly expiresMs: number | null
   readonly meta: readonly MetaEntry[]
-  /** The start of the value, and its whole size. Null if the response left the value out. */
-  readonly content: { readonly head: Bytes; readonly size: number } | null
+  /** Null if the response left the value out. */
+  readonly content: Content | null
 }
 
 export interface KeyState {
@@ -102,7 +105,7 @@ export class KeyApi {
       const { siblings } = (await response.json()) as { siblings: readonly VersionJson[] }
       return { ...state, versions: siblings.map((sibling) => this.#versionOf(sibling)) }
     }
-    if (!response.ok) throw await errorOf(response)
+    await successful(response)
     const content = isEncoded ? null : await contentOf(response)
     return { ...state, versions: [{ ...this.#versionOf(fieldsOf(headers)), meta: metaOf(headers), content }] }
   }
@@ -110,13 +113,12 @@ export class KeyApi {
   /** The metadata with its exact bytes. JSON does not say whether they were UTF-8 or Latin-1, but headers do. */
   async storedMeta({ id, meta }: Version): Promise<Version['meta']> {
     if (meta.every(([, value, stored]) => stored !== undefined || /^[\t -~]*$/.test(value))) return meta
-    const response = await send(`${this.#path}?sibling=${encodeURIComponent(id)}`, { method: 'HEAD' })
-    if (!response.ok) throw response.status === 404 ? new Error(CHANGED) : await errorOf(response)
+    const response = await this.#sibling(id, { method: 'HEAD' })
     return metaOf(response.headers)
   }
 
   /** Part of one version, or all of it. Rejects if that version has been replaced. */
-  async content(version: Version, range?: { from: number; length: number }): Promise<NonNullable<Version['content']>> {
+  async content(version: Version, range?: { from: number; length: number }): Promise<Content> {
     let known = version.content
     if (known === null && version.contentEncoding !== null) {
       const state = await this.#readInBatch('', undefined)
@@ -126,20 +128,21 @@ export class KeyApi {
     if (known !== null && known.head.length === known.size)
       return range ? { ...known, head: known.head.subarray(range.from, range.from + range.length) } : known
     if (version.contentEncoding !== null) throw new Error(CHANGED)
-    const response = await send(`${this.#path}?sibling=${encodeURIComponent(version.id)}`, {
-      headers: range ? { range: `bytes=${range.from}-${range.from + range.length - 1}` } : {},
-      timeoutMs: 120_000,
-    })
+    const headers = range ? { range: `bytes=${range.from}-${range.from + range.length - 1}` } : {}
+    return contentOf(await this.#sibling(version.id, { headers, timeoutMs: 120_000 }))
+  }
+
+  async #sibling(id: string, options: Options): Promise<Response> {
+    const response = await send(`${this.#path}?sibling=${encodeURIComponent(id)}`, options)
     if (response.status === 404) throw new Error(CHANGED)
-    if (!response.ok) throw await errorOf(response)
-    return contentOf(response)
+    return successful(response)
   }
 
   /** `action` is a route below the key, such as `/increment`. */
   async write(method: string, options: Options, action = ''): Promise<void> {
     const response = await send(`${this.#path}${action}?explain=1`, { ...options, method })
     this.#onExchange(exchangeOf(method, response.status, response.headers))
-    if (!response.ok) throw await errorOf(response)
+    await successful(response)
   }
 
   get #path(): string {
@@ -156,8 +159,7 @@ export class KeyApi {
   async #readInBatch(r: string, signal: AbortSignal | undefined): Promise<KeyState | null> {
     segment(this.key)
     const ops = [{ op: 'get', bucket: this.bucket, key: this.key, explain: true, ...(r !== '' && { r }) }]
-    const response = await send('v1/batch', { method: 'POST', json: { ops }, signal })
-    if (!response.ok) throw await errorOf(response)
+    const response = await successful(await send('v1/batch', { method: 'POST', json: { ops }, signal }))
     this.#compareClocks(response.headers)
     const [result] = ((await response.json()) as { results: readonly [BatchResult] }).results
     if (result.code === 'result-too-large') return null
@@ -169,16 +171,8 @@ export class KeyApi {
     return { context: result.context ?? null, etag: result.etag ?? null, revision: null, versions }
   }
 
-  #versionOf({
-    version,
-    contentType,
-    contentEncoding,
-    lastModified,
-    expires,
-    meta,
-    text,
-    base64,
-  }: VersionJson): Version {
+  #versionOf(json: VersionJson): Version {
+    const { version, contentType, contentEncoding, lastModified, expires, meta, text, base64 } = json
     const head =
       text === undefined ? (base64 === undefined ? null : bytesOf(atob(base64))) : new TextEncoder().encode(text)
     return {
@@ -217,7 +211,7 @@ function metaOf(headers: Headers): MetaEntry[] {
   )
 }
 
-async function contentOf(response: Response): Promise<NonNullable<Version['content']>> {
+async function contentOf(response: Response): Promise<Content> {
   const head = new Uint8Array(await response.arrayBuffer())
   return { head, size: Number(response.headers.get('content-range')?.split('/')[1] ?? head.length) }
 }

@@ -5,9 +5,7 @@ import { useState } from 'preact/hooks'
 import { ApiError, request, segment } from '../api/http.ts'
 import type { Settings } from '../api/types.ts'
 import { useAction } from '../state/hooks.ts'
-import { CheckField, Dialog, Form, SelectField, TextField } from '../ui/form.tsx'
-import { Failure } from '../ui/parts.tsx'
-import { Visible } from '../ui/text.tsx'
+import { CheckField, Dialog, Form, SelectField, Submit, TextField } from '../ui/form.tsx'
 import { type Kind, kindOf, KINDS } from './modes.ts'
 
 type Field = Exclude<keyof Settings, 'conflict' | 'eviction'>
@@ -74,18 +72,7 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   const numbers = Array.from({ length: Math.min(15, Number(draft.n) || 1) }, (_, index) => String(index + 1))
   const levels = (current: string): string[] => [...new Set(['quorum', 'all', ...numbers, current])]
   return (
-    <Dialog
-      title={
-        existing ? (
-          <>
-            Settings of <Visible text={name} />
-          </>
-        ) : (
-          'New bucket'
-        )
-      }
-      onClose={onClose}
-    >
+    <Dialog title={existing ? 'Settings of' : 'New bucket'} name={existing?.name} onClose={onClose}>
       <Form onSubmit={() => action.run(save)}>
         {existing ? (
           <p class="note">
@@ -179,15 +166,9 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
             />
           )}
         </details>
-        <Failure error={action.error} />
-        <footer>
-          <button type="button" onClick={onClose}>
-            Cancel
-          </button>
-          <button class="primary" disabled={action.isBusy}>
-            {existing ? 'Save settings' : 'Create bucket'}
-          </button>
-        </footer>
+        <Submit action={action} onCancel={onClose}>
+          {existing ? 'Save settings' : 'Create bucket'}
+        </Submit>
       </Form>
     </Dialog>
   )

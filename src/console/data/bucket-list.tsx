@@ -8,7 +8,7 @@ import { go, hrefOf } from '../state/route.ts'
 import { Form } from '../ui/form.tsx'
 import { byName, formatCount } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
-import { Card, Empty, Failure, Loading } from '../ui/parts.tsx'
+import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { kindOf } from './modes.ts'
 
@@ -38,13 +38,11 @@ export function BucketList({ listing: { value, error, reload }, current, identit
   const isOpenable = filter !== '' && !kinds.has(filter) && mayRead(identity, filter)
   const actions = (
     <>
-      <button type="button" class="quiet" aria-label="Reload the buckets" title="Reload" onClick={reload}>
-        <Icon name="reload" />
-      </button>
+      <IconButton icon="reload" label="Reload the buckets" title="Reload" onClick={reload} />
       {onCreate && (
-        <button type="button" aria-label="New bucket" onClick={onCreate}>
+        <Button aria-label="New bucket" onClick={onCreate}>
           <Icon name="plus" /> New
-        </button>
+        </Button>
       )}
     </>
   )

@@ -5,8 +5,7 @@ import type { KeyApi, Version } from '../api/keys.ts'
 import { useAction } from '../state/hooks.ts'
 import { Form, TextField } from '../ui/form.tsx'
 import { counted, formatCount } from '../ui/format.ts'
-import { Icon } from '../ui/icon.tsx'
-import { Empty, Failure } from '../ui/parts.tsx'
+import { Empty, Failure, IconButton } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { indented, isJson, textOf } from './bytes.ts'
 import { Facts } from './value-view.tsx'
@@ -78,15 +77,12 @@ export function DataTypeView({ api, type, version, isWritable, onWritten }: Prop
                   <Visible text={text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text} />
                 )}
                 {isWritable && (
-                  <button
-                    type="button"
-                    class="quiet"
-                    aria-label={`Remove ${one}`}
+                  <IconButton
+                    icon="close"
+                    label={`Remove ${one}`}
                     title="Remove"
                     onClick={() => action.run(() => post('/update', JSON.stringify({ remove: [one] })))}
-                  >
-                    <Icon name="close" />
-                  </button>
+                  />
                 )}
               </li>
             ))}

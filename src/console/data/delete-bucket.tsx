@@ -3,9 +3,7 @@
 import { useState } from 'preact/hooks'
 import { request, segment } from '../api/http.ts'
 import { useAction } from '../state/hooks.ts'
-import { Dialog, Form, TextField } from '../ui/form.tsx'
-import { Failure } from '../ui/parts.tsx'
-import { Visible } from '../ui/text.tsx'
+import { Dialog, Form, Submit, TextField } from '../ui/form.tsx'
 
 const ACTIONS = {
   delete: { verb: 'Delete', method: 'DELETE', suffix: '', drops: 'keys and settings on every member' },
@@ -26,26 +24,13 @@ export function DeleteBucketDialog(props: {
   const word = /^[!-~]{1,40}$/.test(bucket) ? bucket : kind
   const remove = (): Promise<void> => request(`v1/buckets/${segment(bucket)}${suffix}`, { method }).then(onDeleted)
   return (
-    <Dialog
-      title={
-        <>
-          {verb} <Visible text={bucket} />
-        </>
-      }
-      onClose={onClose}
-    >
+    <Dialog title={verb} name={bucket} onClose={onClose}>
       <Form onSubmit={() => typed === word && action.run(remove)}>
         <p>This drops the bucket’s {drops}. It cannot be undone.</p>
         <TextField label={`Type ${word} to confirm`} value={typed} onChange={setTyped} autofocus />
-        <Failure error={action.error} />
-        <footer>
-          <button type="button" onClick={onClose}>
-            Cancel
-          </button>
-          <button class="primary danger" disabled={typed !== word || action.isBusy}>
-            {verb} bucket
-          </button>
-        </footer>
+        <Submit action={action} onCancel={onClose} isDanger isReady={typed === word}>
+          {verb} bucket
+        </Submit>
       </Form>
     </Dialog>
   )

@@ -7,7 +7,7 @@ import { go, hrefOf } from '../state/route.ts'
 import { Dialog, Form, TextField } from '../ui/form.tsx'
 import { byName, counted } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
-import { Card, Empty, Failure, Loading } from '../ui/parts.tsx'
+import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 
 const PAGE_KEYS = 100
@@ -49,13 +49,11 @@ export function KeyList({ bucket, current, isWritable, writes }: Props) {
   }
   const actions = (
     <>
-      <button type="button" class="quiet" aria-label="Reload the keys" title="Reload" onClick={reload}>
-        <Icon name="reload" />
-      </button>
+      <IconButton icon="reload" label="Reload the keys" title="Reload" onClick={reload} />
       {isWritable && (
-        <button type="button" aria-label="New key" onClick={() => setNewKey(typed)}>
+        <Button aria-label="New key" onClick={() => setNewKey(typed)}>
           <Icon name="plus" /> New
-        </button>
+        </Button>
       )}
     </>
   )
@@ -74,9 +72,9 @@ export function KeyList({ bucket, current, isWritable, writes }: Props) {
       </Form>
       <Failure error={error} retry={reload}>
         {error instanceof ApiError && error.code === 'quorum-not-met' && !isLenient && (
-          <button type="button" class="link" onClick={() => setLenient(true)}>
+          <Button class="link" onClick={() => setLenient(true)}>
             List from one replica
-          </button>
+          </Button>
         )}
       </Failure>
       {!page && !error && <Loading what="keys" />}
@@ -103,21 +101,19 @@ export function KeyList({ bucket, current, isWritable, writes }: Props) {
       {page?.more || cursors.length > 0 ? (
         <>
           <div class="row spread">
-            <button
-              type="button"
+            <Button
               disabled={cursors.length === 0}
               onClick={() => setPaging({ prefix, cursors: cursors.slice(0, -1) })}
             >
               Previous
-            </button>
+            </Button>
             <span class="note">Page {cursors.length + 1}</span>
-            <button
-              type="button"
+            <Button
               disabled={page?.more === false}
               onClick={() => page?.cursor && setPaging({ prefix, cursors: [...cursors, page.cursor] })}
             >
               Next
-            </button>
+            </Button>
           </div>
           <small>Pages follow the keys’ hashes, not the alphabet.</small>
         </>

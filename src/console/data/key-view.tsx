@@ -8,8 +8,7 @@ import type { Placement, Settings } from '../api/types.ts'
 import { useAction, useLoad } from '../state/hooks.ts'
 import { Dialog } from '../ui/form.tsx'
 import { listed } from '../ui/format.ts'
-import { Icon } from '../ui/icon.tsx'
-import { Card, Empty, Failure, Loading, Notice, Status } from '../ui/parts.tsx'
+import { Button, Card, Empty, Failure, IconButton, Loading, Notice, Status } from '../ui/parts.tsx'
 import { ExchangeView } from '../ui/receipt.tsx'
 import { Visible } from '../ui/text.tsx'
 import { DataTypeView } from './data-type.tsx'
@@ -117,9 +116,9 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
           <Notice tone="warn">
             <strong>Someone has {first ? 'written' : 'deleted'} this key since you began to edit.</strong>{' '}
             {mode === 'siblings' && first && 'Saving keeps both writes as siblings. '}
-            <button type="button" class="link" onClick={() => setEdit({ ...draft, seen })}>
+            <Button class="link" onClick={() => setEdit({ ...draft, seen })}>
               {first ? 'Let my change replace it' : 'Let my change create it again'}
-            </button>
+            </Button>
           </Notice>
         )}
         {versions.length > 1 ? (
@@ -191,18 +190,16 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
           </div>
           <div class="row">
             <span role="status">{outcome && <Status tone="ok">{outcome}</Status>}</span>
-            <button type="button" class="quiet" aria-label="Read again" title="Read again" onClick={readAgain}>
-              <Icon name="reload" />
-            </button>
+            <IconButton icon="reload" label="Read again" title="Read again" onClick={readAgain} />
             {isWritable && state && only && !edit && (
-              <button type="button" disabled={read.isLoading} onClick={() => begin(only, state)}>
+              <Button disabled={read.isLoading} onClick={() => begin(only, state)}>
                 Edit
-              </button>
+              </Button>
             )}
             {isWritable && versions.length > 0 && (
-              <button type="button" class="danger" onClick={() => setDeleting(true)}>
+              <Button class="danger" onClick={() => setDeleting(true)}>
                 Delete…
-              </button>
+              </Button>
             )}
           </div>
         </header>
@@ -223,24 +220,17 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
         </ul>
       </Card>
       {isDeleting && state && (
-        <Dialog
-          title={
-            <>
-              Delete <Visible text={name} />
-            </>
-          }
-          onClose={() => setDeleting(false)}
-        >
+        <Dialog title="Delete" name={name} onClose={() => setDeleting(false)}>
           <p>
             This deletes {versions.length > 1 ? `all ${versions.length} siblings` : 'the value'}. It cannot be undone.
           </p>
           <footer>
-            <button type="button" autofocus onClick={() => setDeleting(false)}>
+            <Button autofocus onClick={() => setDeleting(false)}>
               Cancel
-            </button>
-            <button type="button" class="primary danger" onClick={() => action.run(() => remove(state))}>
+            </Button>
+            <Button class="primary danger" onClick={() => action.run(() => remove(state))}>
               Delete key
-            </button>
+            </Button>
           </footer>
         </Dialog>
       )}

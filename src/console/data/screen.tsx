@@ -1,14 +1,14 @@
 // The Data screen: buckets, the keys of one bucket, and one key. A narrow screen shows only the innermost of the three.
 
 import { useState } from 'preact/hooks'
-import { ApiError, errorOf, request, segment, send } from '../api/http.ts'
+import { ApiError, request, segment, send, successful } from '../api/http.ts'
 import { isAdmin, mayRead, mayWrite } from '../api/scopes.ts'
 import type { Bucket, Identity, Settings } from '../api/types.ts'
 import { useLoad } from '../state/hooks.ts'
 import { go, hrefOf, type Route } from '../state/route.ts'
 import { formatSpan } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
-import { Empty, Failure, Loading } from '../ui/parts.tsx'
+import { Button, Empty, Failure, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { BucketDialog } from './bucket-dialog.tsx'
 import { BucketList, type Listing } from './bucket-list.tsx'
@@ -104,15 +104,13 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
         </div>
         {isAdmin(identity) && (
           <div class="row">
-            <button type="button" onClick={() => setDialog('settings')}>
-              Settings…
-            </button>
-            <button type="button" class="danger" onClick={() => setDialog('clear')}>
+            <Button onClick={() => setDialog('settings')}>Settings…</Button>
+            <Button class="danger" onClick={() => setDialog('clear')}>
               Clear bucket…
-            </button>
-            <button type="button" class="danger" onClick={() => setDialog('delete')}>
+            </Button>
+            <Button class="danger" onClick={() => setDialog('delete')}>
               Delete bucket…
-            </button>
+            </Button>
           </div>
         )}
       </header>
@@ -181,8 +179,7 @@ async function listBuckets(signal: AbortSignal): Promise<Listing> {
 }
 
 async function readBucket(name: string, signal: AbortSignal): Promise<{ settings: Settings; etag: string }> {
-  const response = await send(`v1/buckets/${segment(name)}`, { signal })
-  if (!response.ok) throw await errorOf(response)
+  const response = await successful(await send(`v1/buckets/${segment(name)}`, { signal }))
   return {
     settings: (await response.json()) as Settings,
     etag: response.headers.get('etag')?.replace(/^W\//, '') ?? '*',

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import type { KeyApi, Version } from '../api/keys.ts'
-import { Notice } from '../ui/parts.tsx'
+import { Button, Notice } from '../ui/parts.tsx'
 import { ValueView } from './value-view.tsx'
 
 /** A key may have a hundred large siblings, so they are rendered a few at a time. */
@@ -37,21 +37,19 @@ export function Siblings({ api, versions, isWritable, isBusy, onKeep, onMerge }:
             <ValueView api={api} version={version} />
             {isWritable && (
               <div class="row">
-                <button type="button" disabled={isBusy} onClick={() => onKeep(version)}>
+                <Button disabled={isBusy} onClick={() => onKeep(version)}>
                   Keep this one
-                </button>
-                <button type="button" disabled={isBusy} onClick={() => onMerge(version)}>
+                </Button>
+                <Button disabled={isBusy} onClick={() => onMerge(version)}>
                   Merge from this
-                </button>
+                </Button>
               </div>
             )}
           </section>
         ))}
       </div>
       {shown < versions.length && (
-        <button type="button" onClick={() => setShown(shown + SHOWN_STEP)}>
-          Show more of the other {versions.length - shown}
-        </button>
+        <Button onClick={() => setShown(shown + SHOWN_STEP)}>Show more of the other {versions.length - shown}</Button>
       )}
     </>
   )

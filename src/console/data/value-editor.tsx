@@ -6,7 +6,7 @@ import { asError, useAction, useLoad } from '../state/hooks.ts'
 import { Form, Segments, SelectField, TextField } from '../ui/form.tsx'
 import { formatBytes } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
-import { Failure, Loading, Notice } from '../ui/parts.tsx'
+import { Button, Failure, IconButton, Loading, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { bestFormat, type Format, FORMATS, fromEditable, isJson, toEditable } from './bytes.ts'
 import { headersOf, type NewValue, remainingTtl } from './new-value.ts'
@@ -104,9 +104,9 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
       {file ? (
         <Notice tone="info">
           The value will be the file <Visible text={file.name} /> ({formatBytes(file.size)}).{' '}
-          <button type="button" class="link" onClick={() => setFile(null)}>
+          <Button class="link" onClick={() => setFile(null)}>
             Undo
-          </button>
+          </Button>
         </Notice>
       ) : draft ? (
         <textarea
@@ -148,27 +148,20 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
         <div class="row entry">
           <TextField label="Metadata name" value={name} onChange={(text) => setEntry(index, text, value)} />
           <TextField label="Metadata value" value={value} onChange={(text) => setEntry(index, name, text)} />
-          <button
-            type="button"
-            class="quiet"
-            aria-label={`Remove the metadata ${name}`}
+          <IconButton
+            icon="close"
+            label={`Remove the metadata ${name}`}
             onClick={() => setMeta(meta.toSpliced(index, 1))}
-          >
-            <Icon name="close" />
-          </button>
+          />
         </div>
       ))}
       <Failure error={action.error} />
       <div class="row spread">
-        <button type="button" class="quiet" onClick={() => setMeta([...meta, ['', '']])}>
+        <Button class="quiet" onClick={() => setMeta([...meta, ['', '']])}>
           <Icon name="plus" /> Add metadata
-        </button>
+        </Button>
         <div class="row">
-          {onCancel && (
-            <button type="button" onClick={onCancel}>
-              Cancel
-            </button>
-          )}
+          {onCancel && <Button onClick={onCancel}>Cancel</Button>}
           <button class="primary" disabled={action.isBusy}>
             {action.isBusy ? 'Saving…' : 'Save'}
           </button>

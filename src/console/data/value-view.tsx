@@ -5,7 +5,7 @@ import { type Bytes, type KeyApi, type Version, WHOLE_BYTES_MAX } from '../api/k
 import { useAction, useLoad } from '../state/hooks.ts'
 import { Segments } from '../ui/form.tsx'
 import { formatBytes, formatCount, formatSpan, formatTime } from '../ui/format.ts'
-import { Empty, Failure, Loading } from '../ui/parts.tsx'
+import { Button, Empty, Failure, Loading } from '../ui/parts.tsx'
 import { Visible, withEscapes } from '../ui/text.tsx'
 import { bestFormat, type Format, FORMATS, hexDump, indented, isJson, textOf } from './bytes.ts'
 
@@ -34,9 +34,9 @@ export function ValueView({ api, version, revision }: { api: KeyApi; version: Ve
     <div class="stack tight">
       <div class="row spread">
         <Segments label="Format" options={FORMATS} value={format} onChange={setChosen} />
-        <button type="button" class="quiet" disabled={download.isBusy} onClick={() => download.run(save)}>
+        <Button class="quiet" disabled={download.isBusy} onClick={() => download.run(save)}>
           Download
-        </button>
+        </Button>
       </div>
       <Failure error={loaded.error ?? download.error} />
       {shown ?? (!loaded.error && <Loading what="the value" />)}
@@ -44,12 +44,12 @@ export function ValueView({ api, version, revision }: { api: KeyApi; version: Ve
         <div class="row spread">
           <span class="note">{`Part ${formatCount(part + 1)} of ${formatCount(parts)}, ${formatBytes(PART_BYTES)} each`}</span>
           <div class="row">
-            <button type="button" disabled={part === 0} onClick={() => setPart(part - 1)}>
+            <Button disabled={part === 0} onClick={() => setPart(part - 1)}>
               Previous part
-            </button>
-            <button type="button" disabled={part === parts - 1} onClick={() => setPart(part + 1)}>
+            </Button>
+            <Button disabled={part === parts - 1} onClick={() => setPart(part + 1)}>
               Next part
-            </button>
+            </Button>
           </div>
         </div>
       )}

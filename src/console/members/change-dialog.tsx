@@ -6,7 +6,7 @@ import type { Member, Plan } from '../api/types.ts'
 import { MemberName } from '../overview/member-state.tsx'
 import type { Snapshot } from '../state/feed.ts'
 import { useAction, useDebounced, useLoad } from '../state/hooks.ts'
-import { CheckField, Dialog, Form, TextField } from '../ui/form.tsx'
+import { CheckField, Dialog, Form, Submit, TextField } from '../ui/form.tsx'
 import { byName, counted, formatCount, formatShare, listed, subject, sum } from '../ui/format.ts'
 import { Bar, Empty, Failure, Loading, Notice, Table } from '../ui/parts.tsx'
 
@@ -104,15 +104,9 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
         {kind === 'remove' && (
           <TextField label={`Type ${name} to confirm`} value={confirmation} onChange={setConfirmation} />
         )}
-        <Failure error={action.error} />
-        <footer>
-          <button type="button" onClick={onClose}>
-            Cancel
-          </button>
-          <button class={kind === 'remove' ? 'primary danger' : 'primary'} disabled={!isReady}>
-            {action.isBusy ? 'Starting…' : 'Confirm and start'}
-          </button>
-        </footer>
+        <Submit action={action} onCancel={onClose} isDanger={kind === 'remove'} isReady={isReady}>
+          {action.isBusy ? 'Starting…' : 'Confirm and start'}
+        </Submit>
       </Form>
     </Dialog>
   )

@@ -7,7 +7,7 @@ import { MemberName, MemberState, sortedMembers } from '../overview/member-state
 import type { Snapshot } from '../state/feed.ts'
 import { Store, useStore } from '../state/store.ts'
 import { formatCount } from '../ui/format.ts'
-import { Card, Notice, Table } from '../ui/parts.tsx'
+import { Button, Card, Notice, Table } from '../ui/parts.tsx'
 import { type Change, ChangeDialog } from './change-dialog.tsx'
 import { isMoving, Transfers } from './transfers.tsx'
 
@@ -33,8 +33,7 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
     !isMoving(snapshot) &&
     (started.kind === 'weight' || !members.some(({ name }) => name === started.member.name))
   const action = (member: Member, kind: Change['kind'], label: string, whyNot: string | false) => (
-    <button
-      type="button"
+    <Button
       class={kind === 'remove' ? 'danger' : ''}
       aria-label={`${label} ${member.name}`}
       disabled={whyNot !== false}
@@ -42,7 +41,7 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
       onClick={() => setChange({ kind, member })}
     >
       {label}…
-    </button>
+    </Button>
   )
   const isAlone = members.length === 1 && 'A cluster needs at least one member.'
   const contact = members.find(({ status }) => status === 'alive' || status === 'self') ?? members[0]

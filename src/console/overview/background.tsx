@@ -5,7 +5,7 @@ import { request } from '../api/http.ts'
 import type { Snapshot } from '../state/feed.ts'
 import { useAction } from '../state/hooks.ts'
 import { byName, counted, formatBytes, formatCount, formatSpan, listed, sum } from '../ui/format.ts'
-import { Bar, Card, Empty, Failure, Notice } from '../ui/parts.tsx'
+import { Bar, Button, Card, Empty, Failure, Notice } from '../ui/parts.tsx'
 
 /** Three times the default interval between rounds. */
 const RECENT_SYNC_MS = 30_000
@@ -61,14 +61,13 @@ export function Repair({ snapshot, mayStart }: { snapshot: Snapshot; mayStart: b
     setFailed((await request<{ failed: string[] }>('v1/repair', { method: 'POST', timeoutMs: 3_600_000 })).failed)
   }
   const button = mayStart && ages.length > 0 && (
-    <button
-      type="button"
+    <Button
       disabled={action.isBusy}
       title={`Syncs ${snapshot.node} with every reachable member`}
       onClick={() => action.run(start)}
     >
       {action.isBusy ? 'Running…' : 'Run now'}
-    </button>
+    </Button>
   )
   return (
     <Card title="Repair" note="Replicas compare and sync." actions={button}>

@@ -1,5 +1,6 @@
 // The most requested keys of the cluster, among those that the token may read.
 
+import type { HotKeyReport } from '../../schemas/status.ts'
 import { request } from '../api/http.ts'
 import { useLoad } from '../state/hooks.ts'
 import { hrefOf } from '../state/route.ts'
@@ -10,14 +11,9 @@ import { Visible } from '../ui/text.tsx'
 /** The node's rates cover three to four seconds, so a faster poll would show nothing new. */
 const POLL_MS = 3000
 
-interface Report {
-  readonly keys: readonly { bucket: string; key: string; readsPerSecond: number; writesPerSecond: number }[]
-  readonly unreported: readonly string[]
-}
-
 export function HotKeys() {
   const { value, error } = useLoad(
-    (signal) => request<Report>('v1/hot-keys?limit=6', { signal }),
+    (signal) => request<HotKeyReport>('v1/hot-keys?limit=6', { signal }),
     [],
     () => POLL_MS,
   )

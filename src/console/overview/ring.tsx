@@ -5,7 +5,7 @@ import type { Ring } from '../api/types.ts'
 import type { Snapshot } from '../state/feed.ts'
 import { Segments } from '../ui/form.tsx'
 import { byName, counted, formatCount, formatShare } from '../ui/format.ts'
-import { Card, Loading, Status } from '../ui/parts.tsx'
+import { Button, Card, Loading, Status } from '../ui/parts.tsx'
 import { colourOf, MemberName } from './member-state.tsx'
 import { INNER, orderOf, OUTER, pathsOf, sector } from './ring-shape.ts'
 
@@ -84,8 +84,7 @@ function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Rin
           .toSorted((a, b) => byName(a.name, b.name))
           .map(({ name, owned }) => (
             <li key={name}>
-              <button
-                type="button"
+              <Button
                 class="quiet"
                 aria-pressed={name === chosen}
                 title={`${name} stores ${counted(owned, 'partition')}`}
@@ -93,7 +92,7 @@ function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Rin
               >
                 {isAway(name) ? <Status tone="bad">{name}</Status> : <MemberName snapshot={snapshot} name={name} />}
                 <span class="note">{formatShare(owned, ring.partitions)}</span>
-              </button>
+              </Button>
             </li>
           ))}
       </ul>

@@ -1,6 +1,7 @@
 // The playground's two powers, cutting links and sending a request through any member, and the log of those requests.
 // The state outlives the screen, so the user can look at the overview in the middle of an experiment.
 
+import type { Links } from '../../schemas/status.ts'
 import { type ApiError, problemIn, request, segment } from '../api/http.ts'
 import { type Exchange, exchangeOf } from '../api/receipt.ts'
 import type { Level, Placement } from '../api/types.ts'
@@ -10,18 +11,6 @@ export const BUCKET = 'playground'
 const LOG_MAX = 30
 
 export type Pair = readonly [string, string]
-
-export interface Links {
-  readonly members: readonly {
-    readonly name: string
-    readonly cut: readonly string[]
-    readonly delayMs: number
-    readonly dropRate: number
-    readonly unreachable: readonly string[]
-    readonly hints: readonly { readonly node: string; readonly hints: number }[]
-  }[]
-  readonly unreached: readonly string[]
-}
 
 export interface KeyRequest {
   readonly method: 'GET' | 'PUT' | 'DELETE'
@@ -59,15 +48,7 @@ export async function readPlacement(key: string, signal?: AbortSignal): Promise<
 
 export function cutsIn({ members }: Links): Pair[] {
   const pairs = members.flatMap(({ name, cut }) => cut.map((other): Pair => [name, other]))
-  return pairs.filter(
-    ([a, b]) =>
-      a < b ||
-      !isCut(
-        pairs.filter(([first]) => first === b),
-        a,
-        b,
-      ),
-  )
+  return pairs.filter(([a, b]) => a < b || !pairs.some(([first, second]) => first === b && second === a))
 }
 
 export function isCut(cut: readonly Pair[], a: string, b: string): boolean {

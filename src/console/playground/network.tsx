@@ -1,7 +1,8 @@
 // The members and the links between them. A link is a switch, and a member can be chosen to take the next request.
 
+import type { Links } from '../../schemas/status.ts'
 import { counted, sum } from '../ui/format.ts'
-import { isCut, type Links, type Pair } from './lab.ts'
+import { isCut, type Pair } from './lab.ts'
 
 const [RADIUS_X, RADIUS_Y] = [190, 135]
 

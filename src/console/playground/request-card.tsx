@@ -5,7 +5,7 @@ import type { Level } from '../api/types.ts'
 import { useAction } from '../state/hooks.ts'
 import { useStore } from '../state/store.ts'
 import { CheckField, Form, SelectField, TextField } from '../ui/form.tsx'
-import { Card, Failure } from '../ui/parts.tsx'
+import { Button, Card, Failure } from '../ui/parts.tsx'
 import { BUCKET, type KeyRequest, lab, relay } from './lab.ts'
 
 const LEVELS = ['one', 'quorum', 'all']
@@ -72,12 +72,12 @@ export function RequestCard({ names, chosen, onChoose }: Props) {
           <button class="primary" aria-disabled={action.isBusy}>
             Write
           </button>
-          <button type="button" aria-disabled={action.isBusy} onClick={() => send('GET')}>
+          <Button aria-disabled={action.isBusy} onClick={() => send('GET')}>
             Read
-          </button>
-          <button type="button" aria-disabled={action.isBusy} onClick={() => send('DELETE')}>
+          </Button>
+          <Button aria-disabled={action.isBusy} onClick={() => send('DELETE')}>
             Delete
-          </button>
+          </Button>
         </div>
       </Form>
     </Card>

@@ -6,7 +6,7 @@ import type { Snapshot } from '../state/feed.ts'
 import { asError, useDebounced, useLoad } from '../state/hooks.ts'
 import { useStore } from '../state/store.ts'
 import { counted, sentence, sum } from '../ui/format.ts'
-import { Card, Empty, Failure, Loading } from '../ui/parts.tsx'
+import { Button, Card, Empty, Failure, Loading } from '../ui/parts.tsx'
 import { ExchangeView } from '../ui/receipt.tsx'
 import { Visible } from '../ui/text.tsx'
 import { between, cutsIn, isCut, lab, type Pair, readLinks, readPlacement, type Result, setCuts } from './lab.ts'
@@ -73,12 +73,10 @@ export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
     delayMs > 0 || dropRate > 0 ? ` Links add ${delayMs} ms and drop ${100 * dropRate}% of the messages.` : ''
   const actions = (
     <>
-      <button type="button" disabled={names.length < 2} onClick={isolate}>
+      <Button disabled={names.length < 2} onClick={isolate}>
         Isolate {chosen}
-      </button>
-      <button type="button" onClick={() => change([], { delayMs: 0, dropRate: 0 })}>
-        Heal all
-      </button>
+      </Button>
+      <Button onClick={() => change([], { delayMs: 0, dropRate: 0 })}>Heal all</Button>
     </>
   )
   return (

@@ -3,7 +3,7 @@
 import { asError } from '../state/hooks.ts'
 import { Store, useStore } from '../state/store.ts'
 import { Icon } from '../ui/icon.tsx'
-import { Card, Failure, Notice } from '../ui/parts.tsx'
+import { Button, Card, Failure, Notice } from '../ui/parts.tsx'
 import { prepare, STEPS, type Walk } from './walk.ts'
 
 export const walking = new Store<{
@@ -24,9 +24,9 @@ export function WalkCard() {
     walking.set({ walk: { ...walk, ...learnt }, outcomes: [...outcomes, outcome] })
   }
   const restart = step && (
-    <button type="button" class="quiet" disabled={isBusy} onClick={() => void run(start)}>
+    <Button class="quiet" disabled={isBusy} onClick={() => void run(start)}>
       Start again
-    </button>
+    </Button>
   )
   return (
     <Card
@@ -55,9 +55,9 @@ export function WalkCard() {
       <Failure error={error} />
       {walk && !step && <Notice tone="ok">The walk is complete. Now cut links and send requests of your own.</Notice>}
       {/* The button stays in place and enabled, so that it keeps the keyboard's focus from step to step. */}
-      <button type="button" class="primary" aria-disabled={isBusy} onClick={() => void run(next)}>
+      <Button class="primary" aria-disabled={isBusy} onClick={() => void run(next)}>
         {isBusy ? 'Waiting for the cluster…' : step ? step.button : walk ? 'Walk again' : 'Start the walk'}
-      </button>
+      </Button>
     </Card>
   )
 }

@@ -1,21 +1,11 @@
 // The guided walk: a cart during a partition. Every step makes real requests, and reports what the cluster answered.
 
+import type { Links } from '../../schemas/status.ts'
 import { request } from '../api/http.ts'
 import type { Settings } from '../api/types.ts'
 import { delay } from '../state/hooks.ts'
 import { counted, listed, subject } from '../ui/format.ts'
-import {
-  between,
-  BUCKET,
-  type KeyRequest,
-  lab,
-  type Links,
-  readLinks,
-  readPlacement,
-  relay,
-  type Result,
-  setCuts,
-} from './lab.ts'
+import { between, BUCKET, type KeyRequest, lab, readLinks, readPlacement, relay, type Result, setCuts } from './lab.ts'
 
 const WAIT_MS = 60_000
 

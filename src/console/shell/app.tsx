@@ -12,8 +12,8 @@ import { PlaygroundScreen } from '../playground/screen.tsx'
 import { type Snapshot, useFeed } from '../state/feed.ts'
 import { asError, type Loaded } from '../state/hooks.ts'
 import { hrefOf, type Route, useRoute } from '../state/route.ts'
-import { Icon, Logo } from '../ui/icon.tsx'
-import { Empty, Failure, Loading, Status } from '../ui/parts.tsx'
+import { Logo } from '../ui/icon.tsx'
+import { Button, Empty, Failure, IconButton, Loading, Status } from '../ui/parts.tsx'
 import type { Tone } from '../ui/tone.ts'
 import { Disconnected } from './disconnected.tsx'
 import { isDark, storedTheme, switchTheme } from './theme.ts'
@@ -43,9 +43,9 @@ export function App({ identity }: { identity: Identity }) {
   useEffect(() => void (document.title = title), [title])
   return (
     <>
-      <button type="button" class="skip" onClick={() => main.current?.focus()}>
+      <Button class="skip" onClick={() => main.current?.focus()}>
         Skip to content
-      </button>
+      </Button>
       <header class="top">
         <a class="brand" href="#/overview">
           <Logo /> Quorate
@@ -113,9 +113,9 @@ function SignOut({ identity: { name, scopes } }: { identity: Identity }) {
     location.reload()
   }
   return (
-    <button type="button" class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={signOut}>
+    <Button class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={signOut}>
       Sign out <span>{name}</span>
-    </button>
+    </Button>
   )
 }
 
@@ -131,9 +131,5 @@ function ThemeButton() {
   }, [])
   const other = isDark(theme) ? 'light' : 'dark'
   const label = `Switch to the ${other} theme`
-  return (
-    <button type="button" class="quiet" aria-label={label} title={label} onClick={() => setTheme(switchTheme(theme))}>
-      <Icon name={other} />
-    </button>
-  )
+  return <IconButton icon={other} label={label} title={label} onClick={() => setTheme(switchTheme(theme))} />
 }

@@ -2,7 +2,9 @@
 
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef } from 'preact/hooks'
-import { Icon } from './icon.tsx'
+import type { Action } from '../state/hooks.ts'
+import { Button, Failure, IconButton } from './parts.tsx'
+import { Visible } from './text.tsx'
 
 interface FieldProps<T> {
   readonly label: string
@@ -88,15 +90,21 @@ export function Segments<T extends string>(props: FieldProps<T> & { options: rea
   return (
     <div class="segments" role="group" aria-label={props.label}>
       {props.options.map((option) => (
-        <button type="button" aria-pressed={option === props.value} onClick={() => props.onChange(option)}>
+        <Button aria-pressed={option === props.value} onClick={() => props.onChange(option)}>
           {option}
-        </button>
+        </Button>
       ))}
     </div>
   )
 }
 
-export function Dialog(props: { title: ComponentChildren; onClose: () => void; children: ComponentChildren }) {
+/** `name` is a stored name that follows the title. */
+export function Dialog(props: {
+  title: string
+  name?: string | undefined
+  onClose: () => void
+  children: ComponentChildren
+}) {
   const ref = useRef<HTMLDialogElement>(null)
   const id = useId()
   useLayoutEffect(() => {
@@ -111,12 +119,34 @@ export function Dialog(props: { title: ComponentChildren; onClose: () => void; c
   return (
     <dialog ref={ref} aria-labelledby={id} onClose={props.onClose}>
       <header>
-        <h2 id={id}>{props.title}</h2>
-        <button type="button" class="quiet" aria-label="Close" onClick={props.onClose}>
-          <Icon name="close" />
-        </button>
+        <h2 id={id}>
+          {props.title} {props.name !== undefined && <Visible text={props.name} />}
+        </h2>
+        <IconButton icon="close" label="Close" onClick={props.onClose} />
       </header>
       {props.children}
     </dialog>
+  )
+}
+
+/** The end of a dialog's form: the error of its action, and the buttons that cancel and submit it. */
+export function Submit(props: {
+  action: Action
+  onCancel: () => void
+  isDanger?: boolean
+  isReady?: boolean
+  children: ComponentChildren
+}) {
+  const { action, onCancel, isDanger, isReady = true, children } = props
+  return (
+    <>
+      <Failure error={action.error} />
+      <footer>
+        <Button onClick={onCancel}>Cancel</Button>
+        <button class={isDanger ? 'primary danger' : 'primary'} disabled={!isReady || action.isBusy}>
+          {children}
+        </button>
+      </footer>
+    </>
   )
 }

@@ -1,10 +1,10 @@
 // The small building blocks of every screen.
 
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, ComponentProps } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { ApiError } from '../api/http.ts'
 import { sentence } from './format.ts'
-import { Icon } from './icon.tsx'
+import { Icon, type IconName } from './icon.tsx'
 import { Visible } from './text.tsx'
 import type { Tone } from './tone.ts'
 
@@ -24,6 +24,19 @@ export function Card(props: Parent & { title: string; note?: ComponentChildren; 
       </header>
       {props.children}
     </section>
+  )
+}
+
+/** Unlike a plain `button`, it does not submit its form. */
+export function Button(props: ComponentProps<'button'>) {
+  return <button type="button" {...props} />
+}
+
+export function IconButton({ icon, label, ...props }: ComponentProps<'button'> & { icon: IconName; label: string }) {
+  return (
+    <Button class="quiet" aria-label={label} {...props}>
+      <Icon name={icon} />
+    </Button>
   )
 }
 
@@ -57,9 +70,9 @@ export function Failure({ error, retry, children }: Parent & { error: Error | un
       <Visible text={sentence(error.message)} />{' '}
       {error instanceof ApiError && error.status > 0 && <code>{`${error.status} ${error.code}`}</code>}{' '}
       {retry && (
-        <button type="button" class="link" onClick={retry}>
+        <Button class="link" onClick={retry}>
           Try again
-        </button>
+        </Button>
       )}{' '}
       {children}
     </Notice>

@@ -2,10 +2,11 @@
 // client ports of all other members, so they work across a cut. A forwarded request is never forwarded again.
 
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { type Static, Type } from 'typebox'
+import { Type } from 'typebox'
 import { Check } from 'typebox/value'
 import type { DevLinks, NodeApi } from '../../node/api.ts'
-import { optional, text, number, integer, texts, listOf, rows } from '../../schemas/parts.ts'
+import { optional, text } from '../../schemas/parts.ts'
+import { LinksJson, type Links } from '../../schemas/status.ts'
 import { jsonDoc } from '../docs.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import type { MemberAnswer, MemberPorts } from '../member-ports.ts'
@@ -22,19 +23,7 @@ const FORWARD_WITHIN_MS = 1000
 const headers = Type.Object({
   [FORWARDED]: optional(text('`?1` limits the request to this node.')),
 })
-const MemberLinksJson = Type.Object({
-  name: text(),
-  cut: texts('The members whose links it has been told to cut. It forgets them when it restarts.'),
-  delayMs: number(),
-  dropRate: number(),
-  unreachable: texts('The members to which it has no working link. A cut appears here after the failure timeout.'),
-  hints: rows({ node: text(), hints: integer() }, 'How many hints it holds for each other member.'),
-})
-const LinksJson = Type.Object({
-  members: listOf(MemberLinksJson),
-  unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
-})
-type MemberLinks = Static<typeof MemberLinksJson>
+type MemberLinks = Links['members'][number]
 
 export function devLinksRoutes(
   app: FastifyInstance,
