@@ -13,7 +13,7 @@ import { OsRandom } from '../io/os-random.ts'
 import { SocketTransport } from '../io/socket-transport.ts'
 import { endOfTurn, SystemClock } from '../io/system-clock.ts'
 import { QuorateNode } from '../node/node.ts'
-import { DEFAULT_REPAIR_OPTIONS, DEFAULT_LIMITS, DEFAULT_TIMINGS } from '../node/options.ts'
+import { DEFAULT_LIMITS, DEFAULT_REPAIR_OPTIONS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
 import type { RespServer } from '../resp/server.ts'
 import { Admission } from '../service/admission.ts'
 import { createLogger } from '../telemetry/logger.ts'
@@ -190,7 +190,7 @@ function memoryOfProcess(): { resident: number; buffers: number; heap: number } 
 }
 
 /** Maps the settings to the node's options, except for its own addresses and its I/O dependencies. */
-function nodeSettings(settings: Settings) {
+function nodeSettings(settings: Settings): NodeSettings {
   const { name, join, zone, weight, partitions, dev } = settings
   const { siblingsMax, siblingBytesMax, hintBytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin } = settings
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, antiEntropyIntervalMs } = settings
@@ -209,3 +209,18 @@ function nodeSettings(settings: Settings) {
     timings: { ...DEFAULT_TIMINGS, heartbeatMs, failureTimeoutMs, clockBoundMs, antiEntropyIntervalMs },
   }
 }
+
+type NodeSettings = Pick<
+  NodeOptions,
+  | 'name'
+  | 'join'
+  | 'expect'
+  | 'zone'
+  | 'weight'
+  | 'partitions'
+  | 'dev'
+  | 'clusterName'
+  | 'secrets'
+  | 'limits'
+  | 'timings'
+>

@@ -3,9 +3,8 @@
 // The key hash is XXH64(key, seed = XXH64(bucket)), and its top bits select the partition. The server's module for it
 // uses top-level await, which would keep `require` from loading the client, so a property test pins the two together.
 
-import type { Fields } from './operations.ts'
-
 import xxhash from 'xxhash-wasm'
+import type { Fields } from './operations.ts'
 
 export class Ring {
   readonly #hash: (text: string, seed?: bigint) => bigint
