@@ -6,6 +6,7 @@
 import { type Dot, type Actor, ACTOR_BYTES } from '../core/causality/dot.ts'
 import { type ActorEpoch, actorOf } from '../core/causality/actor.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
+import { PartitionMap } from '../core/ring/partition-map.ts'
 import type { Random } from '../ports/random.ts'
 
 interface Series {
@@ -28,7 +29,7 @@ export class DotAllocator {
   readonly #epochNow: () => ActorEpoch
   #epoch: ActorEpoch = 0
   #actor: Actor = ''
-  readonly #series = new Map<PartitionId, Series>()
+  readonly #series = new PartitionMap<Series>()
 
   constructor(random: Random, epochNow: () => ActorEpoch) {
     this.#random = random
@@ -58,9 +59,7 @@ export class DotAllocator {
       this.#actor = this.#newActor()
       this.#series.clear()
     }
-    let series = this.#series.get(partition)
-    if (series === undefined) this.#series.set(partition, (series = begun(this.#actor)))
-    return series
+    return this.#series.get(partition) ?? this.#series.set(partition, begun(this.#actor))
   }
 
   /**

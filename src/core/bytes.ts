@@ -208,6 +208,18 @@ export class ByteWriter {
     this.raw(bytes)
   }
 
+  /** Writes what `bytes` would for the encoding of `value`, which must have no tail, without a buffer in between. */
+  prefixed(value: { encode(writer: ByteWriter): void }): void {
+    this.u8(0)
+    const offset = this.#length - this.#start
+    value.encode(this)
+    const from = this.#start + offset
+    if (this.#length - from < 0x80) return void (this.#buffer[from - 1] = this.#length - from)
+    const encoded = Buffer.from(this.#buffer.subarray(from, this.#length))
+    this.#length = from - 1
+    this.bytes(encoded)
+  }
+
   text(text: string): void {
     if (text.length <= SHORT_TEXT_MAX && this.#ascii(text)) return
     const length = Buffer.byteLength(text)

@@ -21,8 +21,19 @@ export interface HexWords {
   readonly low: number
 }
 
+/** One write converts the same actor several times in a row. */
+const last = { hex: '0'.repeat(16), words: { high: 0, low: 0 } }
+
 /** Parses 16 lower-case hex digits and caches the result. Throws `RangeError` for other input. */
 export function wordsOfActor(hex: string): HexWords {
+  if (hex !== last.hex) {
+    last.words = parsed(hex)
+    last.hex = hex
+  }
+  return last.words
+}
+
+function parsed(hex: string): HexWords {
   const known = words.get(hex)
   if (known !== undefined) return known
   if (hex.length !== 16) throw new RangeError('expected 8 bytes of hex')
@@ -49,7 +60,7 @@ const internedHex: string[] = new Array<string>(INTERNED).fill('')
 export function actorAt(buffer: Buffer, at: number): string {
   const high = wordAt(buffer, at)
   const low = wordAt(buffer, at + 4)
-  const place = (high ^ (low >>> 7)) & (INTERNED - 1)
+  const place = (high ^ low) & (INTERNED - 1)
   const known = internedHex[place] as string
   if (known !== '' && internedHigh[place] === high && internedLow[place] === low) return known
   const hex = uniqueString(buffer.toString('hex', at, at + 8))
@@ -59,16 +70,17 @@ export function actorAt(buffer: Buffer, at: number): string {
   return hex
 }
 
-function wordAt(buffer: Buffer, at: number): number {
+/** Reads a signed big-endian word. */
+export function wordAt(buffer: Uint8Array, at: number): number {
   return (
-    (buffer[at] as number) |
-    ((buffer[at + 1] as number) << 8) |
-    ((buffer[at + 2] as number) << 16) |
-    ((buffer[at + 3] as number) << 24)
+    ((buffer[at] as number) << 24) |
+    ((buffer[at + 1] as number) << 16) |
+    ((buffer[at + 2] as number) << 8) |
+    (buffer[at + 3] as number)
   )
 }
 
 /** Makes V8 internalize the string by using it as a property name. Internalized strings compare by pointer. */
-function uniqueString(text: string): string {
+export function uniqueString(text: string): string {
   return Object.keys({ [text]: 0 })[0] as string
 }

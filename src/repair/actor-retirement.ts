@@ -8,7 +8,7 @@
 
 import type { Actor } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
-import type { ActorEpoch } from '../core/causality/actor.ts'
+import { type ActorEpoch, NONE_RETIRED } from '../core/causality/actor.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { retiredBy } from '../core/membership/actor-epochs.ts'
 import type { AntiEntropy } from './anti-entropy.ts'
@@ -88,6 +88,7 @@ export class ActorRetirement {
     const { storage, replica } = this.#deps
     const closed = retiredBy(this.#syncedIn)
     const last = closed < epochBounds.retired ? closed : epochBounds.retired
+    if (last === NONE_RETIRED) return
     for (const partition of storage.partitions()) {
       if (
         storage.clockOf(partition).retired >= last ||

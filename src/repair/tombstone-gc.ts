@@ -21,7 +21,7 @@ import type { PartitionId } from '../core/ring/partition.ts'
 import type { DueLeaves } from '../replica/due-leaves.ts'
 import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
 import type { KeyName } from '../replica/replica.ts'
-import type { MemtableEntry } from '../storage/memtable.ts'
+import type { MemtableEntry, RecordTest } from '../storage/memtable.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -45,6 +45,14 @@ interface Pass {
   readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
   readonly clusterView: ClusterView
 }
+
+interface BucketRules extends PruneCriteria {
+  readonly bucket: string
+  readonly hasRegisters: boolean
+}
+
+/** Starting a scan costs about as much as passing over this many records, so a small partition is scanned whole. */
+const RECORDS_PER_SCAN = 4
 
 export class TombstoneGc {
   readonly #deps: TombstoneGcDeps
@@ -107,54 +115,47 @@ export class TombstoneGc {
     const news = `${mayMark} ${pulled.untilMs} ${dots.join()}`
     const forgetTokensBeforeMs = nowMs - IDEMPOTENCY_WINDOW_MS
     const criteria = { stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs: Infinity, mayMark }
-    for (let leaf = 0; leaf < LEAVES; leaf++) {
-      if (!due.isDue(leaf, spentBeforeMs, news)) continue
-      due.begin(leaf)
-      for (const work of this.#leaf(partition, leaf, { due, criteria, afterPull, clusterView })) {
+    const leaves = due.due(spentBeforeMs, news)
+    const isWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
+    for (const first of isWhole ? [0] : leaves) {
+      const last = isWhole ? LEAVES - 1 : first
+      // Whatever is noted during the scan is kept.
+      due.reset(first, last, Infinity)
+      for (const work of this.#scan(partition, first, last, { due, criteria, afterPull, clusterView })) {
         if (!turns.isOver(work)) continue
         await turns.next(signal)
-        if (!this.#isOutdated(partition, clusterView, signal)) continue
-        due.note(leaf, -Infinity)
-        return
+        if (this.#isOutdated(partition, clusterView, signal)) return due.reset(first, last, -Infinity)
       }
     }
     due.completePass(news)
   }
 
   /**
-   * Prunes the records in one leaf and notes when it is next due. Yields the amount of work done wherever the caller
-   * may pause.
+   * Prunes the records in a range of leaves and notes when each leaf is next due. Yields the amount of work done wherever
+   * the caller may pause.
    */
-  *#leaf(
-    partition: PartitionId,
-    leaf: number,
-    { due, criteria, afterPull, clusterView }: Pass,
-  ): IterableIterator<number> {
+  *#scan(partition: PartitionId, first: number, last: number, pass: Pass): IterableIterator<number> {
     const { replica, storage, indexes } = this.#deps
+    const { due, criteria } = pass
     let passedOver = 0
+    let leaf = first
+    let rules: BucketRules | null = null
     // Skip, without decoding it, any record that has no tombstone, no expired version and no metadata to strip.
-    const needsPruning = (buffer: Buffer, at: number): boolean => {
+    const needsPruning: RecordTest = (buffer, at, _bytes, _bucket, _keyAt, hi) => {
       const expiresAtMs = expiryOf(buffer, at)
+      if (expiresAtMs !== Infinity) leaf = indexes.leafOf({ hi, lo: 0 })
       if (expiresAtMs < criteria.spentBeforeMs) return true
       due.note(leaf, expiresAtMs)
       passedOver++
       return false
     }
-    for (const entry of storage.memtable.scanMatching(partition, indexes.rangeOf(partition, leaf), needsPruning)) {
+    const range = { from: indexes.rangeOf(partition, first).from, to: indexes.rangeOf(partition, last).to }
+    for (const entry of storage.memtable.scanMatching(partition, range, needsPruning)) {
       if (entry !== null) {
-        const { settings, version } = clusterView.settingsOf(entry.bucket)
-        const policy = policyOf(settings)
-        const isFinalized = version !== NOT_FINALIZED
-        const own = {
-          ...criteria,
-          ...(policy.purgesAfterPull && afterPull),
-          mode: settings.conflict,
-          mayMark: criteria.mayMark && isFinalized,
-        }
-        const pruned =
-          policy.servedBy === 'registers' && isFinalized
-            ? this.#pruneRegister(entry, partition, own)
-            : replica.prune(entry, partition, own)
+        if (rules?.bucket !== entry.bucket) rules = rulesOf(entry.bucket, pass)
+        const pruned = rules.hasRegisters
+          ? this.#pruneRegister(entry, partition, rules)
+          : replica.prune(entry, partition, rules)
         this.#purged += pruned.purged
         if (pruned.isWaiting) due.markWaiting(leaf)
         due.note(leaf, pruned.againAtMs)
@@ -186,5 +187,19 @@ export class TombstoneGc {
   #isOutdated(partition: PartitionId, clusterView: ClusterView, signal: AbortSignal): boolean {
     const isSame = this.#deps.clusterView()?.membersDigest === clusterView.membersDigest
     return signal.aborted || !isSame || this.#deps.replica.isBootstrapping(partition)
+  }
+}
+
+function rulesOf(bucket: string, { criteria, afterPull, clusterView }: Pass): BucketRules {
+  const { settings, version } = clusterView.settingsOf(bucket)
+  const policy = policyOf(settings)
+  const isFinalized = version !== NOT_FINALIZED
+  return {
+    ...criteria,
+    ...(policy.purgesAfterPull && afterPull),
+    mode: settings.conflict,
+    mayMark: criteria.mayMark && isFinalized,
+    bucket,
+    hasRegisters: policy.servedBy === 'registers' && isFinalized,
   }
 }

@@ -26,20 +26,26 @@ export class DueLeaves {
     this.#isWaiting[leaf] = 1
   }
 
-  /** Whether the leaf was due before `nowMs`, or is waiting and `news` has changed since the last pass. */
-  isDue(leaf: number, nowMs: number, news: string): boolean {
-    return (this.#atMs[leaf] as number) < nowMs || (this.#isWaiting[leaf] !== 0 && news !== this.#lastSeen)
+  /** The leaves that were due before `nowMs`, or are waiting and `news` has changed since the last pass. */
+  due(nowMs: number, news: string): number[] {
+    const hasNews = news !== this.#lastSeen
+    const leaves: number[] = []
+    for (let leaf = 0; leaf < LEAVES; leaf++)
+      if ((this.#atMs[leaf] as number) < nowMs || (hasNews && this.#isWaiting[leaf] !== 0)) leaves.push(leaf)
+    return leaves
   }
 
   /** Whether no leaf is due or waiting. */
   isIdle(nowMs: number): boolean {
-    return this.#atMs.every((atMs) => atMs >= nowMs) && !this.#isWaiting.includes(1)
+    for (let leaf = 0; leaf < LEAVES; leaf++)
+      if ((this.#atMs[leaf] as number) < nowMs || this.#isWaiting[leaf] !== 0) return false
+    return true
   }
 
-  /** Resets a leaf before it is scanned, so that anything noted during the scan is kept. */
-  begin(leaf: number): void {
-    this.#atMs[leaf] = Infinity
-    this.#isWaiting[leaf] = 0
+  /** Sets the leaves from `first` to `last` to a time, and to not waiting. */
+  reset(first: number, last: number, atMs: number): void {
+    this.#atMs.fill(atMs, first, last + 1)
+    this.#isWaiting.fill(0, first, last + 1)
   }
 
   /** Records that a pass has scanned all leaves that were due under `news`. */

@@ -9,6 +9,7 @@ import { keyDigest } from '../core/merkle/key-digest.ts'
 import { LEAVES, MerkleTree } from '../core/merkle/merkle-tree.ts'
 import { type HashRange, type KeyHash, leafOfHash, rangeOfLeaf } from '../core/ring/key-hash.ts'
 import { type PartitionId, partitionOf } from '../core/ring/partition.ts'
+import { PartitionMap } from '../core/ring/partition-map.ts'
 import { comparePositions, type Memtable, type MemtableEntry, type ScanPosition } from '../storage/memtable.ts'
 import { DueLeaves } from './due-leaves.ts'
 
@@ -31,9 +32,9 @@ export class PartitionIndexes {
   readonly #memtable: Memtable
   /** Returns the number of partitions in the ring. Valid once the node has joined a cluster. */
   readonly partitions: () => number
-  readonly #trees = new Map<PartitionId, MerkleTree>()
+  readonly #trees = new PartitionMap<MerkleTree>()
   readonly #builds = new Map<PartitionId, TreeBuild>()
-  readonly #due = new Map<PartitionId, DueLeaves>()
+  readonly #due = new PartitionMap<DueLeaves>()
   #leftOut: ReadonlySet<string> = new Set()
 
   constructor(memtable: Memtable, partitions: () => number) {
@@ -70,13 +71,11 @@ export class PartitionIndexes {
     const tree = this.#trees.get(partition) ?? this.#treeCovering(partition, at)
     if (tree && this.isInTrees(at.bucket))
       tree.update(this.leafOf(at.hash), digestOf(at.hash, before), digestOf(at.hash, after))
-    this.#due.get(partition)?.note(this.leafOf(at.hash), dueAtMs)
+    if (dueAtMs !== Infinity) this.#due.get(partition)?.note(this.leafOf(at.hash), dueAtMs)
   }
 
   dueLeaves(partition: PartitionId): DueLeaves {
-    let due = this.#due.get(partition)
-    if (due === undefined) this.#due.set(partition, (due = new DueLeaves()))
-    return due
+    return this.#due.get(partition) ?? this.#due.set(partition, new DueLeaves())
   }
 
   #treeCovering(partition: PartitionId, at: ScanPosition): MerkleTree | undefined {
@@ -95,7 +94,7 @@ export class PartitionIndexes {
    * large, call this repeatedly, yielding in between, before calling `tree`.
    */
   prepare(partition: PartitionId, records: number): boolean {
-    if (this.#trees.has(partition)) return true
+    if (this.#trees.get(partition)) return true
     let build = this.#builds.get(partition)
     if (!build) {
       build = { tree: new MerkleTree(), entries: this.#memtable.scan(partition, null), reached: null }

@@ -40,8 +40,16 @@ export interface Pruned {
 export function pruneRecord(
   record: KeyRecord,
   clock: DotSet,
-  { stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs, mode, mayMark }: PruneCriteria,
+  criteria: PruneCriteria,
 ): Pruned & { readonly next: KeyRecord | null } {
+  // Most records are here only for their span.
+  if (
+    record.tokenTombstones.length === 0 &&
+    record.versions.length === 1 &&
+    neverExpires(record.versions[0] as Version)
+  )
+    return stripRecord(record, clock, criteria)
+  const { stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs, mode, mayMark } = criteria
   const isSpent = (version: Version): boolean => purgeTimeMs(version) < spentBeforeMs
   // A version with removals says what is removed from its siblings, so it stays for as long as they do.
   const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
@@ -82,6 +90,10 @@ export function stripRecord(
 ): Pruned & { readonly next: KeyRecord } {
   const next = strip(record, clock, stable, forgetTokensBeforeMs) ?? record
   return { next, purged: 0, isWaiting: next.span !== null || !next.past.isEmpty, againAtMs: Infinity }
+}
+
+function neverExpires(version: Version): boolean {
+  return version.expiresAtMs === null && version.content !== null
 }
 
 /**

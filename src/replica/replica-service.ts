@@ -5,6 +5,7 @@
 // admits it (core/membership/actor-epochs.ts).
 
 import type { Dot } from '../core/causality/dot.ts'
+import { NONE_RETIRED } from '../core/causality/actor.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
@@ -109,9 +110,9 @@ export class ReplicaService {
     asker: string,
     name: KeyName,
     keyState: KeyState,
-    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'isBatched'>,
+    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'batch'>,
   ): WriteResult | Promise<WriteResult> {
-    const { intent, durable, budgetMs = Infinity, mergedAway, isBatched = false } = options
+    const { intent, durable, budgetMs = Infinity, mergedAway, batch } = options
     const { settings, clusterView } = admitted
     const primaries = clusterView.ring.primaries(name.partition)
     if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
@@ -125,7 +126,7 @@ export class ReplicaService {
       mergedAway,
       returnContext: asker === clusterView.self || !primaries.includes(asker),
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
-      isBatched,
+      batch,
     })
     if (!this.isResyncing(name.partition, settings)) return result
     return result instanceof Promise ? result.then(asResyncing) : asResyncing(result)
@@ -143,8 +144,9 @@ export class ReplicaService {
   ): (Written | null)[] | Promise<(Written | null)[]> {
     const bucket = writes[0]?.name.bucket ?? ''
     const admitted = this.#admitBucket(bucket, basis, false)
-    if (admitted.type === 'refused' || this.#storage.isFull) return writes.map(() => null)
-    const options = { intent: 'client', durable, budgetMs, isBatched: true } as const
+    const batch = this.#replica.moment()
+    if (admitted.type === 'refused' || batch.isFull) return writes.map(() => null)
+    const options = { intent: 'client', durable, budgetMs, batch } as const
     const results = writes.map(({ name, keyState }) => {
       try {
         if (this.#whyNotKey(admitted, name) !== null) return null
@@ -285,7 +287,7 @@ export class ReplicaService {
     { epochBounds }: ClusterView,
   ): boolean {
     for (const { dot } of versions) {
-      if (dot.actor > epochBounds.written) continue
+      if (epochBounds.written === NONE_RETIRED || dot.actor > epochBounds.written) continue
       if (intent === 'client') return true
       const isStabilizing = dot.actor <= epochBounds.delivered && dot.actor > epochBounds.retired
       if (isStabilizing && !this.#storage.clockOf(partition).has(dot)) return true

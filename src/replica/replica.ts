@@ -26,6 +26,7 @@ import { expiryOf } from '../core/causality/steady-record.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import { type Conflict, EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-state.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
+import { keyHash } from '../core/ring/key-hash.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { invariant } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
@@ -34,6 +35,7 @@ import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
+import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import { SyncWaits } from './sync-waits.ts'
@@ -79,8 +81,15 @@ export interface WriteOptions {
    * left.
    */
   readonly isFinalHandoff?: boolean
-  /** Return without waiting for the fsync. The caller must pass the result through `whenWritten`. */
-  readonly isBatched?: boolean
+  /** Set for the writes of a batch. They do not wait for the fsync, so pass their results through `whenWritten`. */
+  readonly batch?: Moment | undefined
+}
+
+/** What a client's write is judged by. A batch reads it once. */
+export interface Moment {
+  readonly wallMs: number
+  readonly time: HybridTime
+  readonly isFull: boolean
 }
 
 export type WriteResult = Written | { readonly type: 'refused'; readonly reason: RefusalReason }
@@ -164,6 +173,11 @@ export class Replica {
     return this.#bootstrap.leaving.has(partition)
   }
 
+  moment(): Moment {
+    const wallMs = this.#clock.now()
+    return { wallMs, time: this.#hybrid.read(wallMs), isFull: this.#storage.isFull }
+  }
+
   /** Merges a key state into the key's record, and returns once the result is as durable as requested. */
   write(name: KeyName, keyState: KeyState, options: WriteOptions): WriteResult | Promise<WriteResult> {
     const cache = this.evictor.of(name.bucket)
@@ -174,12 +188,12 @@ export class Replica {
     const arriving = this.#withoutOldTokens(keyState)
     const merged =
       cache?.merge(name.partition, before, arriving) ?? mergeIntoRecord(before, clock, arriving, options.conflict)
-    const wallMs = this.#clock.now()
-    const nowMs = msFromHybrid(this.#hybrid.read(wallMs))
+    const moment = options.batch ?? this.moment()
+    const nowMs = msFromHybrid(moment.time)
     if (options.intent === 'client') {
       this.#served++
       const evictedUpTo = cache?.marks.timestampOf(name.partition)
-      const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo }, wallMs)
+      const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo }, moment)
       if (reason) return { type: 'refused', reason }
     } else if (options.intent === 'repair') {
       // Reads of a key wait until its last change is durable, so a read must not leave one behind on a full disk.
@@ -188,10 +202,10 @@ export class Replica {
     } else if (options.intent === 'handoff') {
       if (outgrowsFrames(this.#limits, before, merged)) return { type: 'refused', reason: 'too-many-siblings' }
       // Hinted handoff must not bypass the storage quota of a full primary.
-      if (merged.stored && this.#storage.isFull && bringsValue(keyState) && !options.isFinalHandoff)
+      if (merged.stored && moment.isFull && bringsValue(keyState) && !options.isFinalHandoff)
         return { type: 'refused', reason: 'storage-full' }
     }
-    let lsn = merged.changed ? this.#commit(name, entry, before, merged) : (entry?.lsn ?? this.#storage.lastLsn)
+    let lsn = merged.changed ? this.#commit(name, entry, before, merged, cache) : (entry?.lsn ?? this.#storage.lastLsn)
     // Update the clock after the record, whose past keeps these dots until it is pruned. After a crash between the two,
     // the clock claims nothing that the record does not cover.
     if (options.mergedAway?.isEmpty === false) lsn = this.joinClock(name.partition, options.mergedAway)
@@ -200,7 +214,7 @@ export class Replica {
       { before, merged, keyState, clock, nowMs, bootstrapping: this.isBootstrapping(name.partition) },
       { returnContext: options.returnContext, durable: options.durable && this.#storage.durable },
     )
-    return options.isBatched ? result : this.whenWritten(name.bucket, lsn, result, options)
+    return options.batch ? result : this.whenWritten(name.bucket, lsn, result, options)
   }
 
   /** Returns `result` once the changes to a bucket up to `lsn` may be acknowledged. */
@@ -227,15 +241,13 @@ export class Replica {
   checkAgainstHint(held: KeyState, keyState: KeyState, conflict: Conflict): PriorState | RefusalReason {
     const before: KeyRecord = { ...EMPTY_RECORD, versions: held.versions, tokenTombstones: held.tokenTombstones }
     const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
-    const wallMs = this.#clock.now()
-    const reason = this.#reasonToRefuse({ before, merged, keyState }, wallMs)
+    const reason = this.#reasonToRefuse({ before, merged, keyState }, this.moment())
     return reason ?? priorStateOf({ before, merged, keyState, nowMs: this.#nowMs() })
   }
 
-  #reasonToRefuse(proposed: Proposed, wallMs: number): RefusalReason | null {
-    const { isFull } = this.#storage
-    const time = this.#hybrid.read(wallMs)
-    const reason = reasonToRefuse(this.#limits, isFull, proposed, { wallMs, time })
+  #reasonToRefuse(proposed: Proposed, moment: Moment): RefusalReason | null {
+    const { isFull, time } = moment
+    const reason = reasonToRefuse(this.#limits, isFull, proposed, moment)
     // A replica whose own clock is wrong cannot judge timestamps.
     if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
     return reasonToRefuse(this.#limits, isFull, proposed, { wallMs: Infinity, time })
@@ -346,7 +358,7 @@ export class Replica {
     const merged =
       cache?.merge(name.partition, before, arriving, peerClock) ??
       mergeIntoRecord(before, clock, arriving, conflict, peerClock)
-    if (merged.changed) this.#commit(name, entry, before, merged)
+    if (merged.changed) this.#commit(name, entry, before, merged, cache)
     return merged
   }
 
@@ -386,7 +398,7 @@ export class Replica {
       if (!clock.isSubsetOf(peerClock)) return false
       const kept = record && isPurgedThere ? { ...record, versions: NO_VERSIONS, past: DotSet.empty() } : record
       const merged = mergeIntoRecord(kept, clock.subtract(keyState.seen), keyState, conflict)
-      this.#commit(name, entry, record, merged)
+      this.#commit(name, entry, record, merged, undefined)
       return true
     }
     if (record) return this.mergeSynced(name, keyState, undefined, conflict).changed
@@ -417,9 +429,10 @@ export class Replica {
   prune(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
-    const { next, ...pruned } = (this.evictor.of(entry.bucket) ? stripRecord : pruneRecord)(record, clock, criteria)
+    const pruned = (this.evictor.of(entry.bucket) ? stripRecord : pruneRecord)(record, clock, criteria)
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.spentBeforeMs)
-    if (next !== record) this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [])
+    if (pruned.next !== record)
+      this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, pruned.next, [])
     return pruned
   }
 
@@ -473,12 +486,16 @@ export class Replica {
     return msFromHybrid(this.#hybrid.read(this.#clock.now()))
   }
 
-  #commit(name: KeyName, entry: MemtableEntry | undefined, before: KeyRecord | undefined, merged: Merged): Lsn {
+  #commit(
+    name: KeyName,
+    entry: MemtableEntry | undefined,
+    before: KeyRecord | undefined,
+    merged: Merged,
+    cache: CacheBucket | undefined,
+  ): Lsn {
     const { record, received, stored } = merged
     const lsn = this.#put(name, entry, before ?? EMPTY_RECORD, record, received)
-    const cache = record && stored ? this.evictor.of(name.bucket) : undefined
-    const at = cache && (entry ?? this.#entry(name))
-    if (record && at) cache.noteStored(name.partition, at.hash.hi, record, before)
+    if (record && stored) cache?.noteStored(name.partition, keyHash(name.bucket, name.key).hi, record, before)
     return lsn
   }
 
@@ -492,22 +509,15 @@ export class Replica {
     const bytes = after && splitRecord(after)
     const dueAtMs = bytes === null ? Infinity : expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
     const { partition, bucket, key } = name
-    // A key's first record has no causal history that is implied by the clock.
-    const seen =
-      entry && after && this.#storage.durable ? contextFromClock(after, this.#storage.clockOf(partition)) : null
-    const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen)
-    const at = entry ?? this.#entry(name)
-    invariant(at !== undefined || after === null, 'a record that was just stored is in the memtable')
-    if (at) this.#indexes.update(partition, at, before, after, dueAtMs)
-    this.#assertDotsInClock(partition, after)
-    return lsn
-  }
-
-  /** Asserts that the partition clock contains the dot of every stored version. */
-  #assertDotsInClock(partition: PartitionId, record: KeyRecord | null): void {
-    if (!record) return
     const clock = this.#storage.clockOf(partition)
-    for (const { dot } of record.versions) invariant(clock.has(dot), 'a held dot is in the partition clock')
+    // A key's first record has no causal history that is implied by the clock.
+    const seen = entry && after && this.#storage.durable ? contextFromClock(after, clock) : null
+    const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen)
+    if (entry || after)
+      this.#indexes.update(partition, entry ?? { bucket, key, hash: keyHash(bucket, key) }, before, after, dueAtMs)
+    for (const { dot } of after?.versions ?? NO_VERSIONS)
+      invariant(clock.has(dot), 'a held dot is in the partition clock')
+    return lsn
   }
 }
 

@@ -1,14 +1,13 @@
 // The entries that make up the WAL and checkpoints, one per change, and their encoding. README.md has the format.
 // Invariant: an entry states a full outcome, never a delta, so replaying entries again in order changes nothing.
 
-import { ByteWriter, type Split } from '../core/bytes.ts'
-import { type Dot, sameDot } from '../core/causality/dot.ts'
+import { ByteWriter, Split } from '../core/bytes.ts'
+import type { Dot } from '../core/causality/dot.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
-import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { Conflict } from '../core/causality/key-state.ts'
 import { wordsOfActor } from '../core/hex.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
-import { ownDotOf } from '../core/causality/record.ts'
+import { startsWithDot } from '../core/causality/steady-record.ts'
 
 /**
  * A log sequence number, which grows with every change. 0 means "none". It is meaningful only within one run of the
@@ -126,7 +125,11 @@ export function encodeRecordEntry(
 ): void {
   const { writer, last } = sink
   const [dot] = received
-  const own = dot !== undefined && received.length === 1 && record !== null && isOwn(record, dot)
+  const own =
+    dot !== undefined &&
+    received.length === 1 &&
+    record !== null &&
+    startsWithDot(record instanceof Split ? record.head : record, dot)
   const isListed = received.length > 0 && !own
   let flags = record === null ? RECORD.removed : 0
   if (partition === last.partition) flags |= RECORD.samePartition
@@ -149,12 +152,7 @@ export function encodeRecordEntry(
   }
   if (record !== null) sink.blob(record)
   // Length-prefixed, so that a recovery that finds no corruption can skip it without decoding.
-  if (seen !== null) sink.blob(encodeDotSet(seen))
-}
-
-function isOwn(record: Uint8Array | Split, dot: Dot): boolean {
-  const own = ownDotOf(record)
-  return own !== null && sameDot(own, dot)
+  if (seen !== null) sink.writer.prefixed(seen)
 }
 
 export function encodeClockEntry(sink: EntrySink, partition: PartitionId, clock: DotSet, replace: boolean): void {

@@ -155,9 +155,7 @@ export function isKey(buffer: Buffer, at: number, bytes: number, key: KeyText): 
   return true
 }
 
-/** Returns the offset after the key. */
-export function writeKey(buffer: Buffer, at: number, key: KeyText): number {
-  if (typeof key === 'string') return at + buffer.write(key, at, 'utf8')
-  buffer.set(key, at)
-  return at + key.length
+export function writeKey(buffer: Buffer, at: number, key: KeyText): void {
+  if (typeof key === 'string') buffer.write(key, at, 'utf8')
+  else buffer.set(key, at)
 }

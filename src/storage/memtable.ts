@@ -51,7 +51,7 @@ export interface Memtable {
   /** The size of the partition's live items. */
   bytesOf(partition: PartitionId): number
   /** Partitions that hold records, ascending. */
-  partitions(): PartitionId[]
+  partitions(): readonly PartitionId[]
   /**
    * Yields records in (hash, key, bucket) order, strictly after `after`. Each entry's `bytes` is valid until the next
    * change. Each step resumes after the last record yielded, so the caller may pause for any time while the table
@@ -74,8 +74,18 @@ export interface Memtable {
   setTag(partition: PartitionId, bucket: string, hash: number, tag: number): void
 }
 
-/** The record starts at offset `at` and is `bytes` long, not counting its tail. Its key extends from `keyAt` to `at`. */
-export type RecordTest = (buffer: Buffer, at: number, bytes: number, bucket: string, keyAt: number) => boolean
+/**
+ * The record starts at offset `at` and is `bytes` long, not counting its tail. Its key extends from `keyAt` to `at`, and
+ * `hash` is the upper half of the key's hash.
+ */
+export type RecordTest = (
+  buffer: Buffer,
+  at: number,
+  bytes: number,
+  bucket: string,
+  keyAt: number,
+  hash: number,
+) => boolean
 
 /** How many records `scanMatching` skips before it yields null. */
 export const SIFTED = 512

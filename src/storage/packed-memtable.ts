@@ -5,7 +5,8 @@
 
 import { kept, Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { EVERY_HASH, type HashRange, type KeyHash, keyHash, keyHashOfBytes } from '../core/ring/key-hash.ts'
-import { ascending, type PartitionId } from '../core/ring/partition.ts'
+import type { PartitionId } from '../core/ring/partition.ts'
+import { PartitionMap } from '../core/ring/partition-map.ts'
 import { Arena, type Ref } from './arena.ts'
 import { BucketTable } from './bucket-table.ts'
 import type { Lsn } from './entries.ts'
@@ -42,7 +43,7 @@ const NOTHING: Usage = { keys: 0, bytes: 0 }
 const NO_REF: Ref = 0
 
 export class PackedMemtable implements Memtable {
-  readonly #tables = new Map<PartitionId, PartitionTable>()
+  readonly #tables = new PartitionMap<PartitionTable>()
   readonly #buckets = new BucketTable()
   readonly #arena: Arena
   readonly #tails = new Tails()
@@ -186,8 +187,8 @@ export class PackedMemtable implements Memtable {
     return this.#tables.get(partition)?.bytes ?? 0
   }
 
-  partitions(): PartitionId[] {
-    return ascending([...this.#tables.keys()])
+  partitions(): readonly PartitionId[] {
+    return this.#tables.ids()
   }
 
   scan(partition: PartitionId, after: ScanPosition | null): IterableIterator<MemtableEntry> {
@@ -228,7 +229,7 @@ export class PackedMemtable implements Memtable {
       }
       if (page.hash(slot) > to) return
       const ref = page.ref(slot)
-      if (isWanted !== null && !this.#isWanted(ref, isWanted) && ++passed < SIFTED) continue
+      if (isWanted !== null && !this.#isWanted(ref, page.hash(slot), isWanted) && ++passed < SIFTED) continue
       const entry = this.#entryAt(ref)
       position = entry
       yield passed < SIFTED ? entry : null
@@ -236,15 +237,10 @@ export class PackedMemtable implements Memtable {
     }
   }
 
-  #isWanted(ref: Ref, test: RecordTest): boolean {
+  #isWanted(ref: Ref, hash: number, test: RecordTest): boolean {
     const buffer = this.#read(ref)
-    return test(
-      buffer,
-      this.#head.recordAt,
-      this.#head.recordBytes,
-      this.#buckets.name(this.#head.bucket),
-      this.#head.keyAt,
-    )
+    const { recordAt, recordBytes, bucket, keyAt } = this.#head
+    return test(buffer, recordAt, recordBytes, this.#buckets.name(bucket), keyAt, hash)
   }
 
   #entryAt(ref: Ref): Entry {
@@ -335,11 +331,11 @@ export class PackedMemtable implements Memtable {
   #put(partition: PartitionId, bucket: string, key: KeyText, record: Uint8Array | Split, lsn: Lsn): void {
     const before = this.#find(partition, bucket, key)
     const number = this.#buckets.numberOf(bucket)
-    const keyBytes = bytesOfKey(key)
+    const bytesBefore = before === NO_REF ? 0 : this.#sizeOf(before)
+    const keyBytes = before === NO_REF ? bytesOfKey(key) : this.#head.keyBytes
     const tail = record instanceof Split ? record.tail : null
     const head = record instanceof Split ? record.head : record
     const bytes = itemBytes(partition, number, keyBytes, head.length, tail !== null)
-    const bytesBefore = before === NO_REF ? 0 : this.#sizeOf(before)
     const tailBefore = before === NO_REF ? -1 : this.#head.tail
     const tag = before !== NO_REF && this.#buckets.isTagged(number) ? this.#tagAt(before) : -1
     if (lsn > this.#lastLsn) this.#lastLsn = lsn
@@ -358,7 +354,8 @@ export class PackedMemtable implements Memtable {
       tailNumber >= 0,
     )
     if (tag >= 0) buffer[this.#arena.offsetOf(ref) + TAG_AT] = tag
-    const recordAt = writeKey(buffer, keyAt, key)
+    if (ref !== before || keyAt !== this.#head.keyAt) writeKey(buffer, keyAt, key)
+    const recordAt = keyAt + keyBytes
     buffer.set(head, recordAt)
     if (tailNumber >= 0) writeU32(buffer, recordAt + head.length, tailNumber)
     const grown = bytes - bytesBefore + (tail?.length ?? 0) - (tailBefore < 0 ? 0 : this.#release(tailBefore))
@@ -397,7 +394,7 @@ export class PackedMemtable implements Memtable {
   #insert(ref: Ref): void {
     const { partition, hash } = this.#lastLookup
     let table = this.#tables.get(partition)
-    if (table === undefined) this.#tables.set(partition, (table = new PartitionTable()))
+    if (table === undefined) table = this.#tables.set(partition, new PartitionTable())
     else this.#indexBytes -= table.indexBytes
     table.insert(hash.hi, this.#smallerOfHash(table, ref), ref)
     this.#indexBytes += table.indexBytes

@@ -8,7 +8,8 @@ import { type Dot, ACTOR_BYTES } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { decodeRecord, splitRecord, unstrip } from '../core/causality/record.ts'
-import { ascending, type PartitionId } from '../core/ring/partition.ts'
+import type { PartitionId } from '../core/ring/partition.ts'
+import { PartitionMap } from '../core/ring/partition-map.ts'
 import { ClocksAtLoss } from './clocks-at-loss.ts'
 import type { Entry, Lsn } from './entries.ts'
 import type { EntryTarget } from './entry-reader.ts'
@@ -21,11 +22,8 @@ export class StorageState implements EntryTarget {
   readonly memtable: PackedMemtable
   readonly catalog: Map<string, Uint8Array> = new Map()
   readonly hints: HintStore
-  readonly #clocks = new Map<PartitionId, DotSet>()
+  readonly #clocks = new PartitionMap<DotSet>()
   readonly #atLoss = new ClocksAtLoss()
-  // Caches the last lookup, because one request reads the same partition's clock several times.
-  #lastPartition: PartitionId = -1
-  #lastClock: DotSet = DotSet.empty()
 
   constructor(hints: HintStore, deadBytesMin = 0) {
     this.hints = hints
@@ -34,28 +32,21 @@ export class StorageState implements EntryTarget {
 
   /** Returns the live clock, which later changes update in place. `replaceClock` swaps in a new object. */
   clockOf(partition: PartitionId): DotSet {
-    if (partition === this.#lastPartition) return this.#lastClock
-    let clock = this.#clocks.get(partition)
-    if (!clock) this.#clocks.set(partition, (clock = DotSet.empty()))
-    this.#lastPartition = partition
-    this.#lastClock = clock
-    return clock
+    return this.#clocks.get(partition) ?? this.#clocks.set(partition, DotSet.empty())
   }
 
   /** The partitions that have a clock or records, in ascending order. Called several times a second. */
-  partitions(): PartitionId[] {
-    const known = this.memtable.partitions()
-    const withRecords = known.length
-    this.#clocks.forEach((clock, partition) => {
-      if (this.memtable.count(partition) === 0 && !clock.isEmpty) known.push(partition)
-    })
-    return known.length === withRecords ? known : ascending(known)
+  partitions(): readonly PartitionId[] {
+    const { memtable } = this
+    const stored = memtable.partitions()
+    const emptied = this.#clocks.ids().filter((id) => memtable.count(id) === 0 && !this.clockOf(id).isEmpty)
+    return emptied.length === 0 ? stored : [...stored, ...emptied].sort((a, b) => a - b)
   }
 
   /** The approximate size of the clocks and the catalog in checkpoints. Visits every partition. */
   get bytesBesideRecords(): number {
     let bytes = 0
-    for (const clock of this.#clocks.values())
+    for (const clock of this.#clocks.ids().map((partition) => this.clockOf(partition)))
       bytes += CLOCK_BYTES.actor * clock.actorCount + CLOCK_BYTES.interval * clock.intervalCount
     for (const [name, value] of this.catalog) bytes += name.length + value.length
     return bytes
@@ -89,8 +80,8 @@ export class StorageState implements EntryTarget {
    */
   noteLoss(last: Lsn, isReportedBy: (partition: PartitionId) => boolean): void {
     this.#atLoss.note(last, () => {
-      const reported = [...this.#clocks].filter(([partition]) => isReportedBy(partition))
-      return new Map(reported.map(([partition, clock]) => [partition, clock.clone()]))
+      const reported = this.#clocks.ids().filter(isReportedBy)
+      return new Map(reported.map((partition) => [partition, this.clockOf(partition).clone()]))
     })
   }
 
@@ -109,7 +100,6 @@ export class StorageState implements EntryTarget {
 
   replaceClock(partition: PartitionId, clock: DotSet): void {
     this.#clocks.set(partition, clock.clone())
-    this.#lastPartition = -1
   }
 
   setCatalog(name: string, bytes: Uint8Array | null): void {

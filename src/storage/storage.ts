@@ -246,7 +246,7 @@ export class Storage {
   }
 
   /** The partitions that have a clock or records, in ascending order. */
-  partitions(): PartitionId[] {
+  partitions(): readonly PartitionId[] {
     return this.#state.partitions()
   }
 

@@ -18,6 +18,19 @@ function write(writer: ByteWriter, [kind, size]: Item): void {
   else writer[kind](Buffer.alloc(size, size))
 }
 
+it('prefixed writes what bytes would, also when the buffer grows meanwhile', () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(9000), { maxLength: 4 }), fc.nat(200), (sizes, last) => {
+      const [direct, plain] = [new ByteWriter(), new ByteWriter()]
+      for (const size of [...sizes, last]) {
+        direct.prefixed({ encode: (writer) => Array.from({ length: size }, () => writer.u8(size & 0xff)) })
+        plain.bytes(Buffer.alloc(size, size))
+      }
+      expect(Buffer.from(direct.finish()).equals(plain.finish())).toBe(true)
+    }),
+  )
+})
+
 describe('tails', () => {
   it('do not change the output, and are referenced in place only as the last field', () => {
     const writer = new ByteWriter()

@@ -3,7 +3,6 @@ import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { IDEMPOTENCY_WINDOW_MS } from '../../src/core/causality/attempts.ts'
 import { decodeRecord } from '../../src/core/causality/record.ts'
-import { LEAVES } from '../../src/core/merkle/merkle-tree.ts'
 import type { Clock } from '../../src/ports/clock.ts'
 import { TombstoneGc } from '../../src/repair/tombstone-gc.ts'
 import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
@@ -175,7 +174,7 @@ describe('tombstone GC', () => {
       await x.pass()
       return sift.mock.calls.length
     }
-    expect(await lookedThrough()).toBe(x.primary.storage.partitions().length * LEAVES)
+    expect(await lookedThrough()).toBe(x.primary.storage.partitions().length)
     expect(await lookedThrough()).toBe(0)
     for (let i = 101; i < 108; i += 2) await x.put(i, 'second')
     const changed = await lookedThrough()

@@ -31,6 +31,7 @@ export class Promises {
   }
 
   of(key: string): Ballot {
+    if (this.size === 0) return this.#floor
     return Math.max(this.#floor, this.#young.get(key) ?? this.#old.get(key) ?? NO_BALLOT)
   }
 
@@ -50,6 +51,7 @@ export class Promises {
 
   /** Drops the key's entry, once a register with a ballot of at least `of(key)` is stored. */
   settle(key: string): void {
+    if (this.size === 0) return
     this.#young.delete(key)
     this.#old.delete(key)
   }

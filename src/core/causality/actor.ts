@@ -4,6 +4,7 @@
 //
 // Actor names must never repeat. Uniqueness relies only on the random bits, so it survives lost or restored disks.
 
+import { uniqueString } from '../hex.ts'
 import { ACTOR_BYTES, type Actor } from './dot.ts'
 
 /** Epochs are numbered from 1. */
@@ -21,7 +22,7 @@ export const NONE_RETIRED: Actor = ''
 
 /** `random` has `ACTOR_BYTES` bytes. The epoch replaces its first 20 bits. */
 export function actorOf(epoch: ActorEpoch, random: Uint8Array): Actor {
-  return digitsOf(epoch) + Buffer.from(random).toString('hex').slice(EPOCH_DIGITS, ACTOR_DIGITS)
+  return uniqueString(digitsOf(epoch) + Buffer.from(random).toString('hex').slice(EPOCH_DIGITS, ACTOR_DIGITS))
 }
 
 export function epochOf(actor: Actor): ActorEpoch {

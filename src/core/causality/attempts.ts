@@ -177,6 +177,7 @@ interface AttemptGroup {
 
 /** Groups the attempts of each idempotent write. Every other version forms its own group. */
 export function writesOf(versions: readonly Version[]): readonly AttemptGroup[] {
+  if (versions.length === 1) return [{ write: versions[0] as Version, attempts: versions }]
   const writes: { write: Version; readonly attempts: Version[] }[] = []
   const placesOf = new Map<string, number[]>()
   for (const version of versions) {

@@ -17,6 +17,7 @@ import { Span } from './span.ts'
 
 /** Above this number of bounds, inserting in place is cheaper than copying. */
 const MANY = 64
+const ONE_END: readonly number[] = [2]
 
 /**
  * Most sets have few actors and last for one request. Flat arrays need three allocations per set, where a map of lists
@@ -50,6 +51,9 @@ export class DotSet {
   }
 
   static of(...dots: readonly Dot[]): DotSet {
+    const [only] = dots
+    if (only !== undefined && dots.length === 1)
+      return new DotSet([only.actor], ONE_END, [only.counter, only.counter], NONE_RETIRED, true)
     const set = DotSet.empty()
     for (const dot of dots) set.add(dot)
     return set
@@ -85,17 +89,17 @@ export class DotSet {
   }
 
   has(dot: Dot): boolean {
-    if (dot.actor <= this.#retired) return true
     const at = placeOf(this.#actors, dot.actor)
-    return at >= 0 && intervals.contains(this.#bounds, this.#start(at), this.#ends[at] as number, dot.counter)
+    if (at < 0) return dot.actor <= this.#retired
+    return intervals.contains(this.#bounds, this.#start(at), this.#ends[at] as number, dot.counter)
   }
 
   /** Adds in place; returns whether it was new. O(log n) where it extends an interval, as in-order arrivals do. */
   add(dot: Dot): boolean {
     const { actor, counter } = dot
-    if (actor <= this.#retired) return false
     const at = placeOf(this.#actors, actor)
     if (at < 0) {
+      if (actor <= this.#retired) return false
       const place = ~at
       const start = this.#start(place)
       this.#actors = sharedActors(this.#actors.toSpliced(place, 0, actor), this.#actors.length + 1)
@@ -276,7 +280,7 @@ export class DotSet {
   /** Whether this set is a subset of `other` ∪ {dot}, without copying `other`. */
   isSubsetWith(other: DotSet, dot: Dot): boolean {
     const { counter } = dot
-    if (this.#retired > other.#retired) return false
+    if (this.#retired !== other.#retired && this.#retired > other.#retired) return false
     let j = 0
     for (let i = beyond(this.#actors, other.#retired); i < this.#actors.length; i++) {
       const actor = this.#actors[i] as Actor
@@ -328,6 +332,11 @@ export class DotSet {
       built.ends[count++] = last
     }
     return DotSet.#built(count, last, this.#retired)
+  }
+
+  /** Whether `dot` is the highest dot of the only actor that is not retired. */
+  endsWith({ actor, counter }: Dot): boolean {
+    return this.#actors.length === 1 && this.#actors[0] === actor && this.#bounds[this.#bounds.length - 1] === counter
   }
 
   /** The highest counter of each actor that is not retired. */

@@ -144,7 +144,7 @@ export function writeKeyState(
   context: DotSet,
   supersededTokens: readonly TokenTombstone[],
 ): KeyState {
-  const seen = context.clone()
+  const seen = context.isEmpty ? DotSet.of(version.dot) : context.clone()
   seen.add(version.dot)
   return { versions: [version], seen, tokenTombstones: supersededTokens }
 }

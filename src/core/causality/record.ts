@@ -131,7 +131,10 @@ export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyStat
   if (clock.has(version.dot) || mine.past.has(version.dot)) return null
   const received = [version.dot]
   const past = pastAfter(mine.past, keyState.seen, clock, received)
-  const span = spanAfter(mine, keyState.seen, keyState.versions, clock)
+  const { actor, counter } = version.dot
+  const follows = held === undefined || (held.dot.actor === actor && held.dot.counter < counter)
+  const isOneActor = follows && mine.span === null && keyState.seen.endsWith(version.dot)
+  const span = isOneActor ? null : spanAfter(mine, keyState.seen, keyState.versions, clock)
   const record = { versions: keyState.versions, past, span, tokenTombstones: NO_TOKEN_TOMBSTONES }
   return { record, received, stored: true, refused: NO_REFUSED, changed: true }
 }

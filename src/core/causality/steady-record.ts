@@ -6,6 +6,7 @@
 //   | [expiry in ms after the timestamp, varint] | [content type u8 | value]
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
+import { wordAt, wordsOfActor } from '../hex.ts'
 import { type Dot, ACTOR_BYTES } from './dot.ts'
 import { msFromHybrid } from './hybrid-clock.ts'
 import { codeOfContentType, contentTypeOf, NO_META, type Version } from './version.ts'
@@ -33,6 +34,19 @@ export function looksSteady(bytes: Uint8Array): boolean {
   let end = 1 + ACTOR_BYTES
   while (end < LONGEST_DOT && (bytes[end] ?? 0) >= 0x80) end++
   return end < LONGEST_DOT && (bytes[end] ?? 0) > 0
+}
+
+/** Whether the bytes are a steady record whose version has this dot. */
+export function startsWithDot(bytes: Uint8Array, { actor, counter }: Dot): boolean {
+  if (!looksSteady(bytes)) return false
+  let own = 0
+  for (let at = 1 + ACTOR_BYTES, scale = 1; ; at++, scale *= 0x80) {
+    const byte = bytes[at] as number
+    own += (byte & 0x7f) * scale
+    if (byte >= 0x80) continue
+    const { high, low } = wordsOfActor(actor)
+    return own === counter && wordAt(bytes, 1) === high && wordAt(bytes, 5) === low
+  }
 }
 
 /** The flags, an actor and a seven-byte counter, which is more than any counter reaches. */

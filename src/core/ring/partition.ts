@@ -20,8 +20,3 @@ export function partitionOf(id: PartitionId): number {
 export function replicationOf(id: PartitionId): number {
   return id & 15
 }
-
-/** A sorted copy. A typed array sorts without calling back for each comparison. */
-export function ascending(ids: readonly PartitionId[]): PartitionId[] {
-  return Array.from(new Uint32Array(ids).sort())
-}

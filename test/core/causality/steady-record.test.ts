@@ -1,5 +1,23 @@
+import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { expiryOf } from '../../../src/core/causality/steady-record.ts'
+import { sameDot } from '../../../src/core/causality/dot.ts'
+import { EMPTY_RECORD, encodeRecord } from '../../../src/core/causality/record.ts'
+import { expiryOf, startsWithDot } from '../../../src/core/causality/steady-record.ts'
+import { version } from '../../replica/memory-primary.ts'
+
+it('startsWithDot agrees with a comparison of the dots', () => {
+  const dot = fc.record({
+    actor: fc.constantFrom('0000100000000001', 'f000100000000001', '00001000f0000001'),
+    counter: fc.constantFrom(1, 127, 129, 2 ** 32 + 1),
+  })
+  fc.assert(
+    fc.property(dot, dot, (held, asked) => {
+      const bytes = encodeRecord({ ...EMPTY_RECORD, versions: [version(held, null)] })
+      expect(startsWithDot(bytes, asked)).toBe(sameDot(held, asked))
+    }),
+    { numRuns: 500 },
+  )
+})
 
 it('expiryOf stops at the end of the buffer if the expiry is truncated', () => {
   const bytes = Buffer.alloc(18)
