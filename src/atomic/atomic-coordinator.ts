@@ -4,7 +4,7 @@
 import { emptyResult } from '../coordinator/answers.ts'
 import type { Batch } from '../coordinator/batch.ts'
 import { type Call, optionsAt } from '../coordinator/calls.ts'
-import type { Item } from '../core/receiver.ts'
+import { answer, type Item } from '../core/receiver.ts'
 import type { Opener } from '../coordinator/opening.ts'
 import { ReadOpener } from '../coordinator/read-opening.ts'
 import type { ReadingDeps } from '../coordinator/reading.ts'
@@ -77,24 +77,21 @@ export class AtomicCoordinator {
     return new ReadOpener(this.#deps, batch, plan, call, {
       quorum,
       ofVotes: true,
-      outcomeOf: ({ versions }, nowMs) => {
+      conclude: (at, { versions }, nowMs) => {
         const bytes = versions[0]?.content?.bytes
-        const register = bytes && decodeRegister(bytes)
-        if (!register?.value) return { type: 'not-found', context: null, receipt }
-        const { value, revision } = register
-        if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return null
-        const etag = options.ignoresContext ? '' : etagOf(value)
-        return {
-          type: 'found',
-          versions: [versionOf(value, value.content)],
-          context: EMPTY_CONTEXT,
-          etag,
-          revision,
-          receipt,
+        const { value = null, revision = 0 } = bytes ? decodeRegister(bytes) : {}
+        if (value === null) call.resolve({ type: 'not-found', context: null, receipt }, at)
+        else if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return false
+        else {
+          const [etag, shown] = [options.ignoresContext ? '' : etagOf(value), versionOf(value, value.content)]
+          call.resolve({ type: 'found', versions: [shown], context: EMPTY_CONTEXT, etag, revision, receipt }, at)
         }
+        return true
       },
-      inFull: (at) =>
-        this.get({ ...optionsAt(call, at), asksAll: true, timeoutMs: plan.deadlineAt - this.#deps.clock.monotonic() }),
+      inFull: (at) => {
+        const timeoutMs = plan.deadlineAt - this.#deps.clock.monotonic()
+        answer(call, this.get({ ...optionsAt(call, at), asksAll: true, timeoutMs }), at)
+      },
     })
   }
 

@@ -9,6 +9,8 @@ export interface BatchDeps extends StartDeps {
   readonly hedgeMs: number
 }
 
+const SAME_TIME_MS = 2
+
 /** All of its operations must start before anything is awaited. */
 export class Batch {
   /** In monotonic time. */
@@ -18,6 +20,8 @@ export class Batch {
   readonly #deps: BatchDeps
   readonly #notServing: string | null
   #fanOut: FanOut | null = null
+  #following: FanOut | null = null
+  #followingAt = -Infinity
 
   constructor(deps: BatchDeps) {
     this.#deps = deps
@@ -41,5 +45,14 @@ export class Batch {
     const { clock, hedgeMs } = this.#deps
     if (this.#fanOut?.deadlineAt !== deadlineAt) this.#fanOut = new FanOut(clock, deadlineAt, hedgeMs, this.startedAt)
     return this.#fanOut
+  }
+
+  /** For the round that follows an operation's first one. Those that start at about the same time get the same fan-out. */
+  fanOutAfter({ deadlineAt }: Plan): FanOut {
+    const { clock, hedgeMs } = this.#deps
+    const now = clock.monotonic()
+    if (this.#following?.deadlineAt === deadlineAt && now - this.#followingAt < SAME_TIME_MS) return this.#following
+    this.#followingAt = now
+    return (this.#following = new FanOut(clock, deadlineAt, hedgeMs, now))
   }
 }

@@ -43,7 +43,7 @@ export class FanOut {
     return Math.min(this.#hedgeMs, Math.max(0, this.deadlineAt - now) / 2)
   }
 
-  /** All rounds of a fan-out must be started in the same turn of the event loop. */
+  /** All rounds of a fan-out must be started before its hedge delay has passed. */
   run(round: Timed): void {
     this.#rounds.push(round)
     this.#running++

@@ -2,7 +2,7 @@
 // one of the outcomes in `operations.ts`. This file determines which versions a write supersedes. A touch is passed on
 // to `touching.ts`, and a lease holder's write to `lease-fill.ts`.
 //
-// A GET, and a PUT that needs no read, begin with an opening (`opening.ts`), which is nearly always all that they need.
+// Most GETs and PUTs begin with an opening (`opening.ts`), which is nearly always all that they need.
 //
 // Invariant: the dot is allocated before anything is sent.
 
@@ -11,6 +11,7 @@ import { CONTENT_ENCODING_LEVEL, contentEncodingOf } from '../core/causality/con
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 import { originOf } from '../core/causality/touch.ts'
 import { isLive } from '../core/causality/version.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
@@ -27,7 +28,7 @@ import {
 } from './answers.ts'
 import type { Batch } from './batch.ts'
 import { type Call, optionsAt } from './calls.ts'
-import type { Eventually, Item } from '../core/receiver.ts'
+import { answer, type Eventually, type Item } from '../core/receiver.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
@@ -89,16 +90,17 @@ export class KeyCoordinator {
     return new ReadOpener(deps, batch, plan, call, {
       quorum: plan.r,
       ofVotes: false,
-      outcomeOf: (keyState, nowMs, latestMs) => {
+      conclude: (at, keyState, nowMs, latestMs) => {
         const found = agreedResult(deps, plan, batch.startedAt, keyState, nowMs, latestMs)
-        return found && (options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found))
+        if (found) call.resolve(options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found), at)
+        return found !== null
       },
-      inFull: (at, head) => this.get(optionsAt(call, at), head),
+      inFull: (at, head) => answer(call, this.get(optionsAt(call, at), head), at),
     })
   }
 
   async get(options: GetOptions, head: HeadStart<ReadAnswer> | null = null): Promise<GetOutcome> {
-    const started = head ? { plan: head.batch.plan(options) as Plan, explanation: null } : this.#start(options)
+    const started = this.#start(options, head)
     if ('type' in started) return started
     const { explanation } = started
     const mustInclude = options.context?.seen ?? null
@@ -124,20 +126,42 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  /** Null if the call's writes need a read or full rounds. */
+  /** Null if the call's writes need full rounds. */
   openWrites(call: Call<'put'>, batch: Batch): Opener<Item> | null {
     const deps = this.#deps
     const { options } = call
     const { context = EMPTY_CONTEXT, precondition, idempotencyKey, lease, explain, returnRepresentation } = options
-    if (context === 'latest' || precondition || idempotencyKey !== undefined || lease || explain) return null
-    if (returnRepresentation || contentEncodingOf(options.content) !== undefined) return null
-    const plan = needsPreparing(deps, context) || !deps.replicas.full.isEmpty ? null : batch.plan(options)
+    if (idempotencyKey !== undefined || lease || explain || returnRepresentation) return null
+    const plan =
+      contentEncodingOf(options.content) !== undefined || !deps.replicas.full.isEmpty ? null : batch.plan(options)
     if (plan === null || 'type' in plan || plan.others !== null) return null
-    return new WriteOpener(deps, this.#reach, batch, plan, call, context)
+    if (context === 'latest' || precondition) return this.#openAfterRead(call, batch, plan)
+    return needsPreparing(deps, context) ? null : new WriteOpener(deps, this.#reach, batch, plan, call, context)
   }
 
-  async put(options: PutOptions): Promise<PutOutcome> {
-    const started = this.#start(options)
+  /** A read's opening, and then a write's under the context that it found. In `lww` that would not prove the order. */
+  #openAfterRead(call: Call<'put'>, batch: Batch, plan: Plan): Opener<Item> | null {
+    const deps = this.#deps
+    const { options } = call
+    if (call.items || policyOf(plan.settings).ordersByTimestamp) return null
+    let arrivedAt: HybridTime | undefined
+    return new ReadOpener(deps, batch, plan, call, {
+      onOpen: () => (arrivedAt = this.#arrival()),
+      quorum: plan.r,
+      ofVotes: false,
+      conclude: (at, keyState, nowMs, latestMs) => {
+        const found = agreedResult(deps, plan, batch.startedAt, keyState, nowMs, latestMs)
+        if (found === null || preconditionFails(options.precondition, shown(found), keyState.versions)) return false
+        const context = contextOf(keyState)
+        if (needsPreparing(deps, context) || !deps.replicas.full.isEmpty) return false
+        return new WriteOpener(deps, this.#reach, batch, plan, call, context).open(options, at, arrivedAt)
+      },
+      inFull: (at, head) => answer(call, this.put(options, head, arrivedAt), at),
+    })
+  }
+
+  async put(options: PutOptions, head: HeadStart<ReadAnswer> | null = null, since?: HybridTime): Promise<PutOutcome> {
+    const started = this.#start(options, head)
     if ('type' in started) return started
     const { content, context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
     if (contentEncodingOf(content) !== undefined) {
@@ -146,20 +170,25 @@ export class KeyCoordinator {
       if (members.length > 0) return { ...refusal, ...emptyResult(started.plan, started.plan.w) }
     }
     if (options.lease) return this.#fill(started, options, options.lease)
-    const arrivedAt = this.#arrival()
+    const arrivedAt = since ?? this.#arrival()
     if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined)
-      return this.#putAfterRead(started, options, arrivedAt)
+      return this.#putAfterRead(started, options, arrivedAt, head)
     const lifetimeMs = this.#lifetimeMs(started.plan, options, arrivedAt)
     const draft = { content, context, token: null, arrivedAt, lifetimeMs, read: null }
     return this.#stored(started, options, await writeNewVersion(this.#deps, this.#reach, started, draft))
   }
 
   /** The read determines which versions the PUT supersedes, or finds the earlier attempt that it retries. */
-  async #putAfterRead(first: Started, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
+  async #putAfterRead(
+    first: Started,
+    options: PutOptions,
+    arrivedAt: HybridTime,
+    head: HeadStart<ReadAnswer> | null,
+  ): Promise<PutOutcome> {
     const { bucket, key, content, context: given, precondition, idempotencyKey } = options
     const idempotencyToken =
       idempotencyKey === undefined ? null : idempotencyTokenOf(bucket, key, idempotencyKey, content)
-    const request = { given, precondition, idempotencyToken, retry: options }
+    const request = { given, precondition, idempotencyToken, retry: options, head }
     const base = await readBase(this.#deps, first, request, this.#reach, this.#expiries)
     if ('type' in base) return base
     const { started, attempt, context, token, read } = base
@@ -288,8 +317,8 @@ export class KeyCoordinator {
 
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #start(options: KeyOptions): Started | Failure {
-    const plan = startPlan(this.#deps, options)
+  #start(options: KeyOptions, head: HeadStart<ReadAnswer> | null = null): Started | Failure {
+    const plan = head?.batch.plan(options) ?? startPlan(this.#deps, options)
     return 'type' in plan ? plan : { plan, explanation: options.explain ? new Explanation(this.#deps.clock) : null }
   }
 

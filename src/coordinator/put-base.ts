@@ -21,10 +21,12 @@ import { contextOf, preconditionFails, readReceipt, shown } from './answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import type { Explanation } from './explanation.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './held-up.ts'
+import type { HeadStart } from './opening.ts'
 import type { Failure, Precondition, RetryOptions } from './operations.ts'
 import { baseReadPlan, byPrimaries, type Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, type ReadResult } from './reading.ts'
+import type { ReadAnswer } from './replica-answers.ts'
 import type { Attempt, Started } from './writing.ts'
 
 export interface Base {
@@ -43,6 +45,7 @@ export interface BaseRequest {
   readonly precondition: Precondition | undefined
   readonly idempotencyToken: IdempotencyToken | null
   readonly retry: RetryOptions
+  readonly head?: HeadStart<ReadAnswer> | null
 }
 
 export async function readBase(
@@ -70,7 +73,7 @@ export async function readBase(
 async function findBase(
   deps: ReadingDeps,
   { plan: first, explanation }: Started,
-  { given, precondition, idempotencyToken }: BaseRequest,
+  { given, precondition, idempotencyToken, head }: BaseRequest,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<Base | Failure> {
@@ -85,7 +88,7 @@ async function findBase(
   const isNeeded = mustRead || isRetry
   const question = (plan: Plan): Plan => baseReadPlan(mustRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = isNeeded
-    ? await readUnderCurrentSettings(deps, reach, first, question, mustInclude, explanation)
+    ? await readUnderCurrentSettings(deps, reach, first, question, mustInclude, explanation, head)
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')

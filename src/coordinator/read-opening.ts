@@ -1,6 +1,6 @@
 // The opening of a read (`opening.ts`). It reads the local copy and asks as many other primaries as the quorum needs. It
 // concludes if they hold the same versions, none has expired, and the cluster has not changed. The rules of the bucket's
-// mode turn those versions into the outcome.
+// mode go on from those versions.
 
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
@@ -10,10 +10,9 @@ import type { KeyName } from '../replica/replica.ts'
 import type { Reader } from '../replica/replica-service.ts'
 import type { Batch } from './batch.ts'
 import { type Call, sizeOf } from './calls.ts'
-import { answer, type Item } from '../core/receiver.ts'
+import type { Item } from '../core/receiver.ts'
 import type { FanOut } from './fan-out.ts'
 import { type HeadStart, type Opener, Opening } from './opening.ts'
-import type { GetOutcome } from './operations.ts'
 import type { Plan } from './plan.ts'
 import { asksAll } from './read-targets.ts'
 import { type ReadingDeps, repairIfBehind } from './reading.ts'
@@ -25,9 +24,10 @@ export interface ReadRules {
   readonly quorum: number
   /** Whether only votes count, as in an atomic bucket. */
   readonly ofVotes: boolean
-  /** `latestMs` is by the clock that is furthest ahead. Null if the read needs a full round after all. */
-  outcomeOf(keyState: KeyState, nowMs: number, latestMs: number): GetOutcome | null
-  inFull(at: number, head: HeadStart<ReadAnswer>): Promise<GetOutcome>
+  onOpen?(): void
+  /** Goes on from the agreed state, or returns false if that needs a full round. `latestMs` is by the clock furthest ahead. */
+  conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
+  inFull(at: number, head: HeadStart<ReadAnswer>): void
 }
 
 /** What the reads of one call share. `plan` is that of any of its keys. */
@@ -35,7 +35,6 @@ export class ReadOpener implements Opener<Item> {
   readonly deps: ReadingDeps
   readonly batch: Batch
   readonly plan: Plan
-  readonly call: Call<'get'>
   readonly rules: ReadRules
   /** How many replicas each read asks. */
   readonly width: number
@@ -43,12 +42,11 @@ export class ReadOpener implements Opener<Item> {
   readonly withSeen: boolean
   readonly #local: Reader | null
 
-  constructor(deps: ReadingDeps, batch: Batch, plan: Plan, call: Call<'get'>, rules: ReadRules) {
+  constructor(deps: ReadingDeps, batch: Batch, plan: Plan, call: Call<'get' | 'put'>, rules: ReadRules) {
     const { ofVotes, quorum } = rules
     this.deps = deps
     this.batch = batch
     this.plan = plan
-    this.call = call
     this.rules = rules
     this.width = !ofVotes && asksAll(deps, plan) ? plan.n : quorum
     this.withSeen = !ofVotes && (this.width > quorum || sizeOf(call) === 1 || call.options.ignoresContext !== true)
@@ -62,6 +60,7 @@ export class ReadOpener implements Opener<Item> {
     if (others !== null || this.#local === null) return false
     const own = readers.includes(self) ? this.#local(name, null) : undefined
     if (own === null || own === true) return false
+    this.rules.onOpen?.()
     this.batch.fanOutOf(this.plan).run(new ReadOpening(this, name, readers, at, own?.keyState))
     return true
   }
@@ -138,15 +137,14 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
   }
 
   #conclude(): void {
-    const { deps, batch, plan, rules, call } = this.#opener
+    const { deps, batch, plan, rules } = this.#opener
     if (this.fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
     const keyState = this.keyState ?? EMPTY_KEY_STATE
     const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
-    const outcome = rules.outcomeOf(keyState, nowMs, Math.max(nowMs, msFromHybrid(this.#latestTime)))
-    if (outcome === null) return this.#handOver()
+    if (!rules.conclude(this.at, keyState, nowMs, Math.max(nowMs, msFromHybrid(this.#latestTime))))
+      return this.#handOver()
     this.#hasConcluded = true
     this.end()
-    call.resolve(outcome, this.at)
   }
 
   onTime(): void {
@@ -155,9 +153,8 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
 
   #handOver(): void {
     if (this.fanOut === null) return
-    const { call, rules } = this.#opener
     this.end()
-    answer(call, rules.inFull(this.at, this), this.at)
+    this.#opener.rules.inFull(this.at, this)
   }
 }
 

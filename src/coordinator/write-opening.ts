@@ -1,8 +1,9 @@
-// The opening of a PUT that needs no read (`opening.ts`). It sends the new version to all primaries, concludes when W of them
+// The opening of a PUT (`opening.ts`). It sends the new version to all primaries, concludes when W of them
 // have stored it as expected, and ends when all have.
 
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import type { Actor, Dot } from '../core/causality/dot.ts'
+import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import type { Content } from '../core/causality/version.ts'
 import { VOLATILE_QUORUM_MS_MAX } from '../core/quorum/guarantee.ts'
@@ -54,7 +55,8 @@ export class WriteOpener implements Opener<Item> {
     this.context = context
   }
 
-  open({ key, content, ttlMs }: Item, at: number): boolean {
+  /** `readAt`: when the write arrived, if it has read first. */
+  open({ key, content, ttlMs }: Item, at: number, readAt?: HybridTime): boolean {
     const { deps, batch, plan, context } = this
     const { ring, settings, name: any } = plan
     const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
@@ -62,12 +64,13 @@ export class WriteOpener implements Opener<Item> {
     // Metadata may name a content encoding, which not every member can store.
     if (others !== null || (this.call.items && (content as Content).meta.length > 0)) return false
     for (const member of readers) if (!deps.replicas.reachable(member)) return false
-    const arrivedAt = deps.hybrid.tick(batch.wallMs, 0, deps.clockBoundMs)
+    const arrivedAt = readAt ?? deps.hybrid.tick(batch.wallMs, 0, deps.clockBoundMs)
     const lifetimeMs = lifetimeOf(deps, settings, ttlMs, this.call.options.expiresAtMs, arrivedAt)
     const draft = { content: content as Content, context, token: null, arrivedAt, lifetimeMs, read: null }
     const attempt = allocate(deps, name.partition, draft, context, undefined)
     this.#hold(attempt.version.dot)
-    batch.fanOutOf(plan).run(new WriteOpening(this, name, readers, at, draft, attempt))
+    const fanOut = readAt === undefined ? batch.fanOutOf(plan) : batch.fanOutAfter(plan)
+    fanOut.run(new WriteOpening(this, name, readers, at, draft, attempt))
     return true
   }
 

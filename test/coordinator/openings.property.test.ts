@@ -126,6 +126,21 @@ test('a read of all replicas repairs a stale one after its hand-over, even if an
   expect((await checkOpening(given, { method: 'get', options: OPTIONS }, false)).hasOpened).toBe(true)
 })
 
+test('a write that reads first ends like two full rounds', { timeout: 120_000 }, async () => {
+  const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
+  const extras = fc.constantFrom({ context: 'latest' as const }, { precondition: { type: 'none' } as const })
+  const results: Played[] = []
+  await fc.assert(
+    fc.asyncProperty(script, extras, async (given, extra) => {
+      const settings = { ...given.settings, conflict: 'siblings' as const }
+      const options = { ...OPTIONS, content, ...extra }
+      results.push(await checkOpening({ ...given, settings }, { method: 'put', options }, false))
+    }),
+    { numRuns: RUNS },
+  )
+  expect(endsOf(results)).toEqual(expect.arrayContaining(['stored strict', 'precondition-failed strict']))
+})
+
 test('a write that begins with an opening ends like a full round', { timeout: 120_000 }, async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
   const contexts = WRITES.map(({ seen, versions }) => ({ ...EMPTY_CONTEXT, seen, timestamp: versions[0]!.timestamp }))
