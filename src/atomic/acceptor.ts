@@ -120,8 +120,9 @@ export class Acceptor {
       return { type: 'accept', isGranted, highest, durable: isGranted && storage.durable }
     }
     if (!mayVote(state, ballot, after)) return reply(false)
-    // The promise outlives a tombstone's record, and keeps older proposals out after the purge.
-    this.#promise(id, ballot)
+    // The promise outlives a tombstone's record, and keeps older proposals out after the purge. A register is its own promise.
+    if (register === null) this.#promise(id, ballot)
+    else ballots.keepAbove(ballot)
     // A round can raise the revision by more than the ballot, and the key may next exist in another generation.
     if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
     const { record } = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww')

@@ -49,8 +49,10 @@ export interface Job {
   /** The number of proposals with this command that an acceptor may hold. */
   exposures: number
   isOver: boolean
-  readonly end: (reply: CommandReply) => void
+  end(reply: CommandReply): void
 }
+
+type Results = readonly (readonly [Job, CommandResult])[]
 
 /** A round gets this long, and each further one twice as long, so that a lost message delays a key only briefly. */
 const ROUND_MS = 1000
@@ -63,7 +65,7 @@ export class Batch {
   readonly #name: KeyName
   #jobs: readonly Job[]
   /** The results of each proposal that an acceptor may hold, in ballot order. */
-  readonly #proposed = new Map<Ballot, ReadonlyMap<Job, CommandResult>>()
+  #proposed: Map<Ballot, Results> | null = null
   #round: Round | null = null
 
   constructor(deps: BatchDeps, name: KeyName, jobs: readonly Job[]) {
@@ -119,7 +121,8 @@ export class Batch {
       return confirmed !== null && !this.#mustWrite(confirmed) && this.#succeed(resultsOf(jobs, confirmed))
     }
     if (!isPairQuorum(round.primaries)) return this.#fullRound(round)
-    if ((await round.prepare('pair', ballot, own)) === null) return false
+    const promised = round.prepareAlone(ballot, own)
+    if (!(promised instanceof Promise ? await promised : promised)) return false
     // A job that ran out of time during the wait was told that nothing is applied.
     if (jobs.some((job) => job.isOver)) return false
     return this.#offer(round, offerOf(proposal, ballot, own.ballot), resultsOf(jobs, proposal))
@@ -132,12 +135,14 @@ export class Batch {
     const promised = await round.prepare('propose', ballot, own)
     if (promised === null || !this.#hasJobs()) return false
     const base = newestOf(promised)
-    const adopted = adoptedOf(base.register && decodeRegister(base.register), run(), [...this.#proposed.keys()])
+    const adopted = adoptedOf(base.register && decodeRegister(base.register), run(), [
+      ...(this.#proposed?.keys() ?? []),
+    ])
     if (adopted === 'unknown') {
       this.#fail('no-quorum')
       return true
     }
-    const earlier = adopted === null ? undefined : this.#proposed.get(adopted)
+    const earlier = adopted === null ? undefined : this.#proposed?.get(adopted)
     if (earlier !== undefined) {
       const fate = await round.accept({ ballot, after: null, addsData: false, register: base.register })
       return fate === 'chosen' && this.#succeed(earlier)
@@ -170,16 +175,16 @@ export class Batch {
     return since === Infinity ? aged(command, now - sentAt) : asRetry(command, now - Math.min(since, sentAt))
   }
 
-  async #offer(round: Round, offer: Offer, results: ReadonlyMap<Job, CommandResult>): Promise<boolean> {
-    for (const job of results.keys()) job.exposures++
+  async #offer(round: Round, offer: Offer, results: Results): Promise<boolean> {
+    for (const [job] of results) job.exposures++
     const fate = await round.accept(offer)
     if (fate === 'chosen') return this.#succeed(results)
-    if (fate === 'unknown') this.#proposed.set(offer.ballot, results)
-    else for (const job of results.keys()) job.exposures--
+    if (fate === 'unknown') (this.#proposed ??= new Map()).set(offer.ballot, results)
+    else for (const [job] of results) job.exposures--
     return false
   }
 
-  #succeed(results: ReadonlyMap<Job, CommandResult>): true {
+  #succeed(results: Results): true {
     const { answers, granted, durable } = this.tally ?? NO_TALLY
     for (const [job, result] of results) {
       const isDone = typeof result !== 'string'
@@ -212,6 +217,6 @@ function offerOf({ register, addsData }: Proposal, ballot: Ballot, after: Ballot
   return { ballot, after, addsData, register: encodeRegister(register) }
 }
 
-function resultsOf(jobs: readonly Job[], { results }: Proposal): ReadonlyMap<Job, CommandResult> {
-  return new Map(jobs.map((job, i) => [job, results[i] as CommandResult]))
+function resultsOf(jobs: readonly Job[], { results }: Proposal): Results {
+  return jobs.map((job, i) => [job, results[i] as CommandResult])
 }

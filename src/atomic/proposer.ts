@@ -3,6 +3,7 @@
 //
 // Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
 
+import { FanOut, type Timed } from '../coordinator/fan-out.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
 import type { KeyName } from '../replica/replica.ts'
@@ -20,10 +21,13 @@ interface Lane {
 }
 
 const BATCH_COMMANDS_MAX = 512
+/** A command may time out this much early, so that it can share a timer. */
+export const DEADLINES_APART_MS = 4
 
 export class Proposer {
   readonly #deps: ProposerDeps
   readonly #lanes = new Map<string, Lane>()
+  #fanOut: FanOut | null = null
 
   constructor(deps: ProposerDeps) {
     this.#deps = deps
@@ -40,27 +44,21 @@ export class Proposer {
     const id = idOf(name)
     const known = this.#lanes.get(id)
     const lane = known ?? { waiting: [], batch: null }
-    return new Promise((resolve) => {
-      const arrivedAt = clock.monotonic()
-      const timer = clock.after(budgetMs, () => job.end(failureOf(job, 'no-quorum', lane.batch?.tally ?? null)))
-      const end = (reply: CommandReply): void => {
-        job.isOver = true
-        timer.cancel()
-        resolve(reply)
-      }
-      const job: Job = {
-        command,
-        arrivedAt,
-        transitMs,
-        deadlineAt: arrivedAt + budgetMs,
-        trace,
-        exposures: 0,
-        isOver: false,
-        end,
-      }
-      lane.waiting.push(job)
-      if (known === undefined) background(this.#drain(id, name, lane))
-    })
+    const arrivedAt = clock.monotonic()
+    const deadlineAt = arrivedAt + budgetMs
+    const sharedAt = this.#fanOut?.deadlineAt ?? -Infinity
+    if (
+      this.#fanOut === null ||
+      sharedAt <= arrivedAt ||
+      sharedAt > deadlineAt ||
+      sharedAt < deadlineAt - DEADLINES_APART_MS
+    )
+      this.#fanOut = new FanOut(clock, deadlineAt - Math.min(DEADLINES_APART_MS, budgetMs / 100) / 2, Infinity)
+    const job = new QueuedJob(lane, command, arrivedAt, transitMs, trace, this.#fanOut)
+    this.#fanOut.run(job)
+    lane.waiting.push(job)
+    if (known === undefined) background(this.#drain(id, name, lane))
+    return job.reply.promise
   }
 
   async #drain(id: string, name: KeyName, lane: Lane): Promise<void> {
@@ -76,5 +74,48 @@ export class Proposer {
       this.#lanes.delete(id)
       proposing.delete(id)
     }
+  }
+}
+
+class QueuedJob implements Job, Timed {
+  readonly command: Command
+  readonly arrivedAt: number
+  readonly transitMs: number | null
+  readonly deadlineAt: number
+  readonly trace: string | null
+  readonly reply: PromiseWithResolvers<CommandReply> = Promise.withResolvers()
+  exposures = 0
+  isOver = false
+  readonly #lane: Lane
+  readonly #fanOut: FanOut
+
+  constructor(
+    lane: Lane,
+    command: Command,
+    arrivedAt: number,
+    transitMs: number | null,
+    trace: string | null,
+    fanOut: FanOut,
+  ) {
+    this.command = command
+    this.arrivedAt = arrivedAt
+    this.transitMs = transitMs
+    this.deadlineAt = fanOut.deadlineAt
+    this.trace = trace
+    this.#lane = lane
+    this.#fanOut = fanOut
+  }
+
+  begin(): void {}
+
+  onTime(): void {
+    if (!this.isOver) this.end(failureOf(this, 'no-quorum', this.#lane.batch?.tally ?? null))
+  }
+
+  end(reply: CommandReply): void {
+    if (this.isOver) return
+    this.isOver = true
+    this.#fanOut.release()
+    this.reply.resolve(reply)
   }
 }

@@ -18,6 +18,7 @@ import {
 } from '../core/atomic/paxos.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { Eventually } from '../core/receiver.ts'
 import type { Primaries } from '../core/ring/ring.ts'
 import type { Clock } from '../ports/clock.ts'
 import type {
@@ -120,15 +121,23 @@ export class Round {
     return chosen
   }
 
-  /**
-   * Returns what the acceptors that promised hold, or null if they are too few. `own` is what this node holds now.
-   * - `propose` needs a quorum, and `sweep` every acceptor.
-   * - `pair` asks only this node; see `mayVote`.
-   */
-  async prepare(purpose: 'propose' | 'sweep' | 'pair', ballot: Ballot, own: Held): Promise<readonly Held[] | null> {
+  /** Returns whether this node has promised the ballot; see `mayVote`. `own` is what it holds now. */
+  prepareAlone(ballot: Ballot, own: Held): Eventually<boolean> {
+    let granted: boolean | undefined
+    let resolve: ((isGranted: boolean) => void) | undefined
+    this.#ask(this.#self, this.#prepareRequest('propose', ballot, own), (answer) => {
+      granted = isGranted(answer)
+      if (!granted) [this.#asked, this.#answers] = [[this.#self], new Map([[this.#self, answer]])]
+      resolve?.(granted)
+    })
+    return granted ?? new Promise((later) => (resolve = later))
+  }
+
+  /** Returns what the acceptors that promised hold, or null if they are too few: `propose` needs a quorum, and `sweep` all. */
+  async prepare(purpose: 'propose' | 'sweep', ballot: Ballot, own: Held): Promise<readonly Held[] | null> {
     const { clock, hedgeMs } = this.#deps
-    const request = this.#prepareRequest(purpose === 'sweep' ? purpose : 'propose', ballot, own)
-    const first = purpose === 'pair' ? [this.#self] : this.acceptors
+    const request = this.#prepareRequest(purpose, ballot, own)
+    const first = this.acceptors
     const isEnough = (answers: ReadonlyMap<string, Answer>): boolean => {
       const hasPromised = (member: string): boolean => isGranted(answers.get(member))
       return purpose === 'propose' ? isQuorum(this.primaries, hasPromised) : first.every(hasPromised)

@@ -1,5 +1,6 @@
-// Gets a command executed from any node. A read first asks the acceptors directly. Everything else goes to the first
-// reachable primary replica in the key's preference list, so that a contended key has one proposer.
+// Gets a command executed from any node. A read first asks the acceptors directly. A primary replica proposes a
+// write of an uncontended key itself. Everything else goes to the first reachable primary replica in the key's preference
+// list, so that a contended key has one proposer.
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
 // token. Then both proposers know its age, and refuse it if the key may have forgotten the other's result.
@@ -10,10 +11,11 @@ import { contentBytesOf } from '../coordinator/batch-requests.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
 import type { Plan } from '../coordinator/plan.ts'
 import type { Refused } from './acceptor.ts'
-import type { Proposer, ProposerDeps } from './proposer.ts'
+import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
 import { Round } from './round.ts'
 
 export interface RouterDeps extends ProposerDeps {
@@ -27,8 +29,12 @@ export interface RouterDeps extends ProposerDeps {
  */
 const LINGER_MS = 250
 const AVOID_MS = 2000
+/** A key that another proposer has written within this time counts as contended. */
+const CONTENDED_MS = 1000
 /** About what a step takes in a message, without its value. */
 const STEP_BYTES = 32
+
+type Route = Pick<Plan, 'name' | 'deadlineAt' | 'options' | 'primaries' | 'self'>
 
 export class Router {
   readonly #deps: RouterDeps
@@ -45,8 +51,36 @@ export class Router {
   }
 
   /** `heldSince` says since when a pause of this node may have held the command up, if one has. */
-  async execute(
-    { name, deadlineAt, options: { trace = null, asksAll = false } }: Pick<Plan, 'name' | 'deadlineAt' | 'options'>,
+  execute(route: Route, command: Command, heldSince: () => number | null): Promise<CommandReply> {
+    if (command.token !== null || isReadOnly(command) || !this.#mayPropose(route))
+      return this.#forward(route, command, heldSince)
+    const { clock } = this.#deps
+    const { name, deadlineAt, options } = route
+    return this.#proposer.submit(name, command, deadlineAt - clock.monotonic(), options.trace ?? null).then((reply) => {
+      const isOver =
+        reply.verdict !== 'no-quorum' || reply.mayApply || clock.monotonic() >= deadlineAt - DEADLINES_APART_MS
+      return isOver ? reply : this.#forward(route, command, heldSince)
+    })
+  }
+
+  /**
+   * Whether this node can save the hop to the first primary, because no other proposer is at work on the key. A register with
+   * results stays with its proposer, since their clock runs only for the last writer.
+   */
+  #mayPropose({ name, primaries, self }: Route): boolean {
+    const { acceptor, replicas, run, clock } = this.#deps
+    if (!primaries.includes(self) || !replicas.full.isEmpty) return false
+    const { register } = acceptor.held(name)
+    if (register === null) return true
+    const { writers, results } = decodeRegister(register)
+    return (
+      results === null &&
+      writers.every((one) => one.run === run() || msFromHybrid(one.ballot) < clock.now() - CONTENDED_MS)
+    )
+  }
+
+  async #forward(
+    { name, deadlineAt, options: { trace = null, asksAll = false } }: Route,
     command: Command,
     heldSince: () => number | null,
   ): Promise<CommandReply> {

@@ -93,6 +93,20 @@ test.each([false, true])('32 clients on one key all make progress (two proposers
   expect(requestsSent(scenario, 'accept')).toBeLessThan(640)
 })
 
+test('a primary proposes a write itself, unless another has just written the key or the write is idempotent', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r1, r2, cluster } = scenario
+  const forwardedAfter = async (through: Host, options = {}): Promise<number> => {
+    expect(await increment(scenario, through, options)).toMatchObject({ type: 'incremented' })
+    await cluster.time.runFor(100)
+    return requestsSent(scenario, 'command')
+  }
+  expect([await forwardedAfter(r1), await forwardedAfter(r1), await forwardedAfter(r2)]).toEqual([0, 0, 1])
+  await cluster.time.runFor(1500)
+  expect([await forwardedAfter(r2), await forwardedAfter(r2, { idempotencyKey: 'once' })]).toEqual([1, 2])
+  expect(await scenario.shows(r1)).toEqual(['5'])
+})
+
 test('an uncontended write and read each take one round trip, and a read writes nothing even after a restart', async () => {
   const scenario = await beginAtomic({ nodes: 3 })
   const { r0, r1, r2, cluster } = scenario
