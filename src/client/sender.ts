@@ -2,7 +2,10 @@
 // request if there is only one.
 //
 // What is in flight to a node is bounded. Operations beyond that wait here, where they join the next batch, and where
-// they can still go to another node if this one fails. No batch has two operations on one key: see `key-queues.ts`.
+// they can still go to another node if this one fails. A request costs a node as much as several operations, so under load
+// they also wait briefly for one of the batches in flight to return, as in Nagle's algorithm.
+//
+// No batch has two operations on one key: see `key-queues.ts`.
 
 import { sendBatch } from './batch-request.ts'
 import type { Call } from './call.ts'
@@ -10,13 +13,17 @@ import type { Endpoint } from './endpoint.ts'
 import { NO_META, type Operation, type Result } from './operations.ts'
 import { NOT_SENT } from './retry.ts'
 import { sendSingle } from './single-request.ts'
-import { clock, setImmediate } from './time.ts'
+import { clearTimeout, clock, setImmediate, setTimeout } from './time.ts'
 
 const BATCH_OPERATIONS_MAX = 1000
 /** Half of a node's limit, because sizes are estimated. */
 const BATCH_BYTES_MAX = 4 << 20
 /** A larger value gains nothing from a batch, and would delay the operations beside it. */
 const BATCHED_BYTES_MAX = 256 << 10
+/** While a batch of `BUSY_BATCH` operations is in flight, fewer than `FULL_BATCH` wait for a round trip, up to `HOLD_MS_MAX`. */
+const BUSY_BATCH = 8
+const FULL_BATCH = 128
+const HOLD_MS_MAX = 20
 const IN_FLIGHT_REQUESTS_MAX = 128
 const IN_FLIGHT_OPERATIONS_MAX = 2000
 const IN_FLIGHT_BYTES_MAX = 64 << 20
@@ -61,6 +68,9 @@ class NodeQueue {
   #requests = 0
   #operations = 0
   #bytes = 0
+  #busyBatches = 0
+  #roundTripMs = 0
+  #hold: NodeJS.Timeout | undefined
 
   constructor(endpoint: Endpoint) {
     this.#endpoint = endpoint
@@ -73,12 +83,18 @@ class NodeQueue {
 
   #schedule(): void {
     if (this.#isScheduled || this.#waiting.length === 0) return
+    if (this.#busyBatches > 0 && this.#waiting.length < FULL_BATCH) {
+      this.#hold ??= setTimeout(this.#flush, Math.min(HOLD_MS_MAX, this.#roundTripMs))
+      return
+    }
     this.#isScheduled = true
     setImmediate(this.#flush)
   }
 
   readonly #flush = (): void => {
     this.#isScheduled = false
+    clearTimeout(this.#hold)
+    this.#hold = undefined
     const now = clock.now()
     const endpoint = this.#endpoint
     const isUsable = endpoint.isUsable(now)
@@ -124,8 +140,15 @@ class NodeQueue {
 
   async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
     for (const { call, operation } of members) call.isWriting = operation.op !== 'get'
-    const sendsModes = clock.now() >= this.#endpoint.modelessUntil
+    const sentAt = clock.now()
+    const sendsModes = sentAt >= this.#endpoint.modelessUntil
+    const isBusy = members.length >= BUSY_BATCH
+    if (isBusy) this.#busyBatches++
     const results = await this.#resultsOf(members, canBatch, sendsModes)
+    if (isBusy) {
+      this.#busyBatches--
+      this.#roundTripMs = clock.now() - sentAt
+    }
     if (results === 'unsupported') this.#endpoint.unbatchedUntil = clock.now() + UNSUPPORTED_MS
     this.#requests--
     this.#operations -= members.length

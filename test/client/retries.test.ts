@@ -167,6 +167,16 @@ describe('retries', () => {
     expect(await bucket.getMany(['y', 'z'])).toEqual(['y', 'z'])
     expect(node.received.filter(({ path }) => path === '/v1/batch')).toHaveLength(1)
   })
+
+  test('a call does not wait for a batch that hangs', async () => {
+    const node = await stubNode('hang', success(200, 'c1', 'x'))
+    const bucket = bucketAt(node)
+    const hanging = new AbortController()
+    void bucket.getMany('abcdefghij'.split(''), { signal: hanging.signal }).catch(() => null)
+    await expect.poll(() => node.received.length, { timeout: 30_000 }).toBe(1)
+    expect(await bucket.get('x')).toBe('x')
+    hanging.abort()
+  })
 })
 
 describe('errors', () => {
