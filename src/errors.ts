@@ -32,3 +32,8 @@ export function invariant(condition: boolean, message: string): asserts conditio
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
+
+/** The `code` of an error from Node or a library, or an empty string. */
+export function codeOf(error: unknown): string {
+  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : ''
+}

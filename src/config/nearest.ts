@@ -18,7 +18,7 @@ export function nearest(name: string, known: readonly string[]): string | null {
       const theirs = wordsOf(candidate)
       const shared = theirs.filter((word) => words.includes(word)).length
       const isRelated = shared > 0 && shared === Math.min(words.length, theirs.length)
-      return { candidate, edits: editDistance(letters, theirs.join('')), shared: isRelated ? shared : 0 }
+      return { candidate, edits: editDistance(letters, theirs.join(''), 2), shared: isRelated ? shared : 0 }
     })
     .toSorted((a, b) => a.edits - b.edits)
   const closest = ranked[0]
@@ -37,15 +37,17 @@ function wordsOf(name: string): string[] {
   )
 }
 
-function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, index) => index)
+/** Levenshtein distance, in which swapping two neighbours counts as `swapEdits` (optimal string alignment). */
+export function editDistance(a: string, b: string, swapEdits: 1 | 2): number {
+  const table: number[] = []
+  const at = (i: number, j: number): number => (i === 0 || j === 0 ? i + j : (table[(i - 1) * b.length + j - 1] ?? 0))
   for (let i = 1; i <= a.length; i++) {
-    const next = [i]
     for (let j = 1; j <= b.length; j++) {
-      const replaced = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1)
-      next.push(Math.min(replaced, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1))
+      const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1]
+      const swapped = isSwap ? at(i - 2, j - 2) + swapEdits : Infinity
+      const replaced = at(i - 1, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1)
+      table.push(Math.min(replaced, swapped, at(i - 1, j) + 1, at(i, j - 1) + 1))
     }
-    row = next
   }
-  return row[b.length] ?? 0
+  return at(a.length, b.length)
 }

@@ -25,7 +25,7 @@ import { watchEventLoop } from './event-loop-watch.ts'
 import { problemOfError } from './failures.ts'
 import { callerOf, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
-import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
+import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, pathOf } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { MemberPorts } from './member-ports.ts'
 import { answerHalfClosed } from './node-internals.ts'
@@ -43,12 +43,9 @@ import { clusterRoutes } from './routes/cluster.ts'
 import { devLinksRoutes } from './routes/dev-links.ts'
 import { devRelayRoute } from './routes/dev-relay.ts'
 import { memberRoutes } from './routes/members.ts'
-import { hotKeysRoute } from './routes/hot-keys.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
-import { overviewRoute } from './routes/overview.ts'
 import { processRoutes } from './routes/process.ts'
-import { whoamiRoute } from './routes/whoami.ts'
 import { ProblemJson } from './schemas.ts'
 import type { ServerCertificate } from './tls-termination.ts'
 import { compileValidator } from './validation.ts'
@@ -230,12 +227,12 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   const answerUnmatched = (request: FastifyRequest, reply: FastifyReply): FastifyReply => {
-    const methods = allow.methodsOf(pathOf(request))
+    const methods = allow.methodsOf(pathOf(request.url))
     const problem: Problem =
       methods.length === 0
         ? {
             code: 'unknown-route',
-            detail: `no route has the path ${quoted(pathOf(request))}; keys are at /v1/kv/{bucket}/{key} (a / in a key is %2F), and /openapi.json lists all routes`,
+            detail: `no route has the path ${quoted(pathOf(request.url))}; keys are at /v1/kv/{bucket}/{key} (a / in a key is %2F), and /openapi.json lists all routes`,
           }
         : {
             code: 'method-not-allowed',
@@ -318,12 +315,9 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
     revisionFloorRoutes(scope, node)
-    clusterRoutes(scope, node, watch.metrics)
-    overviewRoute(scope, node)
+    clusterRoutes(scope, node, access, watch.metrics)
     memberRoutes(scope, node)
-    hotKeysRoute(scope, node, access)
-    whoamiRoute(scope, access)
-    processRoutes(scope, node, metrics)
+    processRoutes(scope, node, access, metrics)
     pageRoutes(scope, options.pages ?? builtFiles(), logger)
     if (node.devLinks !== null) {
       const ports = new MemberPorts(() => options.ownCertificate?.()?.leaf ?? null)
@@ -348,19 +342,13 @@ const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
 
 /** Only these routes are subject to admission control, so health checks, metrics and administration always work. */
 function isForService(request: FastifyRequest): boolean {
-  return (request.url.startsWith('/v1/kv/') || pathOf(request) === BATCH_ROUTE) && !request.is404
+  return (request.url.startsWith('/v1/kv/') || pathOf(request.url) === BATCH_ROUTE) && !request.is404
 }
 
 function trafficKindOf(method: string, route: string): TrafficKind | null {
   if (route === BATCH_ROUTE) return 'batches'
   if (!route.startsWith('/v1/kv/')) return null
   return method === 'GET' || method === 'HEAD' ? 'reads' : 'writes'
-}
-
-function pathOf(request: FastifyRequest): string {
-  const url = request.raw.url ?? '/'
-  const query = url.indexOf('?')
-  return query < 0 ? url : url.slice(0, query)
 }
 
 /** These methods need no look at `routeOptions`, which fastify builds on every access. */

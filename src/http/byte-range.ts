@@ -2,7 +2,7 @@
 // several ranges, other units and malformed headers.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { formatHttpDate, type Validators } from './conditions.ts'
+import { formatHttpDate, isNamed, type Validators } from './conditions.ts'
 
 /** Both positions are inclusive. */
 export interface ByteRange {
@@ -33,8 +33,8 @@ export function selectRange(
 }
 
 /** If-Range holds only for the exact strong tag or the exact date (section 13.1.5). */
-function isCurrent(ifRange: string | string[] | undefined, { etag, aliases, lastModifiedMs }: Validators): boolean {
+function isCurrent(ifRange: string | string[] | undefined, validators: Validators): boolean {
   if (ifRange === undefined) return true
   const tag = /^"([^"]*)"$/.exec(String(ifRange))?.[1]
-  return tag === undefined ? ifRange === formatHttpDate(lastModifiedMs) : tag === etag || aliases?.get(tag) === etag
+  return tag === undefined ? ifRange === formatHttpDate(validators.lastModifiedMs) : isNamed(validators, tag)
 }

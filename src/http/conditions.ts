@@ -93,7 +93,7 @@ export interface Validators {
   readonly lastModifiedMs: number
 }
 
-function isNamed({ etag, aliases }: Validators, tag: string): boolean {
+export function isNamed({ etag, aliases }: Validators, tag: string): boolean {
   return tag === etag || aliases?.get(tag) === etag
 }
 

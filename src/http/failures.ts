@@ -56,6 +56,22 @@ export function throwIfRejected(rejected: Rejected | null): void {
   if (rejected !== null) throw refusalOfRejected(rejected)
 }
 
+/** The failures whose problem has the same name and always the same detail. */
+const DETAILS = {
+  'context-not-reached': 'the reachable replicas have not seen all writes that Quorate-Context covers',
+  'too-many-siblings':
+    'this write would exceed the limit on siblings of one key; read the key, merge its siblings and write with their context',
+  'idempotency-mismatch': 'this Idempotency-Key was already used with another body; use a new one for a new write',
+  'context-too-large': 'the context that would result does not fit in 4 KiB; nothing was written',
+  'not-an-integer':
+    'the stored value is not the decimal text of a signed 64-bit integer, such as 42 or -7; nothing was written',
+  'integer-overflow': 'the sum would be outside -9223372036854775808 to 9223372036854775807; nothing was written',
+  'lease-lost':
+    'the key was written or deleted since the lease was granted, or another caller has taken the lease over; nothing was written. Read the key again',
+  'lease-unsupported':
+    'leases need a bucket with eviction; create one with {"preset": "cache"}, or read without a lease',
+}
+
 export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders): Problem {
   switch (failure.type) {
     case 'bad-quorum':
@@ -79,32 +95,11 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         ...(outcome === 'not-applied' && { headers: RETRY }),
       }
     }
-    case 'context-not-reached':
-      return {
-        code: 'context-not-reached',
-        detail: 'the reachable replicas have not seen all writes that Quorate-Context covers',
-      }
     case 'precondition-failed':
       return {
         code: 'precondition-failed',
         detail: whyPreconditionFailed(headers, 'key', failure.etag, true),
         ...(failure.etag !== null && { headers: { etag: `"${failure.etag}"` } }),
-      }
-    case 'too-many-siblings':
-      return {
-        code: 'too-many-siblings',
-        detail:
-          'this write would exceed the limit on siblings of one key; read the key, merge its siblings and write with their context',
-      }
-    case 'idempotency-mismatch':
-      return {
-        code: 'idempotency-mismatch',
-        detail: 'this Idempotency-Key was already used with another body; use a new one for a new write',
-      }
-    case 'context-too-large':
-      return {
-        code: 'context-too-large',
-        detail: 'the context that would result does not fit in 4 KiB; nothing was written',
       }
     case 'storage-full': {
       const { outcome } = failure
@@ -144,34 +139,12 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         detail: `the key would have ${failure.elements} entries and ${failure.bytes} bytes, and the limits are ${ELEMENTS_MAX} entries and ${COLLECTION_BYTES_MAX} bytes; nothing was written, so remove entries or spread them over several keys`,
         fields: { elementsMax: ELEMENTS_MAX, bytesMax: COLLECTION_BYTES_MAX },
       }
-    case 'not-an-integer':
-      return {
-        code: 'not-an-integer',
-        detail:
-          'the stored value is not the decimal text of a signed 64-bit integer, such as 42 or -7; nothing was written',
-      }
-    case 'integer-overflow':
-      return {
-        code: 'integer-overflow',
-        detail: 'the sum would be outside -9223372036854775808 to 9223372036854775807; nothing was written',
-      }
     case 'retry-too-old':
       return {
         code: 'retry-too-old',
         detail:
           'the key may have forgotten the first attempt of this write, so it was not applied again; that attempt may have taken effect, or still may, even if a read does not show it',
         fields: { outcome: 'unknown' },
-      }
-    case 'lease-lost':
-      return {
-        code: 'lease-lost',
-        detail:
-          'the key was written or deleted since the lease was granted, or another caller has taken the lease over; nothing was written. Read the key again',
-      }
-    case 'lease-unsupported':
-      return {
-        code: 'lease-unsupported',
-        detail: 'leases need a bucket with eviction; create one with {"preset": "cache"}, or read without a lease',
       }
     case 'clock-ahead':
       return {
@@ -185,6 +158,8 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       return upgradeRequired(failure)
     case 'wrong-bucket-mode':
       return wrongBucketMode(failure)
+    default:
+      return { code: failure.type, detail: DETAILS[failure.type] }
   }
 }
 
@@ -362,7 +337,7 @@ export function bodyBudgetExhausted(): Refusal {
   return overloaded(detail)
 }
 
-function overloaded(detail: string): Refusal {
+export function overloaded(detail: string): Refusal {
   return new Refusal('overloaded', detail, { fields: { outcome: 'not-applied' }, headers: RETRY })
 }
 

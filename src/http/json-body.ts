@@ -2,12 +2,13 @@
 // type, or with none, is read as JSON too. Invariant: no parsed body has a `__proto__` or `constructor.prototype` key.
 
 import type { FastifyBodyParser, FastifyInstance } from 'fastify'
+import { messageOf } from '../errors.ts'
 import { readBody } from './body.ts'
 import { Refusal } from './problems.ts'
 import { printable, quoted } from './wording.ts'
 
-const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
-const UNDECLARED_TYPE = /^(?:application\/x-www-form-urlencoded\s*(?:;|$)|$)/i
+export const JSON_TYPE: RegExp = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
+export const UNDECLARED_TYPE: RegExp = /^(?:application\/x-www-form-urlencoded\s*(?:;|$)|$)/i
 
 export function takeJsonBody(app: FastifyInstance, bytesMax: number): void {
   const parseJson = app.getDefaultJsonParser('error', 'error')
@@ -36,13 +37,21 @@ function notJson(type: string, text: string): Refusal {
   return new Refusal('unsupported-media-type', detail)
 }
 
+/** Throws a `Refusal`. A key `__proto__` becomes an own property. */
+export function decodeJson(text: string): unknown {
+  try {
+    return JSON.parse(text.replace(/^\uFEFF/, ''))
+  } catch (error) {
+    throw new Refusal('bad-body', `the body is not valid JSON: ${printable(messageOf(error))}`)
+  }
+}
+
 /** Fastify's parser does not pass on why it failed. */
 function malformedJson(text: string): Refusal {
   try {
-    JSON.parse(text.replace(/^\uFEFF/, ''))
-  } catch (error) {
-    const cause = error instanceof Error ? `: ${printable(error.message)}` : ''
-    return new Refusal('bad-body', `the body is not valid JSON${cause}`)
+    decodeJson(text)
+  } catch (refusal) {
+    if (refusal instanceof Refusal) return refusal
   }
   return new Refusal('bad-body', 'the body must not have a property named __proto__ or constructor.prototype')
 }

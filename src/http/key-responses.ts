@@ -19,7 +19,7 @@ import { problemOfFailure, problemOfMiss } from './failures.ts'
 import { type HttpKeyRequest, keyPath } from './key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
 import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
-import { explained, formatExplain, formatReceipt } from './receipt.ts'
+import { explainOf, formatReceipt, type Receipted } from './receipt.ts'
 import { prefersRepresentation, readResolve } from './request-headers.ts'
 import {
   addSandbox,
@@ -158,17 +158,14 @@ export function touchResponse(
 ): KeyResponse {
   if (outcome.type !== 'touched') return getResponse(node, request, outcome)
   const headers = commonHeaders(node, request, outcome)
-  if (outcome.context !== null) headers.push('quorate-context', outcome.context)
-  headers.push('etag', `"${outcome.etag}"`)
-  if (outcome.expiresAtMs !== null) headers.push('quorate-expires', new Date(outcome.expiresAtMs).toISOString())
+  addWritten(headers, outcome.context, outcome.etag, outcome.expiresAtMs)
   return { status: 204, headers, body: null }
 }
 
 export function incrementResponse(node: NodeApi, request: HttpKeyRequest, outcome: Incremented | Failure): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
   if (outcome.type !== 'incremented') return problemResponse(headers, problemOfFailure(outcome, request.headers))
-  if (outcome.etag !== null) headers.push('etag', `"${outcome.etag}"`)
-  if (outcome.expiresAtMs !== null) headers.push('quorate-expires', new Date(outcome.expiresAtMs).toISOString())
+  addWritten(headers, null, outcome.etag, outcome.expiresAtMs)
   headers.push('content-type', 'application/json')
   return { status: 200, headers, body: Buffer.from(`${JSON.stringify({ value: jsonInteger(outcome.value) })}\n`) }
 }
@@ -182,35 +179,28 @@ export function renewResponse(node: NodeApi, request: HttpKeyRequest, outcome: R
 export function updateResponse(node: NodeApi, request: HttpKeyRequest, outcome: UpdatedResult | Failure): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
   if (outcome.type !== 'updated') return problemResponse(headers, problemOfFailure(outcome, request.headers))
-  const { body, context, etag, expiresAtMs } = outcome
+  addWritten(headers, outcome.context, outcome.etag, outcome.expiresAtMs)
+  headers.push('content-type', 'application/json', 'x-content-type-options', 'nosniff')
+  return { status: 200, headers, body: asBuffer(outcome.body) }
+}
+
+function addWritten(
+  headers: HeaderList,
+  context: string | null,
+  etag: string | null,
+  expiresAtMs: number | null,
+): void {
   if (context !== null) headers.push('quorate-context', context)
   if (etag !== null) headers.push('etag', `"${etag}"`)
   if (expiresAtMs !== null) headers.push('quorate-expires', new Date(expiresAtMs).toISOString())
-  headers.push('content-type', 'application/json', 'x-content-type-options', 'nosniff')
-  return { status: 200, headers, body: Buffer.from(body.buffer, body.byteOffset, body.length) }
 }
 
-function commonHeaders(
-  node: NodeApi,
-  { params }: HttpKeyRequest,
-  outcome:
-    | FoundResult
-    | NotFoundResult
-    | StoredResult
-    | DeletedResult
-    | TouchedResult
-    | Incremented
-    | UpdatedResult
-    | RenewOutcome,
-): HeaderList {
+function commonHeaders(node: NodeApi, { params }: HttpKeyRequest, outcome: Receipted): HeaderList {
   const headers = ['cache-control', 'no-store', 'quorate-receipt', formatReceipt(outcome.receipt)]
   if (outcome.revision !== undefined) headers.push('quorate-revision', String(outcome.revision))
-  if (outcome.explain !== undefined) {
-    const fallbacks = (): readonly string[] => node.place(params.bucket, params.key).fallbacks
-    const list = formatExplain(explained(outcome.explain, outcome, fallbacks))
-    // An empty list is sent as no header (RFC 9651, section 3.1).
-    if (list !== '') headers.push('quorate-explain', list)
-  }
+  const explain = explainOf(node, params, outcome)
+  // An empty list is sent as no header (RFC 9651, section 3.1).
+  if (explain) headers.push('quorate-explain', explain)
   return headers
 }
 

@@ -38,8 +38,7 @@ export function isKeyTarget(url: string): boolean {
 
 /** The decoded bucket and key, each null if it cannot be decoded. Null for any other path. */
 function keyParts(url: string): readonly (string | null)[] | null {
-  const query = url.indexOf('?')
-  const [before, v1, kv, ...names] = (query < 0 ? url : url.slice(0, query)).split('/').map(decodePart)
+  const [before, v1, kv, ...names] = pathOf(url).split('/').map(decodePart)
   const isKey = names.length === 2 || (names.length === 3 && ACTIONS.includes(names[2]))
   return before === '' && v1 === 'v1' && kv === 'kv' && isKey ? names : null
 }
@@ -75,4 +74,10 @@ export function keyPath(bucket: string, key: string): string {
 export function normalTarget(url: string): string {
   const target = url.charCodeAt(0) === 0x2f ? url : url.replace(/^https?:\/\/[^/?#]*/i, '') || '/'
   return target.includes('#') ? target.replaceAll('#', '%23') : target
+}
+
+/** The target without its query. */
+export function pathOf(url: string): string {
+  const query = url.indexOf('?')
+  return query < 0 ? url : url.slice(0, query)
 }

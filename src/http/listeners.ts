@@ -6,6 +6,7 @@ import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server } from 'node:net'
 import type { FastifyInstance } from 'fastify'
+import { codeOf } from '../errors.ts'
 
 export interface ListenAddresses {
   /** The address that the operating system picks for the host. */
@@ -75,5 +76,5 @@ export async function listen(
 
 /** Hosts files list `::1` even where IPv6 is turned off. */
 function isUnavailable(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && (error.code === 'EADDRNOTAVAIL' || error.code === 'EAFNOSUPPORT')
+  return ['EADDRNOTAVAIL', 'EAFNOSUPPORT'].includes(codeOf(error))
 }

@@ -8,8 +8,9 @@ import type { Page } from '../coordinator/operations.ts'
 import type { KvService } from '../service/kv-service.ts'
 import { OPERATION_TIMEOUT_MS } from '../service/limits.ts'
 import type { GetResult, ListRequest } from '../service/requests.ts'
+import { endingInList } from './batch/formats.ts'
 import type { BatchScheduler } from './batch/scheduler.ts'
-import { problemOfFailure, refusalOfRejected } from './failures.ts'
+import { overloaded, problemOfFailure, refusalOfRejected } from './failures.ts'
 import { ITEM_VALUE_BYTES_MAX, PAGE_BYTES_MAX } from './limits.ts'
 import type { Problem } from './problems.ts'
 import { describeSiblings, onlyLive } from './version-reply.ts'
@@ -27,12 +28,7 @@ type Read = Buffer | 'gone' | Problem
 /** Nothing is known about the size of the values yet, and a page holds only a few large ones. */
 const WINDOW_INITIAL = 4
 
-const NO_ROOM: Problem = {
-  code: 'overloaded',
-  detail: 'this node is already sending as many bytes of values as it can buffer; retry',
-  fields: { outcome: 'not-applied' },
-  headers: { 'retry-after': '1' },
-}
+const NO_ROOM = overloaded('this node is already sending as many bytes of values as it can buffer; retry')
 
 /** `page` must have `cursors`. `beganAtMs` is when the request began, by `performance.now()`. Returns the JSON body. */
 export async function pageWithValues(
@@ -92,19 +88,12 @@ export async function pageWithValues(
 
 function itemOf(bucket: string, key: string, outcome: GetResult): Read {
   if (outcome.type === 'not-found') return 'gone'
-  if (outcome.type === 'rejected') {
-    const { code, detail, fields, headers } = refusalOfRejected(outcome)
-    return { code, detail, fields, headers }
-  }
+  if (outcome.type === 'rejected') return refusalOfRejected(outcome)
   if (outcome.type !== 'found') return problemOfFailure(outcome, {})
   const siblings = describeSiblings(bucket, key, onlyLive(outcome.versions), ITEM_VALUE_BYTES_MAX)
   return Buffer.from(JSON.stringify({ key, context: outcome.context, etag: `"${outcome.etag}"`, siblings }))
 }
 
-const COMMA = Buffer.from(',')
-
 function encodePage(fields: object, items: readonly Buffer[]): Buffer {
-  const head = Buffer.from(`${JSON.stringify(fields).slice(0, -1)},"items":[`)
-  const list = items.flatMap((item, index) => (index === 0 ? [item] : [COMMA, item]))
-  return Buffer.concat([head, ...list, Buffer.from(']}\n')])
+  return endingInList(`${JSON.stringify(fields).slice(0, -1)},"items":[`, items)
 }

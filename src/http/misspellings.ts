@@ -2,6 +2,7 @@
 // success for a request that did something else than its sender meant. Unrelated names (cache busters, tracing) pass.
 
 import type { IncomingHttpHeaders } from 'node:http'
+import { editDistance } from '../config/nearest.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
@@ -100,22 +101,6 @@ function letters(name: string): string {
     .toLowerCase()
 }
 
-/** Damerau-Levenshtein distance (optimal string alignment) between the letters of two names. */
 function distance(first: string, second: string): number {
-  const [a, b] = [letters(first), letters(second)]
-  const width = b.length + 1
-  const table: number[] = []
-  const at = (i: number, j: number): number => table[i * width + j] ?? 0
-  for (let i = 0; i <= a.length; i++) {
-    for (let j = 0; j <= b.length; j++) {
-      if (i === 0 || j === 0) {
-        table.push(i + j)
-        continue
-      }
-      const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1]
-      const replaced = at(i - 1, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1)
-      table.push(Math.min(replaced, at(i - 1, j) + 1, at(i, j - 1) + 1, isSwap ? at(i - 2, j - 2) + 1 : Infinity))
-    }
-  }
-  return at(a.length, b.length)
+  return editDistance(letters(first), letters(second), 1)
 }

@@ -1,6 +1,7 @@
 // The spellings of levels, booleans and durations in requests. Each parser returns undefined for text that it does not
 // understand; ranges are the caller's concern.
 
+import { DURATION_UNITS } from '../config/units.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 
 export function parseLevel(text: string): Level | undefined {
@@ -17,20 +18,12 @@ export function parseBoolean(text: string): boolean | undefined {
   return word === '?0' || word === 'false' || word === '0' ? false : undefined
 }
 
-const UNITS: readonly (readonly [ms: number, names: RegExp])[] = [
-  [1, /^(?:ms|msec|milliseconds?)$/],
-  [1000, /^(?:s|secs?|seconds?)$/],
-  [60_000, /^(?:m|mins?|minutes?)$/],
-  [3_600_000, /^(?:h|hrs?|hours?)$/],
-  [86_400_000, /^(?:d|days?)$/],
-]
-
 /**
  * Returns whole milliseconds. A number without a unit counts in `bareUnitMs`, and is not accepted if that is absent.
  */
 export function parseDurationMs(text: string, bareUnitMs?: number): number | undefined {
   const [, amount, unit] = /^([0-9]{1,15}(?:\.[0-9]{1,20})?) ?([a-z]{0,12})$/.exec(text.toLowerCase()) ?? []
   if (amount === undefined || unit === undefined) return undefined
-  const unitMs = unit === '' ? bareUnitMs : UNITS.find(([, names]) => names.test(unit))?.[0]
+  const unitMs = unit === '' ? bareUnitMs : DURATION_UNITS.get(unit)
   return unitMs === undefined ? undefined : Math.round(Number(amount) * unitMs)
 }

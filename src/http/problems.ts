@@ -70,12 +70,6 @@ export const PROBLEMS = {
 
 export type ProblemCode = keyof typeof PROBLEMS
 
-export const PROBLEM_CODES: readonly ProblemCode[] = Object.keys(PROBLEMS).filter((code) => isProblemCode(code))
-
-function isProblemCode(code: string): code is ProblemCode {
-  return Object.hasOwn(PROBLEMS, code)
-}
-
 export interface Problem {
   readonly code: ProblemCode
   readonly detail: string

@@ -3,8 +3,9 @@
 // for the response to an earlier, complete request, which may have been applied. It never cuts off a response that is
 // being sent.
 
-import type { ServerResponse } from 'node:http'
+import { type ServerResponse, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
+import { codeOf } from '../errors.ts'
 import { connectionOf } from './connection.ts'
 import { closeAfter, currentResponse, endUnread } from './connections.ts'
 import type { HttpLimits } from './limits.ts'
@@ -12,7 +13,7 @@ import { lingerOnClose } from './node-internals.ts'
 import { problemBody, PROBLEM_TYPE, PROBLEMS, type Problem } from './problems.ts'
 
 function problemOfParserError(error: Error, limits: HttpLimits): Problem {
-  const code: unknown = Reflect.get(error, 'code')
+  const code = codeOf(error)
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
       return {
@@ -46,8 +47,8 @@ export function answerParserError(
   limits: HttpLimits,
   receiptOf: (url: string | null) => string | null,
 ): number | null {
-  const code: unknown = Reflect.get(error, 'code')
-  const isOfParser = typeof code === 'string' && code.startsWith('HPE_')
+  const code = codeOf(error)
+  const isOfParser = code.startsWith('HPE_')
   if (isOfParser && lingering.has(socket)) return null
   if (code === 'ECONNRESET' || code === 'EPIPE' || !socket.writable || socket.destroyed) {
     socket.destroy()
@@ -113,7 +114,7 @@ function rawProblem(problem: Problem, more: readonly string[]): Buffer {
   const { status } = PROBLEMS[problem.code]
   const body = problemBody(problem)
   const head = [
-    `HTTP/1.1 ${status} ${REASONS.get(status) ?? 'Error'}`,
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
     'Connection: close',
     'Cache-Control: no-store',
     `Content-Type: ${PROBLEM_TYPE}`,
@@ -123,11 +124,3 @@ function rawProblem(problem: Problem, more: readonly string[]): Buffer {
   ]
   return Buffer.concat([Buffer.from(`${head.join('\r\n')}\r\n\r\n`), body])
 }
-
-const REASONS: ReadonlyMap<number, string> = new Map([
-  [400, 'Bad Request'],
-  [405, 'Method Not Allowed'],
-  [408, 'Request Timeout'],
-  [413, 'Payload Too Large'],
-  [431, 'Request Header Fields Too Large'],
-])

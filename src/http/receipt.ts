@@ -2,6 +2,8 @@
 // members may only be appended.
 
 import type { ExplainEntry, Failure, Receipt } from '../coordinator/operations.ts'
+import type { NodeApi } from '../node/api.ts'
+import type { KeyParams } from './key-target.ts'
 import { EXPLAIN_BYTES_MAX } from './limits.ts'
 import { sfList, sfParameterized, sfString } from './structured-fields.ts'
 
@@ -36,38 +38,31 @@ function receiptText(receipt: Receipt): string {
   return superseded === undefined ? text : `${text}, superseded=${superseded}`
 }
 
-/** One replica's entry in Quorate-Explain. `elapsedMs` is null if the replica has not responded. */
-export type ExplainRow = ExplainEntry
-
 const UNANSWERED: readonly string[] = ['in-flight', 'unreachable']
 
-/** Returns the recorded entries and, for a failed operation, a row for each replica that has not responded. */
-export function explained(
-  noted: readonly ExplainEntry[],
-  outcome: Failure | { readonly type: string },
-  fallbacks: () => readonly string[],
-): readonly ExplainRow[] {
-  if (!('replicas' in outcome)) return noted
-  const silent = outcome.replicas.filter(
+/** What the outcome of every operation on a key has. */
+export type Receipted = Pick<Failure, 'receipt' | 'explain' | 'revision'>
+
+/** Lists the recorded entries and, for a failed operation, each replica that has not responded. Null without `explain`. */
+export function explainOf(node: NodeApi, { bucket, key }: KeyParams, outcome: Failure | Receipted): string | null {
+  const { explain: noted } = outcome
+  if (noted === undefined) return null
+  const silent = ('replicas' in outcome ? outcome.replicas : []).filter(
     ({ node, answer }) =>
       UNANSWERED.includes(answer) && !noted.some((entry) => entry.node === node && entry.answer === answer),
   )
-  if (silent.length === 0) return noted
-  const fallbackNames = fallbacks()
-  return [
-    ...noted,
-    ...silent.map(({ node, answer }): ExplainRow => {
-      const role = fallbackNames.includes(node) ? 'fallback' : 'home'
-      return { node, role, answer, versions: [], elapsedMs: null }
-    }),
-  ]
+  const fallbacks = silent.length === 0 ? [] : node.place(bucket, key).fallbacks
+  const rows = silent.map(({ node, answer }): ExplainEntry => {
+    return { node, role: fallbacks.includes(node) ? 'fallback' : 'home', answer, versions: [], elapsedMs: null }
+  })
+  return formatExplain([...noted, ...rows])
 }
 
 /**
  * Formats the rows as a list of at most 4 KiB. To fit, it drops the `versions` parameters first, then rows from the
  * end.
  */
-export function formatExplain(entries: readonly ExplainRow[]): string {
+export function formatExplain(entries: readonly ExplainEntry[]): string {
   const members = (versions: boolean): string[] =>
     entries.map((entry) =>
       sfParameterized(entry.node, {

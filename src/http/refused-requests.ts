@@ -35,21 +35,10 @@ export function refusalReceipt(node: NodeApi, names: KeyParams | null, code: Pro
     return emptyReceipt(node)
   const { bucket, key } = names
   const n = Math.min(node.getBucket(bucket).settings.n, node.cluster().members.length)
-  const { ring } = node.place(bucket, key)
-  return formatReceipt({
-    n,
-    required: 0,
-    replied: 0,
-    hinted: 0,
-    durable: 0,
-    guarantee: 'eventual',
-    node: node.name,
-    ring,
-  })
+  return emptyReceipt(node, n, node.place(bucket, key).ring)
 }
 
-/** The receipt for a key whose replicas are unknown. */
-export function emptyReceipt({ name }: NodeApi): string {
-  const nothing = { n: 0, required: 0, replied: 0, hinted: 0, durable: 0 }
-  return formatReceipt({ ...nothing, guarantee: 'eventual', node: name, ring: 0 })
+/** Without `n` and `ring`, it is the receipt for a key whose replicas are unknown. */
+export function emptyReceipt({ name }: NodeApi, n: number = 0, ring: number = 0): string {
+  return formatReceipt({ n, required: 0, replied: 0, hinted: 0, durable: 0, guarantee: 'eventual', node: name, ring })
 }

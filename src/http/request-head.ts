@@ -3,7 +3,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { CONTENT_CODINGS, CONTENT_CODINGS_WANTED, normalContentEncoding } from '../service/content-codings.ts'
-import { isKeyTarget, normalTarget } from './key-target.ts'
+import { decodePart, isKeyTarget, normalTarget } from './key-target.ts'
 import { refusalOfUnknownHeader, unknownHeader } from './misspellings.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
@@ -66,11 +66,5 @@ function unsupportedEncoding(coding: string, advice: string, accepted: string): 
 /** The query parser leaves what it cannot decode as it is; a prefix must not silently mean something else. */
 function isDecodable(url: string): boolean {
   const query = url.indexOf('?')
-  if (query < 0 || !url.includes('%', query)) return true
-  try {
-    decodeURIComponent(url.slice(query + 1))
-    return true
-  } catch {
-    return false
-  }
+  return query < 0 || decodePart(url.slice(query + 1)) !== null
 }

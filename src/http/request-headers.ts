@@ -95,17 +95,14 @@ export function readDeadlineMs(headers: IncomingHttpHeaders): number | undefined
   throw badHeader('quorate-deadline', 'a whole number of milliseconds since 1970', text)
 }
 
-export const RETRY_AGE: Pick<Option<number>, 'wanted' | 'parse'> & { readonly parameter: string } = {
-  parameter: 'retryAge',
+export const RETRY_AGE: Omit<Option<number>, 'parameter'> = {
+  header: 'quorate-retry-age',
   wanted: 'the milliseconds since the first attempt, as a number or with a unit such as 2s',
-  parse: (text: string): number | undefined => (text === '0' ? 0 : durationUpTo(text, 1, TTL_SECONDS_MAX * 1000)),
+  parse: (text) => (text === '0' ? 0 : durationUpTo(text, 1, TTL_SECONDS_MAX * 1000)),
 }
 
 export function readRetryAgeMs(headers: IncomingHttpHeaders): number | undefined {
-  const text = headers['quorate-retry-age']
-  const ageMs = text === undefined ? undefined : RETRY_AGE.parse(String(text))
-  if (text !== undefined && ageMs === undefined) throw badHeader('quorate-retry-age', RETRY_AGE.wanted, text)
-  return ageMs
+  return readHeader(RETRY_AGE, headers)
 }
 
 /** A retry that waits to be read, or behind other operations, may meanwhile be forgotten by its key. */
@@ -186,8 +183,7 @@ export function readFlag(name: string, text: unknown, code: 'bad-header' | 'bad-
  * covers every character.
  */
 export function readContextToken(headers: IncomingHttpHeaders): string | undefined {
-  const text = headers['quorate-context']
-  return text === undefined ? undefined : String(text)
+  return headers['quorate-context']?.toString()
 }
 
 export function readIdempotencyKey(headers: IncomingHttpHeaders): string | undefined {

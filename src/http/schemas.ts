@@ -16,7 +16,7 @@ import {
 } from '../service/limits.ts'
 import { OPTIONS } from './header-schemas.ts'
 import { PAGE_BYTES_MAX } from './limits.ts'
-import { PROBLEM_CODES } from './problems.ts'
+import { PROBLEMS } from './problems.ts'
 
 const LevelJson = Type.Union([
   Type.Integer({ minimum: 1, maximum: 15 }),
@@ -213,7 +213,7 @@ export const ProblemJson = Type.Object(
     title: text(),
     status: integer(),
     detail: text(),
-    code: Type.Unsafe<string>({ type: 'string', enum: [...PROBLEM_CODES] }),
+    code: Type.Unsafe<string>({ type: 'string', enum: Object.keys(PROBLEMS) }),
   },
   { $id: 'Problem', additionalProperties: true, description: 'RFC 9457 problem details.' },
 )

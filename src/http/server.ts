@@ -5,11 +5,9 @@ import assert from 'node:assert'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
-import type { NodeApi } from '../node/api.ts'
-import type { AccessControl } from '../service/access-control.ts'
+import { formatAddress } from '../config/address.ts'
 import { Admission } from '../service/admission.ts'
-import type { TrafficMeter } from '../telemetry/traffic.ts'
-import { assembleHttpApp } from './app.ts'
+import { assembleHttpApp, type HttpAppOptions } from './app.ts'
 import { BATCH_BYTES_MAX } from './batch/limits.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { Connection, connectionOf, type Serve } from './connection.ts'
@@ -25,25 +23,20 @@ import { BATCH_ROUTE } from './routes/batch.ts'
 import { terminateTls, type TlsOptions } from './tls-termination.ts'
 import { quoted } from './wording.ts'
 
-export interface HttpServerOptions {
-  readonly node: NodeApi
+export interface HttpServerOptions extends Pick<
+  HttpAppOptions,
+  'node' | 'logger' | 'limits' | 'access' | 'admission' | 'traffic'
+> {
   readonly host: string
   /** 0 picks a free port. */
   readonly port: number
-  /** Null turns logging off. */
-  readonly logger: FastifyBaseLogger | null
-  readonly limits?: Partial<HttpLimits>
+
   /**
    * Names under which a browser may reach the node, besides `host`, `localhost` and IP addresses. Host is checked if
    * the node listens on loopback only, or if this list is not empty.
    */
   readonly allowedHosts?: readonly string[]
-  /** Absent: authentication is off. */
-  readonly access?: AccessControl | undefined
-  /** See `HttpAppOptions`. */
-  readonly admission?: Admission | undefined
-  /** See `HttpAppOptions`. */
-  readonly traffic?: TrafficMeter | undefined
+
   /** Null or absent: plain HTTP. */
   readonly tls?: TlsOptions | null
 }
@@ -63,24 +56,12 @@ export interface HttpServer {
 }
 
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const {
-    node,
-    host,
-    port,
-    logger,
-    allowedHosts = [],
-    tls = null,
-    admission = new Admission(NODE_EVENT_LOOP),
-  } = options
+  const { host, port, logger, allowedHosts = [], tls = null, admission = new Admission(NODE_EVENT_LOOP) } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const addresses = await resolveListenAddresses(host)
   const { app, bodies, refusalOf } = await assembleHttpApp({
-    node,
-    logger,
-    limits,
-    access: options.access,
+    ...options,
     admission,
-    traffic: options.traffic,
     ownCertificate: () => tls?.certificate() ?? null,
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
   })
@@ -143,9 +124,9 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   }
   const warnOfListener = rateLimitedWarning(logger, 'the client port could not accept connections')
   const listeners = await listen(app, addresses, port, (err) => warnOfListener({ err }))
-  const shownHost = host.includes(':') ? `[${host}]` : host
+
   return {
-    address: `${tls === null ? 'http' : 'https'}://${shownHost}:${listeners.port}`,
+    address: `${tls === null ? 'http' : 'https'}://${formatAddress(host, listeners.port)}`,
     port: listeners.port,
     finish,
     close: async (withinMs = limits.requestTimeoutMs) => {

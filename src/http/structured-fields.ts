@@ -1,7 +1,6 @@
-// The subset of RFC 9651 (Structured Field Values) that Quorate uses: strings, booleans, integers, decimals, parameters
-// and lists.
+// The subset of RFC 9651 (Structured Field Values) that Quorate uses: strings, integers, decimals, parameters and lists.
 
-export type BareItem = string | number | boolean
+type BareItem = string | number
 
 /** Serializes an RFC 9651 string. The format allows only printable ASCII, so other characters become "?". */
 export function sfString(text: string): string {
@@ -11,18 +10,14 @@ export function sfString(text: string): string {
 
 function sfItem(value: BareItem): string {
   if (typeof value === 'string') return sfString(value)
-  if (typeof value === 'boolean') return value ? '?1' : '?0'
+
   if (Number.isInteger(value)) return String(value)
   // Decimals have at most three digits after the point.
   return String(Math.round(value * 1000) / 1000)
 }
 
-/** Serializes an item with parameters. A parameter whose value is true is written as its name alone. */
 export function sfParameterized(item: BareItem, parameters: Readonly<Record<string, BareItem>>): string {
-  let text = sfItem(item)
-  for (const [name, value] of Object.entries(parameters))
-    text += value === true ? `;${name}` : `;${name}=${sfItem(value)}`
-  return text
+  return [sfItem(item), ...Object.entries(parameters).map(([name, value]) => `${name}=${sfItem(value)}`)].join(';')
 }
 
 /** Joins as many whole members as fit in `bytesMax`. */

@@ -31,7 +31,7 @@ export function readUpdateBody(body: Uint8Array): Changes {
   if (body.length > BODY_BYTES_MAX)
     throw new Refusal('value-too-large', `the body of an update has at most ${BODY_BYTES_MAX} bytes`)
   const fields = parseJson(body)
-  if (!isFields(fields) || fields instanceof Digits) throw badBody()
+  if (!isFields(fields)) throw badBody()
   const unknown = Object.keys(fields).find((name) => !NAMES.includes(name))
   if (unknown === undefined) return readChanges(fields)
   const detail = `unknown property ${quoted(unknown)}; the properties are ${NAMES.join(', ')}`
@@ -41,7 +41,7 @@ export function readUpdateBody(body: Uint8Array): Changes {
 /** Throws a `Refusal`. */
 export function readChanges({ add, set, remove }: Fields): Changes {
   if (add === undefined && set === undefined && remove === undefined) throw badBody()
-  if (set !== undefined && !isPlainObject(set)) throw badField('set', 'an object of fields and their values', set)
+  if (set !== undefined && !isFields(set)) throw badField('set', 'an object of fields and their values', set)
   return {
     add: add === undefined ? undefined : readStrings('add', add),
     set: set && Object.entries(set).map(([name, value]) => [name, jsonOf(value, 1)]),
@@ -76,10 +76,6 @@ function parseJson(body: Uint8Array): unknown {
   }
 }
 
-function isPlainObject(value: unknown): value is Fields {
-  return isFields(value) && [Object.prototype, null].includes(Object.getPrototypeOf(value) as object | null)
-}
-
 /** MessagePack can carry values that JSON cannot. They are refused instead of being changed. */
 function jsonOf(value: unknown, depth: number): string {
   if (value instanceof Digits) return value.text
@@ -88,7 +84,7 @@ function jsonOf(value: unknown, depth: number): string {
     return JSON.stringify(value)
   if (depth > DEPTH_MAX) throw new Refusal('bad-body', `the value of a field is nested more than ${DEPTH_MAX} deep`)
   if (Array.isArray(value)) return `[${value.map((item: unknown) => jsonOf(item, depth + 1)).join()}]`
-  if (!isPlainObject(value)) throw badField('the value of a field', 'JSON', value)
+  if (!isFields(value)) throw badField('the value of a field', 'JSON', value)
   const members = Object.entries(value).map(([name, item]) => `${JSON.stringify(name)}:${jsonOf(item, depth + 1)}`)
   return `{${members.join()}}`
 }

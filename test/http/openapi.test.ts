@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { Compile } from 'typebox/compile'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { HEADERS } from '../../src/http/header-schemas.ts'
-import { PROBLEM_CODES, PROBLEMS } from '../../src/http/problems.ts'
+import { PROBLEMS } from '../../src/http/problems.ts'
 import { FakeNode } from './fake-node.ts'
 
 interface Operation {
@@ -46,9 +46,10 @@ test('every code of the table is documented under its status, and no other', asy
       }
     }
   }
-  expect([...documented.keys()].sort()).toEqual([...PROBLEM_CODES].sort())
-  for (const code of PROBLEM_CODES) expect([...(documented.get(code) ?? [])], code).toEqual([PROBLEMS[code].status])
-  expect(components.schemas.Problem.properties.code.enum).toEqual(PROBLEM_CODES)
+  expect([...documented.keys()].sort()).toEqual(Object.keys(PROBLEMS).sort())
+  for (const [code, { status }] of Object.entries(PROBLEMS))
+    expect([...(documented.get(code) ?? [])], code).toEqual([status])
+  expect(components.schemas.Problem.properties.code.enum).toEqual(Object.keys(PROBLEMS))
 })
 
 test('every route and request header is documented', async () => {

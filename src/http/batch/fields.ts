@@ -67,19 +67,16 @@ function optionalText(name: string, value: unknown): string | undefined {
 }
 
 function option<T>(
-  { parameter, wanted, parse }: Pick<Option<T>, 'wanted' | 'parse'> & { readonly parameter: string },
+  name: string,
+  { wanted, parse }: Pick<Option<T>, 'wanted' | 'parse'>,
   value: unknown,
 ): T | undefined {
   if (value === undefined || value === null) return undefined
   const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
   const parsed = isScalar ? parse(String(value)) : undefined
-  if (parsed === undefined) throw badField(parameter, wanted, value)
+  if (parsed === undefined) throw badField(name, wanted, value)
   return parsed
 }
-
-const LEASE_FIELD = { ...LEASE, parameter: 'lease' }
-const EXPECT_CONFLICT_FIELD = { ...EXPECT_CONFLICT, parameter: 'expectConflict' }
-const EXPLAIN = { ...SLOPPY, parameter: 'explain' }
 
 /** An operation adds its own fields to this object instead of copying it. */
 export type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
@@ -91,24 +88,24 @@ export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedReq
     key: text('key', fields['key']),
     caller: request.caller,
     arrivedBeforeDrain: request.arrivedBeforeDrain,
-    timeoutMs: option(TIMEOUT, fields['timeout']) ?? request.timeoutMs,
+    timeoutMs: option('timeout', TIMEOUT, fields['timeout']) ?? request.timeoutMs,
     deadlineMs: request.deadlineMs,
     trace: request.trace,
-    r: option(R, fields['r']) ?? request.r,
-    w: option(W, fields['w']) ?? request.w,
-    sloppy: option(SLOPPY, fields['sloppy']) ?? request.sloppy,
-    explain: option(EXPLAIN, fields['explain']) ?? request.explain,
-    expectConflict: option(EXPECT_CONFLICT_FIELD, fields['expectConflict']) ?? request.expectConflict,
+    r: option('r', R, fields['r']) ?? request.r,
+    w: option('w', W, fields['w']) ?? request.w,
+    sloppy: option('sloppy', SLOPPY, fields['sloppy']) ?? request.sloppy,
+    explain: option('explain', SLOPPY, fields['explain']) ?? request.explain,
+    expectConflict: option('expectConflict', EXPECT_CONFLICT, fields['expectConflict']) ?? request.expectConflict,
     context: optionalText('context', fields['context']) ?? request.context,
   }
 }
 
 export function readLease(fields: Fields, defaults: Defaults): number | undefined {
-  return option(LEASE_FIELD, fields['lease']) ?? defaults.leaseMs
+  return option('lease', LEASE, fields['lease']) ?? defaults.leaseMs
 }
 
 export function readResolve(fields: Fields, defaults: Defaults): 'newest' | undefined {
-  return option(RESOLVE, fields['resolve']) ?? defaults.resolve
+  return option('resolve', RESOLVE, fields['resolve']) ?? defaults.resolve
 }
 
 /** `ifMatch` and `ifNoneMatch` as headers. An operation that has either does not inherit the other. */
@@ -146,7 +143,7 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   const request = readKeyRequest(fields, defaults)
   request.precondition = readPrecondition(conditions)
   request.idempotencyKey = optionalText('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
-  request.retryAgeMs = option(RETRY_AGE, fields['retryAge']) ?? defaults.retryAgeMs
+  request.retryAgeMs = option('retryAge', RETRY_AGE, fields['retryAge']) ?? defaults.retryAgeMs
   request.leaseToken = optionalText('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
   return request
 }
@@ -179,7 +176,7 @@ export function readPut(fields: Fields, defaults: Defaults, conditions: Incoming
 /** Null: no expiry, whatever the bucket's default. */
 export function readTtl(fields: Fields, defaults: Defaults): number | null | undefined {
   const { ttl } = fields
-  return ttl === undefined ? defaults.ttlMs : (option(TTL, ttl) ?? null)
+  return ttl === undefined ? defaults.ttlMs : (option('ttl', TTL, ttl) ?? null)
 }
 
 const DATE_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/i

@@ -3,9 +3,10 @@
 
 import { Packr, Unpackr } from 'msgpackr'
 import { acceptWeight } from '../accept.ts'
+import { decodeJson, JSON_TYPE, UNDECLARED_TYPE } from '../json-body.ts'
 import { Refusal } from '../problems.ts'
 import { textOrBase64 } from '../version-reply.ts'
-import { printable, quoted } from '../wording.ts'
+import { quoted } from '../wording.ts'
 import { prescanJson, prescanMessagePack } from './prescan.ts'
 
 export interface Format {
@@ -19,32 +20,15 @@ export interface Format {
   readonly encodeResponse: (results: readonly Buffer[]) => Buffer
 }
 
-const JSON_HEAD = Buffer.from('{"results":[')
-const JSON_COMMA = Buffer.from(',')
-const JSON_TAIL = Buffer.from(']}\n')
-
 const JSON_FORMAT: Format = {
   mediaType: 'application/json',
   decode: (body): unknown => {
     prescanJson(body)
-    try {
-      return JSON.parse(body.toString().replace(/^\uFEFF/, ''))
-    } catch (error) {
-      const cause = error instanceof Error ? `: ${printable(error.message)}` : ''
-      throw new Refusal('bad-body', `the body is not valid JSON${cause}`)
-    }
+    return decodeJson(body.toString())
   },
   valueField: textOrBase64,
   encodeResult: (result) => Buffer.from(JSON.stringify(result)),
-  encodeResponse: (results) => {
-    const parts: Buffer[] = [JSON_HEAD]
-    for (const result of results) {
-      if (parts.length > 1) parts.push(JSON_COMMA)
-      parts.push(result)
-    }
-    parts.push(JSON_TAIL)
-    return Buffer.concat(parts)
-  },
+  encodeResponse: (results) => endingInList('{"results":[', results),
 }
 
 const packr = new Packr({ useRecords: false, variableMapSize: true })
@@ -71,10 +55,7 @@ const MESSAGE_PACK_FORMAT: Format = {
     Buffer.concat([PACKED_HEAD, Buffer.from([results.length >> 8, results.length & 0xff]), ...results]),
 }
 
-const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
 const MESSAGE_PACK_TYPE = /^application\/(?:x-|vnd\.)?msgpack\s*(?:;|$)/i
-/** What `curl -d` sends, or no type. */
-const UNDECLARED_TYPE = /^(?:application\/x-www-form-urlencoded\s*(?:;|$)|$)/i
 
 export function requestFormat(contentType = ''): Format {
   if (MESSAGE_PACK_TYPE.test(contentType)) return MESSAGE_PACK_FORMAT
@@ -89,4 +70,17 @@ export function responseFormat(accept: string | undefined, ofRequest: Format): F
   const json = acceptWeight(accept, JSON_TYPE) ?? UNNAMED
   const packed = acceptWeight(accept, MESSAGE_PACK_TYPE) ?? UNNAMED
   return json === packed ? ofRequest : json > packed ? JSON_FORMAT : MESSAGE_PACK_FORMAT
+}
+
+const COMMA = Buffer.from(',')
+
+/** A JSON object whose last member is a list of encoded items. `head` ends with the list's opening bracket. */
+export function endingInList(head: string, items: readonly Buffer[]): Buffer {
+  const parts: Buffer[] = [Buffer.from(head)]
+  for (const item of items) {
+    if (parts.length > 1) parts.push(COMMA)
+    parts.push(item)
+  }
+  parts.push(Buffer.from(']}\n'))
+  return Buffer.concat(parts)
 }

@@ -1,6 +1,8 @@
 // The operations that a batch can hold. A new one is an entry in `OPERATIONS`, and its own fields in `FIELD_NAMES`.
 
+import type { IncomingHttpHeaders } from 'node:http'
 import type { KvService } from '../../service/kv-service.ts'
+import type { RequestOf, ResultOf } from '../../service/methods.ts'
 import type { KeyRequest } from '../../service/requests.ts'
 import { readAmount } from '../increment.ts'
 import { isNearMiss } from '../misspellings.ts'
@@ -25,6 +27,7 @@ import {
 } from './fields.ts'
 import { BATCH_OPERATIONS_MAX } from './limits.ts'
 import {
+  type Asked,
   type BatchScope,
   deleteResult,
   getResult,
@@ -33,9 +36,9 @@ import {
   problemResult,
   putResult,
   type Result,
-  updateResult,
   RESULT_TOO_LARGE,
   touchResult,
+  updateResult,
 } from './results.ts'
 import type { SharedRead } from './shared-reads.ts'
 
@@ -83,77 +86,40 @@ export const OPERATIONS: readonly OperationKind[] = [
       }
     },
   },
-  {
-    name: 'put',
-    isWrite: true,
-    parse: (fields, defaults) => {
-      const conditions = readConditions(fields, defaults)
-      const request = readPut(fields, defaults, conditions)
-      return {
-        request,
-        run: async (service, scope) => putResult(scope, { request, conditions }, await service.call('put', request)),
-      }
-    },
-  },
-  {
-    name: 'delete',
-    isWrite: true,
-    parse: (fields, defaults) => {
-      const conditions = readConditions(fields, defaults)
-      const request = readWrite(fields, defaults, conditions)
-      return {
-        request,
-        run: async (service, scope) =>
-          deleteResult(scope, { request, conditions }, await service.call('delete', request)),
-      }
-    },
-  },
-  {
-    name: 'touch',
-    isWrite: true,
-    parse: (fields, defaults) => {
-      const conditions = readConditions(fields, defaults)
-      const request = readTouch(fields, defaults, conditions)
-      return {
-        request,
-        run: async (service, scope) =>
-          touchResult(scope, { request, conditions }, await service.call('touch', request)),
-      }
-    },
-  },
-  {
-    name: 'increment',
-    isWrite: true,
-    parse: (fields, defaults) => {
-      const conditions = readConditions(fields, defaults)
-      const request = Object.assign(readExpiringWrite(fields, defaults, conditions), {
-        by: readAmount(fields['by'] ?? undefined),
-      })
-      return {
-        request,
-        run: async (service, scope) =>
-          incrementResult(scope, { request, conditions }, await service.call('increment', request)),
-      }
-    },
-  },
-  {
-    name: 'update',
-    isWrite: true,
-    parse: (fields, defaults) => {
-      const conditions = readConditions(fields, defaults)
-      const hasBody = (fields['text'] ?? fields['base64'] ?? fields['bytes'] ?? null) !== null
-      if (hasBody && (fields['add'] ?? fields['set'] ?? fields['remove'] ?? null) !== null)
-        throw new Refusal('bad-body', 'an update takes either add, set and remove, or its JSON body as text, not both')
-      const changes = hasBody ? readUpdateBody(readValue(fields)) : readChanges(fields)
-      const request = Object.assign(readExpiringWrite(fields, defaults, conditions), changes)
-      return {
-        request,
-        run: async (service, scope) =>
-          updateResult(scope, { request, conditions }, await service.call('update', request)),
-      }
-    },
-  },
+  write('put', readPut, putResult),
+  write('delete', readWrite, deleteResult),
+  write('touch', readTouch, touchResult),
+  write('increment', readIncrement, incrementResult),
+  write('update', readUpdate, updateResult),
 ]
+
+function write<M extends 'put' | 'delete' | 'touch' | 'increment' | 'update'>(
+  name: M,
+  read: (fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders) => RequestOf<M>,
+  format: (scope: BatchScope, asked: Asked, outcome: ResultOf<M>) => Result,
+): OperationKind {
+  const parse = (fields: Fields, defaults: Defaults): Operation => {
+    const conditions = readConditions(fields, defaults)
+    const request = read(fields, defaults, conditions)
+    return {
+      request,
+      run: async (service, scope) => format(scope, { request, conditions }, await service.call(name, request)),
+    }
+  }
+  return { name, isWrite: true, parse }
+}
+
+function readIncrement(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): RequestOf<'increment'> {
+  return Object.assign(readExpiringWrite(fields, defaults, conditions), { by: readAmount(fields['by'] ?? undefined) })
+}
+
+function readUpdate(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): RequestOf<'update'> {
+  const hasBody = (fields['text'] ?? fields['base64'] ?? fields['bytes'] ?? null) !== null
+  if (hasBody && (fields['add'] ?? fields['set'] ?? fields['remove'] ?? null) !== null)
+    throw new Refusal('bad-body', 'an update takes either add, set and remove, or its JSON body as text, not both')
+  const changes = hasBody ? readUpdateBody(readValue(fields)) : readChanges(fields)
+  return Object.assign(readExpiringWrite(fields, defaults, conditions), changes)
+}
 
 /** `kind` is null if the entry names no known operation. */
 export type Entry =
@@ -176,15 +142,11 @@ export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] 
 const BATCH_FIELD_NAMES: ReadonlySet<string> = new Set(['ops'])
 
 function parseEntry(fields: unknown, defaults: Defaults): Entry {
-  if (!isFields(fields))
-    return {
-      kind: null,
-      operation: null,
-      refusal: new Refusal('bad-body', `an operation must be an object (got ${quoted(fields)})`),
-    }
-  const { op } = fields
-  const kind = OPERATIONS.find(({ name }) => name === op) ?? null
+  let kind: OperationKind | null = null
   try {
+    if (!isFields(fields)) throw new Refusal('bad-body', `an operation must be an object (got ${quoted(fields)})`)
+    const { op } = fields
+    kind = OPERATIONS.find(({ name }) => name === op) ?? null
     if (kind === null) throw badField('op', `one of: ${OPERATIONS.map(({ name }) => name).join(', ')}`, op)
     refuseUnknown(fields, FIELD_NAMES)
     return { kind, operation: kind.parse(fields, defaults) }

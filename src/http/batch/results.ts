@@ -22,7 +22,7 @@ import { jsonInteger } from '../../core/data-types/counter.ts'
 import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
 import { type Problem, PROBLEMS } from '../problems.ts'
-import { explained, formatExplain, formatReceipt } from '../receipt.ts'
+import { explainOf, formatReceipt, type Receipted } from '../receipt.ts'
 import { describeSiblings, describeVersion, newestOf, onlyLive } from '../version-reply.ts'
 import type { ResponseSpace } from './response-space.ts'
 import { UPDATED_VALUE_BYTES_MAX } from './limits.ts'
@@ -61,18 +61,10 @@ export function failureResult(scope: BatchScope, asked: Asked, outcome: Failure 
   return withReceipt(problemResult(problemOfFailure(outcome, asked.conditions)), scope, asked, outcome)
 }
 
-export function withReceipt(
-  result: Result,
-  { node }: BatchScope,
-  { request }: Asked,
-  outcome: Pick<Failure, 'receipt' | 'explain' | 'revision'> & { readonly type: string },
-): Result {
+export function withReceipt(result: Result, { node }: BatchScope, { request }: Asked, outcome: Receipted): Result {
   result['receipt'] = formatReceipt(outcome.receipt)
   if (outcome.revision !== undefined) result['revision'] = outcome.revision
-  if (outcome.explain !== undefined) {
-    const fallbacks = (): readonly string[] => node.place(request.bucket, request.key).fallbacks
-    result['explain'] = formatExplain(explained(outcome.explain, outcome, fallbacks))
-  }
+  if (outcome.explain !== undefined) result['explain'] = explainOf(node, request, outcome)
   return result
 }
 
@@ -137,8 +129,7 @@ export function putResult(scope: BatchScope, asked: Asked, outcome: PutResult): 
   if (outcome.type !== 'stored') return failureResult(scope, asked, outcome)
   const { created, context, version, siblings, etag } = outcome
   const result: Result = { status: created ? 201 : 204, version: formatDot(version), siblingCount: siblings }
-  if (context !== null) result['context'] = context
-  if (etag !== null && siblings === 1) result['etag'] = `"${etag}"`
+  addWritten(result, context, siblings === 1 ? etag : null, null)
   return withReceipt(result, scope, asked, outcome)
 }
 
@@ -152,17 +143,15 @@ export function deleteResult(scope: BatchScope, asked: Asked, outcome: DeleteRes
 
 export function touchResult(scope: BatchScope, asked: Asked, outcome: TouchResult): Result {
   if (outcome.type !== 'touched') return getResult(scope, asked, false, outcome)
-  const result: Result = { status: 204, etag: `"${outcome.etag}"` }
-  if (outcome.context !== null) result['context'] = outcome.context
-  if (outcome.expiresAtMs !== null) result['expires'] = new Date(outcome.expiresAtMs).toISOString()
+  const result: Result = { status: 204 }
+  addWritten(result, outcome.context, outcome.etag, outcome.expiresAtMs)
   return withReceipt(result, scope, asked, outcome)
 }
 
 export function incrementResult(scope: BatchScope, asked: Asked, outcome: IncrementResult): Result {
   if (outcome.type !== 'incremented') return failureResult(scope, asked, outcome)
   const result: Result = { status: 200, value: jsonInteger(outcome.value) }
-  if (outcome.etag !== null) result['etag'] = `"${outcome.etag}"`
-  if (outcome.expiresAtMs !== null) result['expires'] = new Date(outcome.expiresAtMs).toISOString()
+  addWritten(result, null, outcome.etag, outcome.expiresAtMs)
   return withReceipt(result, scope, asked, outcome)
 }
 
@@ -172,8 +161,12 @@ export function updateResult(scope: BatchScope, asked: Asked, outcome: UpdateRes
   const { body, created, context, etag, expiresAtMs } = outcome
   const result: Result = { status: 200, created }
   if (body.length <= UPDATED_VALUE_BYTES_MAX) Object.assign(result, JSON.parse(Buffer.from(body).toString()))
+  addWritten(result, context, etag, expiresAtMs)
+  return withReceipt(result, scope, asked, outcome)
+}
+
+function addWritten(result: Result, context: string | null, etag: string | null, expiresAtMs: number | null): void {
   if (context !== null) result['context'] = context
   if (etag !== null) result['etag'] = `"${etag}"`
   if (expiresAtMs !== null) result['expires'] = new Date(expiresAtMs).toISOString()
-  return withReceipt(result, scope, asked, outcome)
 }

@@ -1,12 +1,15 @@
-// The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics), and
-// the one that starts a repair round.
+// The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics, hot
+// keys), and the one that starts a repair round.
 
 import type { FastifyInstance } from 'fastify'
+import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
-import type { Shape } from '../../schemas/parts.ts'
+import { optional, type Shape } from '../../schemas/parts.ts'
 import {
   ClusterJson,
   HintsJson,
+  HotKeysJson,
+  OverviewJson,
   PlacementJson,
   type ProcessMetrics,
   RepairDoneJson,
@@ -15,14 +18,34 @@ import {
   StatsJson,
   TransfersJson,
 } from '../../schemas/status.ts'
+import type { AccessControl } from '../../service/access-control.ts'
 import { checkNames } from '../../service/checks.ts'
+import { TRAFFIC_BOUNDS } from '../../telemetry/traffic.ts'
 import { jsonDoc } from '../docs.ts'
 import { throwIfRejected } from '../failures.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import type { KeyParams } from '../key-target.ts'
 import { KeyPath, RingQuery } from '../schemas.ts'
 
-export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: () => ProcessMetrics): void {
+const HOT_KEYS_DEFAULT = 20
+const HOT_KEYS_MAX = 500
+
+const HotKeysQuery = Type.Object({
+  limit: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: HOT_KEYS_MAX,
+      description: `The most keys to list; ${HOT_KEYS_DEFAULT} by default.`,
+    }),
+  ),
+})
+
+export function clusterRoutes(
+  app: FastifyInstance,
+  node: NodeApi,
+  access: AccessControl,
+  ofProcess: () => ProcessMetrics,
+): void {
   const route = jsonRoutes(app, 'cluster')
   route('GET', '/v1/cluster', {
     permission: 'authenticated',
@@ -89,5 +112,35 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     summary: 'Shows statistics by area',
     answer: jsonDoc('The data of /metrics, as JSON.', StatsJson),
     handler: () => ({ ...node.stats(), process: ofProcess() }),
+  })
+
+  route('GET', '/v1/overview', {
+    permission: 'monitor',
+    operationId: 'getOverview',
+    summary: 'Shows the members with their capacity, hints, repair and traffic',
+    description:
+      'Asks every reachable member, and waits at most 750 ms. Another member that is bootstrapping has the status `alive` here, and `progress.open` above 0.',
+    answer: jsonDoc('One report for each member.', OverviewJson),
+    handler: async () => ({
+      node: node.name,
+      dev: node.devLinks !== null,
+      latencyBounds: TRAFFIC_BOUNDS,
+      ...(await node.overview()),
+    }),
+  })
+
+  // A key's name may itself be a secret, as a session id is, so a token sees only the keys of buckets that it may read.
+  // The `monitor` scope alone sees none.
+  route<{ Querystring: { readonly limit?: number } }>('GET', '/v1/hot-keys', {
+    permission: 'authenticated',
+    operationId: 'getHotKeys',
+    summary: 'Shows the most requested keys of the cluster',
+    querystring: HotKeysQuery,
+    answer: jsonDoc('Request rates over the last three to four seconds, summed over the members.', HotKeysJson),
+    handler: async ({ principal, query }) => {
+      const { keys, unreported } = await node.hotKeys()
+      const readable = keys.filter(({ bucket }) => access.allows(principal, 'read', bucket))
+      return { keys: readable.slice(0, query.limit ?? HOT_KEYS_DEFAULT), unreported }
+    },
   })
 }

@@ -38,6 +38,8 @@ const SHARED: readonly HeaderName[] = [
   'tracestate',
 ]
 
+const EXPIRING: readonly HeaderName[] = ['quorate-ttl', 'idempotency-key', 'quorate-retry-age']
+
 function headers(...names: readonly HeaderName[]): TProperties {
   return headersNamed(...SHARED, ...names)
 }
@@ -56,7 +58,7 @@ function responses(
   ...problems: readonly ProblemCode[]
 ): Record<number, ResponseDoc> {
   const docs = problemDocs(...KEY_PROBLEMS, ...problems)
-  const common = headerDocs('Quorate-Receipt', 'Quorate-Explain')
+  const common = headerDocs(...RECEIPT)
   for (const [status, doc] of Object.entries(docs))
     docs[Number(status)] = { ...doc, headers: { ...common, ...doc.headers, ...MORE[Number(status)] } }
   return { ...docs, ...own }
@@ -75,30 +77,33 @@ const bytes = {
   'application/octet-stream': { schema: { type: 'string', format: 'binary' } },
   '*/*': { schema: { description: 'Any bytes, of any media type.' } },
 } as const
-const SANDBOX: readonly AnswerHeader[] = ['X-Content-Type-Options', 'Content-Security-Policy']
+const RECEIPT: readonly AnswerHeader[] = ['Quorate-Receipt', 'Quorate-Explain']
+const WRITTEN: readonly AnswerHeader[] = ['Quorate-Context', 'Quorate-Version', 'Quorate-Siblings', 'ETag']
+const LEASED: readonly AnswerHeader[] = ['Quorate-Lease-Token', 'Quorate-Stale']
+/** The headers about all live versions of a key. */
+const STATE: readonly AnswerHeader[] = [
+  'ETag',
+  'Last-Modified',
+  'Quorate-Context',
+  'Quorate-Siblings',
+  'X-Content-Type-Options',
+  'Content-Security-Policy',
+]
+/** The headers about one version. */
+const VERSION: readonly AnswerHeader[] = [
+  'Content-Encoding',
+  'Quorate-Version',
+  'Quorate-Revision',
+  'Quorate-Expires',
+  'Quorate-Meta-*',
+]
 const empty = (description: string, ...names: readonly AnswerHeader[]): ResponseDoc => ({
   description,
-  headers: headerDocs('Quorate-Receipt', 'Quorate-Explain', 'Quorate-Revision', ...names),
+  headers: headerDocs(...RECEIPT, 'Quorate-Revision', ...names),
   type: 'null',
 })
 
-const VALUE_HEADERS = headerDocs(
-  'ETag',
-  'Accept-Ranges',
-  'Content-Encoding',
-  'Last-Modified',
-  'Quorate-Context',
-  'Quorate-Version',
-  'Quorate-Revision',
-  'Quorate-Siblings',
-  'Quorate-Expires',
-  'Quorate-Meta-*',
-  'Quorate-Lease-Token',
-  'Quorate-Stale',
-  'Quorate-Receipt',
-  'Quorate-Explain',
-  ...SANDBOX,
-)
+const VALUE_HEADERS = headerDocs(...RECEIPT, ...STATE, ...VERSION, ...LEASED, 'Accept-Ranges')
 
 const MULTIPART = {
   'multipart/mixed': {
@@ -124,25 +129,12 @@ const GET_RESPONSES = responses(
       description:
         'The key has siblings (concurrent versions). All nodes list them in the same order. In JSON, values beyond a total of 1 MiB are omitted; fetch those from their `href`.',
       content: { 'application/json': { schema: SiblingsJson }, ...MULTIPART },
-      headers: headerDocs(
-        'ETag',
-        'Last-Modified',
-        'Quorate-Context',
-        'Quorate-Siblings',
-        'Quorate-Receipt',
-        'Quorate-Explain',
-        ...SANDBOX,
-      ),
+      headers: headerDocs(...RECEIPT, ...STATE),
     },
     304: empty(
       'The client’s copy is current. Quorate-Context is included only if an entity tag matched. A date or `*` does not identify the client’s version, so a write with the context could overwrite a version that the client has not seen.',
-      'ETag',
-      'Last-Modified',
-      'Quorate-Context',
-      'Quorate-Siblings',
-      'Quorate-Lease-Token',
-      'Quorate-Stale',
-      ...SANDBOX,
+      ...STATE,
+      ...LEASED,
     ),
   },
   'lease-unsupported',
@@ -151,11 +143,13 @@ const GET_RESPONSES = responses(
   'range-not-satisfiable',
 )
 
+const KEY = { tags: ['keys'], params: KeyPath }
+const WRITE = { ...KEY, querystring: PutQuery }
+
 const GET = {
-  tags: ['keys'],
+  ...KEY,
   description:
     'Conditional headers and Range apply only if the response would be a 200; they are ignored for a 300 (RFC 9110, section 13.2.1). HEAD ignores Range.',
-  params: KeyPath,
   querystring: GetQuery,
   headers: Type.Object(
     headers('quorate-resolve', 'quorate-lease', 'if-modified-since', 'if-unmodified-since', 'range', 'if-range'),
@@ -167,22 +161,14 @@ export const GET_SCHEMA: FastifySchema = { ...GET, summary: 'Reads a key', opera
 export const HEAD_SCHEMA: FastifySchema = { ...GET, summary: 'Reads a key without its body', operationId: 'headKey' }
 
 export const PUT_SCHEMA: FastifySchema = {
-  tags: ['keys'],
+  ...WRITE,
   summary: 'Writes a key',
   operationId: 'putKey',
   description:
     'Stores the body, of any content type, as a new version. With a context, the write supersedes exactly the versions that the context covers; without one, it is concurrent with all stored versions. Quorate-Meta-* headers are stored with the value; more than 8 KiB of names and values is a 431. Preconditions are best effort between concurrent writers, except in atomic buckets, where they are exact and contexts have no effect. If-Unmodified-Since is refused.',
-  params: KeyPath,
-  querystring: PutQuery,
+
   headers: Type.Object({
-    ...headers(
-      'quorate-ttl',
-      'idempotency-key',
-      'quorate-retry-age',
-      'content-encoding',
-      'prefer',
-      'quorate-lease-token',
-    ),
+    ...headers(...EXPIRING, 'content-encoding', 'prefer', 'quorate-lease-token'),
     ...META,
   }),
   // The body is declared by content type so that fastify does not validate it: a value may be any bytes.
@@ -194,31 +180,11 @@ export const PUT_SCHEMA: FastifySchema = {
     {
       200: {
         description: 'With `Prefer: return=representation`: the stored value, or the siblings as JSON.',
-        headers: headerDocs(
-          'Quorate-Receipt',
-          'Quorate-Context',
-          'Quorate-Version',
-          'Quorate-Revision',
-          'Quorate-Siblings',
-          'Quorate-Expires',
-          'Quorate-Explain',
-          'Quorate-Meta-*',
-          'ETag',
-          'Last-Modified',
-          'Content-Encoding',
-          'Preference-Applied',
-          ...SANDBOX,
-        ),
+        headers: headerDocs(...RECEIPT, ...STATE, ...VERSION, 'Preference-Applied'),
         content: { ...bytes, 'application/json': { schema: SiblingsJson }, ...MULTIPART },
       },
-      201: empty(
-        'Created: no replica in the write quorum held a live value before.',
-        'Quorate-Context',
-        'Quorate-Version',
-        'Quorate-Siblings',
-        'ETag',
-      ),
-      204: empty('Written.', 'Quorate-Context', 'Quorate-Version', 'Quorate-Siblings', 'ETag'),
+      201: empty('Created: no replica in the write quorum held a live value before.', ...WRITTEN),
+      204: empty('Written.', ...WRITTEN),
     },
     'bad-lease-token',
     'lease-lost',
@@ -235,13 +201,12 @@ export const PUT_SCHEMA: FastifySchema = {
 }
 
 export const DELETE_SCHEMA: FastifySchema = {
-  tags: ['keys'],
+  ...KEY,
+  querystring: DeleteQuery,
   summary: 'Deletes a key',
   operationId: 'deleteKey',
   description:
     'Supersedes the versions that Quorate-Context covers. Without a context, it supersedes what a read of R primary replicas finds (`latest`). The request is idempotent: if nothing is found, nothing is written. `?sibling=` is refused, as on PUT, because the context selects the versions.',
-  params: KeyPath,
-  querystring: DeleteQuery,
   headers: Type.Object(headers('idempotency-key', 'quorate-retry-age', 'quorate-lease-token')),
   response: responses(
     {
@@ -261,14 +226,13 @@ export const DELETE_SCHEMA: FastifySchema = {
 }
 
 export const TOUCH_SCHEMA: FastifySchema = {
-  tags: ['keys'],
+  ...WRITE,
   summary: 'Changes the expiry of a key',
   operationId: 'touchKey',
   description:
     'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets. A key without a live value is 404, except with If-Match in an `atomic` bucket, where it is 412.',
-  params: KeyPath,
-  querystring: PutQuery,
-  headers: Type.Object(headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age')),
+
+  headers: Type.Object(headers(...EXPIRING)),
   response: responses(
     { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Expires', 'ETag') },
     'not-found',
@@ -282,33 +246,28 @@ export const TOUCH_SCHEMA: FastifySchema = {
   ),
 }
 
+const jsonBody = (schema: TSchema): object => ({ content: { 'application/json': { schema } } })
+
 const int64 = (description: string): TSchema =>
   Type.Union([integer(), Type.String({ pattern: '^-?[0-9]{1,19}$' })], {
     description: `${description} A signed 64-bit integer, as a string beyond 2^53.`,
   })
 
 export const INCREMENT_SCHEMA: FastifySchema = {
-  tags: ['keys'],
+  ...WRITE,
   summary: 'Adds to the integer of a key',
   operationId: 'incrementKey',
   description:
     'Adds `by` to the value in an `atomic` or `counter` bucket, and returns the sum. A key without a value counts as 0. Quorate-TTL, or else the bucket’s default, applies only if the increment creates the key. With an Idempotency-Key, a retry through any node counts once. An `atomic` bucket stores decimal text and answers a retry with the first sum; a `counter` bucket returns the sum as far as the replicas that it read know it.',
-  params: KeyPath,
-  querystring: PutQuery,
-  headers: Type.Object(headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age')),
-  body: {
-    content: {
-      'application/json': {
-        schema: only({ by: optional(int64('Default: 1.')) }),
-      },
-    },
-  },
+
+  headers: Type.Object(headers(...EXPIRING)),
+  body: jsonBody(only({ by: optional(int64('Default: 1.')) })),
   response: responses(
     {
       200: jsonDoc(
         'The sum.',
         Type.Object({ value: int64('The value after the increment.') }),
-        headerDocs('Quorate-Receipt', 'Quorate-Explain', 'Quorate-Revision', 'Quorate-Expires', 'ETag'),
+        headerDocs(...RECEIPT, 'Quorate-Revision', 'Quorate-Expires', 'ETag'),
       ),
     },
     'bad-body',
@@ -322,11 +281,11 @@ export const INCREMENT_SCHEMA: FastifySchema = {
   ),
 }
 
-const LEASE = { tags: ['keys'], params: KeyPath, querystring: DeleteQuery }
 const LEASE_HEADERS = headersNamed('quorate-lease-token', 'quorate-timeout', 'quorate-expect-conflict')
 
 export const RENEW_SCHEMA: FastifySchema = {
-  ...LEASE,
+  ...KEY,
+  querystring: DeleteQuery,
   summary: 'Renews a lease',
   operationId: 'renewLease',
   description:
@@ -336,7 +295,8 @@ export const RENEW_SCHEMA: FastifySchema = {
 }
 
 export const RELEASE_SCHEMA: FastifySchema = {
-  ...LEASE,
+  ...KEY,
+  querystring: DeleteQuery,
   summary: 'Releases a lease',
   operationId: 'releaseLease',
   description: 'Gives up the lease of Quorate-Lease-Token without changing the key, so that a waiting read takes over.',
@@ -350,31 +310,26 @@ export const RELEASE_SCHEMA: FastifySchema = {
 }
 
 export const UPDATE_SCHEMA: FastifySchema = {
-  tags: ['keys'],
+  ...WRITE,
   summary: 'Changes a set or a map',
   operationId: 'updateKey',
   description:
     'Removes elements or fields, and then adds or sets others. A remove takes only what this request’s read, or else Quorate-Context, has seen, so a concurrent add survives. Quorate-TTL replaces the key’s expiry; the bucket’s default applies only if the update creates the key. A set or map has at most 10,000 entries and 256 KiB, and an element or field name at most 1024 bytes.',
-  params: KeyPath,
-  querystring: PutQuery,
+
   headers: Type.Object(headers('quorate-ttl', 'idempotency-key')),
-  body: {
-    content: {
-      'application/json': {
-        schema: only({
-          add: optional(texts('In a `set` bucket: the elements to add.')),
-          set: optional(Type.Record(text(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' })),
-          remove: optional(texts('The elements or fields to remove.')),
-        }),
-      },
-    },
-  },
+  body: jsonBody(
+    only({
+      add: optional(texts('In a `set` bucket: the elements to add.')),
+      set: optional(Type.Record(text(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' })),
+      remove: optional(texts('The elements or fields to remove.')),
+    }),
+  ),
   response: responses(
     {
       200: jsonDoc(
         'The value after the update.',
         Type.Object({ value: Type.Unknown({ description: 'A sorted array of strings, or an object.' }) }),
-        headerDocs('Quorate-Receipt', 'Quorate-Explain', 'Quorate-Context', 'Quorate-Expires', 'ETag'),
+        headerDocs(...RECEIPT, 'Quorate-Context', 'Quorate-Expires', 'ETag'),
       ),
     },
     'bad-body',

@@ -1,9 +1,10 @@
-// The routes for orchestrators and tools: liveness, readiness, Prometheus metrics and the OpenAPI document.
+// The routes for orchestrators and tools: the token's scopes, liveness, readiness, metrics and the OpenAPI document.
 
 import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
-import { HealthJson, ReadyJson } from '../../schemas/status.ts'
+import { HealthJson, ReadyJson, WhoamiJson } from '../../schemas/status.ts'
+import type { AccessControl } from '../../service/access-control.ts'
 import type { Metrics } from '../../telemetry/metrics.ts'
 import { jsonDoc } from '../docs.ts'
 import { notReady } from '../failures.ts'
@@ -11,8 +12,21 @@ import { jsonRoutes } from '../json-routes.ts'
 import { sendProblem } from '../problems.ts'
 import { FreeJson } from '../schemas.ts'
 
-export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metrics): void {
+export function processRoutes(app: FastifyInstance, node: NodeApi, access: AccessControl, metrics: Metrics): void {
   const route = jsonRoutes(app, 'process')
+
+  route('GET', '/v1/whoami', {
+    permission: 'authenticated',
+    operationId: 'whoami',
+    summary: 'Shows the name and scopes of the request’s token',
+    answer: jsonDoc('What the request may do on this node.', WhoamiJson),
+    handler: ({ principal }) => ({
+      name: principal.name,
+      scopes: access.scopesOf(principal),
+      authentication: access.isEnabled,
+    }),
+  })
+
   route('GET', '/healthz', {
     permission: 'open',
     operationId: 'health',
