@@ -53,8 +53,8 @@ export function lossJson(loss: Loss): Json {
   }
 }
 
-function loadJson({ memoryBytes, diskBytes, diskWritesPerSecond, cores, networkBytesPerSecond }: NodeLoad): Json {
-  return { memoryBytes, diskBytes, diskWritesPerSecond, cores, networkBytesPerSecond }
+function loadJson(load: NodeLoad): Json {
+  return pick(load, 'memoryBytes', 'diskBytes', 'diskWritesPerSecond', 'cores', 'networkBytesPerSecond')
 }
 
 function costModelJson(costs: CostModel): Json {
@@ -62,12 +62,11 @@ function costModelJson(costs: CostModel): Json {
   const requestCost = ({ once, copy }: RequestCost): Json => ({ once: cost(once), copy: cost(copy) })
   return {
     memory: cost(costs.memory),
-    diskFactor: costs.diskFactor,
-    diskWriteFactor: costs.diskWriteFactor,
+    ...pick(costs, 'diskFactor', 'diskWriteFactor'),
     writeCpu: requestCost(costs.writeCpu),
     readCpu: requestCost(costs.readCpu),
-    frameBytes: { write: costs.frameBytes.write, read: costs.frameBytes.read },
-    clientBytes: { write: costs.clientBytes.write, read: costs.clientBytes.read },
+    frameBytes: pick(costs.frameBytes, 'write', 'read'),
+    clientBytes: pick(costs.clientBytes, 'write', 'read'),
     restart: cost(costs.restart),
     refill: cost(costs.rebuild),
     processBytes: costs.processBytes,

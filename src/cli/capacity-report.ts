@@ -16,7 +16,7 @@ import {
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { type Alternative, sizeOption } from './capacity-alternatives.ts'
 import { print, printRaw, styled, type CommandIo } from './command-io.ts'
-import { type Cell, formatAge, formatSize, printFacts, printTable } from './display.ts'
+import { type Cell, counted, formatAge, formatSize, printFacts, printTable } from './display.ts'
 
 type Fact = readonly [string, Cell]
 
@@ -112,7 +112,7 @@ function hotKeyFacts(query: CapacityQuery, { fleet }: Plan, rates: HotKeyRates):
   const most = `one key takes at most ${whole(keyWritesPerSecondMax(query, copies))} in any cluster`
   return [
     ...facts,
-    ['writes', `${whole(rates.writesPerSecond)} per second, all on the same ${count(copies, 'node')}; ${most}`],
+    ['writes', `${whole(rates.writesPerSecond)} per second, all on the same ${counted(copies, 'node')}; ${most}`],
   ]
 }
 
@@ -180,12 +180,10 @@ function monthsOf({ months }: CapacityQuery): string {
 
 /** Returns a clause such as `, with 2 nodes or 1 zone lost`. */
 export function lossesOf({ safety: { loseNodes, loseZones } }: CapacityQuery): string {
-  const losses = [count(loseNodes, 'node'), count(loseZones, 'zone')].filter((text) => text !== '')
+  const losses = Object.entries({ node: loseNodes, zone: loseZones }).flatMap(([noun, count]) =>
+    count === 0 ? [] : counted(count, noun),
+  )
   return losses.length === 0 ? '' : `, with ${losses.join(' or ')} lost`
-}
-
-function count(number: number, what: string): string {
-  return number === 0 ? '' : `${number} ${what}${number === 1 ? '' : 's'}`
 }
 
 function amountOf(resource: Resource, amount: number): string {
@@ -206,7 +204,7 @@ function age(seconds: number): string {
 }
 
 function others(number: number): string {
-  return number === 0 ? 'no other node' : count(number, 'other node')
+  return number === 0 ? 'no other node' : counted(number, 'other node')
 }
 
 export function percent(part: number): string {

@@ -24,7 +24,12 @@ export interface ChildNodePlan {
 
 export type Exit = { readonly code: number | null; readonly signal: NodeJS.Signals | null }
 
+export const HOST = '127.0.0.1'
 const LOG_TAIL_LINES = 8
+
+export function loopbackFlags(port: number, peerPort: number): string[] {
+  return ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(peerPort)]
+}
 
 export class ChildNode {
   readonly plan: ChildNodePlan
@@ -98,10 +103,11 @@ export class ChildNode {
     return this.exited
   }
 
-  /** The last lines of its log. */
+  /** The last lines of its log, indented. */
   logTail(): string {
     try {
-      return readFileSync(this.plan.logFile, 'utf8').trimEnd().split('\n').slice(-LOG_TAIL_LINES).join('\n')
+      const lines = readFileSync(this.plan.logFile, 'utf8').trimEnd().split('\n')
+      return lines.slice(-LOG_TAIL_LINES).join('\n').replaceAll(/^/gm, '  ')
     } catch {
       return ''
     }

@@ -75,9 +75,3 @@ export function printLabelled(io: CommandIo, label: string, value: string): void
 export function styled(stream: Writable, style: Style, text: string): string {
   return styleText(style, escapeText(text), { stream })
 }
-
-export async function readAll(stream: Readable): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  for await (const chunk of stream as AsyncIterable<Buffer | string>) chunks.push(Buffer.from(chunk))
-  return Buffer.concat(chunks)
-}

@@ -2,6 +2,7 @@
 // line.
 
 import type { Writable } from 'node:stream'
+import { SHOWN_SIZE_UNITS } from '../config/units.ts'
 import { printRaw, styled, type CommandIo, type Style } from './command-io.ts'
 import { escapeText } from './terminal-text.ts'
 
@@ -34,15 +35,8 @@ export async function printFacts(io: CommandIo, facts: readonly (readonly [strin
 
 function alignedLines(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)))
-  return rows
-    .map(
-      (row) =>
-        `${row
-          .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-          .join('  ')
-          .trimEnd()}\n`,
-    )
-    .join('')
+  const pad = (cell: string, column: number): string => cell.padEnd(widths[column] ?? 0)
+  return rows.map((row) => `${row.map(pad).join('  ').trimEnd()}\n`).join('')
 }
 
 function cellText(stream: Writable, value: Cell): string {
@@ -52,11 +46,7 @@ function cellText(stream: Writable, value: Cell): string {
 }
 
 export function formatSize(bytes: number): string {
-  for (const [unit, size] of [
-    ['GiB', 2 ** 30],
-    ['MiB', 2 ** 20],
-    ['KiB', 2 ** 10],
-  ] as const) {
+  for (const [unit, size] of Object.entries(SHOWN_SIZE_UNITS)) {
     if (bytes >= size) return `${(bytes / size).toFixed(1)} ${unit}`
   }
   return `${bytes} B`
@@ -67,4 +57,8 @@ export function formatAge(ms: number | null): string {
   if (ms < 1000) return `${Math.round(ms)} ms`
   if (ms < 120_000) return `${(ms / 1000).toFixed(1)} s`
   return ms < 7_200_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 3_600_000).toFixed(1)} h`
+}
+
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

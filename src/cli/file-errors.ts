@@ -1,8 +1,7 @@
 // Explains why a file that the user named cannot be read or written.
 
 import { readFileSync } from 'node:fs'
-import { getSystemErrorMessage } from 'node:util'
-import { messageOf } from '../errors.ts'
+import { reasonOf } from '../io/system-error.ts'
 import { CommandError, UsageError } from './exit-status.ts'
 import { escapeText, quote } from './terminal-text.ts'
 
@@ -15,14 +14,9 @@ export function readNamedFile(path: string): Buffer {
 }
 
 export function unreadableFile(path: string, error: unknown): CommandError {
-  return new UsageError(`cannot read ${quote(path)}: ${reasonOf(error)}`)
+  return new UsageError(`cannot read ${quote(path)}: ${escapeText(reasonOf(error))}`)
 }
 
 export function unwritableFile(path: string, error: unknown, status: number): CommandError {
-  return new CommandError(`cannot write ${quote(path)}: ${reasonOf(error)}`, status)
-}
-
-function reasonOf(error: unknown): string {
-  const errno = error instanceof Error && 'errno' in error ? error.errno : null
-  return typeof errno === 'number' ? getSystemErrorMessage(errno) : escapeText(messageOf(error))
+  return new CommandError(`cannot write ${quote(path)}: ${escapeText(reasonOf(error))}`, status)
 }

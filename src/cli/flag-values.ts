@@ -8,6 +8,9 @@ import { isHeaderText } from './header-text.ts'
 
 const TIMEOUT_MS_MAX = 60_000
 
+export const R_HELP = 'replicas that a read waits for: a number, one, quorum or all'
+export const W_HELP = 'replicas that a write waits for: a number, one, quorum or all'
+
 /** A replica count. */
 export function level(given: string): Level {
   const text = unquote(given).toLowerCase()

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { kvPath } from '../client/http.ts'
 import { type Answer, expectSuccess } from './answers.ts'
 import type { CommandIo } from './command-io.ts'
-import { level, timeout } from './flag-values.ts'
+import { level, R_HELP, timeout, W_HELP } from './flag-values.ts'
 import { printAnswer } from './key-report.ts'
 import type { AskOptions } from './node-client.ts'
 import { addNodeFlags, type NodeFlags, withNode } from './node-command.ts'
@@ -32,8 +32,8 @@ export function addKeyFlags(command: Command): Command {
   return addNodeFlags(command)
     .argument('<bucket>')
     .argument('<key>')
-    .option('-r, --r <count>', 'replicas that a read waits for: a number, one, quorum or all', level)
-    .option('-w, --w <count>', 'replicas that a write waits for: a number, one, quorum or all', level)
+    .option('-r, --r <count>', R_HELP, level)
+    .option('-w, --w <count>', W_HELP, level)
     .option('--sloppy', 'let fallbacks answer for unreachable replicas')
     .option('--no-sloppy', 'count primary replicas only')
     .option('--timeout <duration>', 'limit for the whole operation, up to 60s; a number is milliseconds', timeout)

@@ -5,7 +5,7 @@ import { print, printJson, printStatus, type CommandIo } from './command-io.ts'
 import { credentialsOf } from './credentials.ts'
 import { printTable } from './display.ts'
 import { CommandError } from './exit-status.ts'
-import { level } from './flag-values.ts'
+import { level, R_HELP, W_HELP } from './flag-values.ts'
 import { keyHeaders, type KeyFlags } from './key-command.ts'
 import type { LoadGenerator, LoadPlan, LoadResult } from './load-generator.ts'
 import { addNodeFlags, nodeFlags, originsOf } from './node-command.ts'
@@ -38,8 +38,8 @@ export function addLoadFlags(command: Command): Command {
     .option('--value-size <size>', 'size of each value, in bytes or as 4KiB', within(whole(size), 0, 16 * 2 ** 20), 100)
     .option('--reads <percent>', 'share of reads (default: 50%)', readFraction)
     .option('--bucket <bucket>', 'the bucket whose settings apply', 'quorate-bench')
-    .option('--r <count>', 'replicas that a read waits for: a number, one, quorum or all', level)
-    .option('--w <count>', 'replicas that a write waits for: a number, one, quorum or all', level)
+    .option('--r <count>', R_HELP, level)
+    .option('--w <count>', W_HELP, level)
     .option('-q, --quiet', 'show no progress')
     .addHelpText('after', HELP)
 }

@@ -4,6 +4,7 @@
 
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 import { warn, type CommandIo } from './command-io.ts'
+import { counted } from './display.ts'
 import { listAt, numberAt, textAt, textsAt, jsonObject, objectsAt, type JsonObject } from './json-object.ts'
 import type { NodeClient } from './node-client.ts'
 import { quote } from './terminal-text.ts'
@@ -44,6 +45,5 @@ export function settingsOf(bucket: JsonObject): JsonObject {
 }
 
 function shortage(members: number, buckets: string): string {
-  const plural = members === 1 ? '' : 's'
-  return `${members} member${plural}, fewer than the n of ${buckets}: each key has only ${members} replica${plural} until more nodes join`
+  return `${counted(members, 'member')}, fewer than the n of ${buckets}: each key has only ${counted(members, 'replica')} until more nodes join`
 }

@@ -1,6 +1,7 @@
 // Explains why an address does not lead to the client port of a node: nothing answers there, or something else does.
 
-import { messageOf } from '../errors.ts'
+import { NOT_TLS, UNTRUSTED } from '../client/tls-failures.ts'
+import { codeOf, messageOf } from '../errors.ts'
 import type { Answer } from './answers.ts'
 import { textAt, jsonObject, parseJson } from './json-object.ts'
 import { escapeText, quote } from './terminal-text.ts'
@@ -8,6 +9,8 @@ import { escapeText, quote } from './terminal-text.ts'
 const EXCERPT_LENGTH_MAX = 100
 const CHECK_URL = 'check --url or QUORATE_URL'
 const GATEWAY_STATUSES = [502, 503, 504]
+/** The address is wrong or its node is down, as opposed to one request having failed. */
+const UNREACHABLE = /^(EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ETIMEDOUT)$|CERT/
 
 /** Describes an error of the HTTP client, with advice. */
 export function noAnswer(origin: string, error: unknown): string {
@@ -17,25 +20,19 @@ export function noAnswer(origin: string, error: unknown): string {
     return `no node serves at ${origin} (connection refused); is one running? "quorate dev" starts a cluster, --url names a node`
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN')
     return `cannot reach ${origin}: the host name ${hostname} does not resolve (${code}); ${CHECK_URL}`
-  if (isNotHttp(error)) return `${origin} is not a Quorate node: it does not answer in HTTP; ${CHECK_URL}`
-  if (protocol === 'https:' && isNotTls(code))
+  if (code.startsWith('HPE_')) return `${origin} is not a Quorate node: it does not answer in HTTP; ${CHECK_URL}`
+  const isNotTls = code === 'EPROTO' || NOT_TLS.test(code)
+  if (protocol === 'https:' && isNotTls)
     return `${origin} does not speak TLS; a node without --tls-cert serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
   const message = escapeText(messageOf(error))
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return `the certificate of ${origin} is not valid for ${hostname} (${message}); give a name that it lists to --url or --tls-name`
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
     return `the certificate of ${origin} is not valid now (${message}); renew it, or check this machine's clock`
-  if (isUntrusted(code))
+  if (UNTRUSTED.test(code))
     return `the certificate of ${origin} is not trusted (${message}); name the certificate of its issuer with --tls-ca or QUORATE_TLS_CA`
-  const advice = isEndpointFailure(error) ? `; ${CHECK_URL}` : ''
+  const advice = isNotTls || UNREACHABLE.test(code) ? `; ${CHECK_URL}` : ''
   return `no answer from ${origin}: ${message}${code === '' ? '' : ` (${code})`}${advice}`
-}
-
-/** Whether the error says that the address is wrong or its node is down, as opposed to one request having failed. */
-export function isEndpointFailure(error: unknown): boolean {
-  const code = codeOf(error)
-  const unreachable = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ETIMEDOUT)$|CERT/
-  return unreachable.test(code) || isUntrusted(code) || isNotTls(code) || isNotHttp(error)
 }
 
 /** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
@@ -59,20 +56,4 @@ export function foreignAnswer({ origin, status, headers, body }: Answer): string
   return GATEWAY_STATUSES.includes(status)
     ? `${origin} ${answered}, which is not a Quorate node's answer; if it is a proxy, check the nodes behind it`
     : `${origin} is not a Quorate node: it ${answered}; ${CHECK_URL}`
-}
-
-function codeOf(error: unknown): string {
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : ''
-}
-
-function isNotHttp(error: unknown): boolean {
-  return codeOf(error).startsWith('HPE_')
-}
-
-function isUntrusted(code: string): boolean {
-  return /SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CERT_(UNTRUSTED|SIGNATURE_FAILURE)$/.test(code)
-}
-
-function isNotTls(code: string): boolean {
-  return /^(EPROTO|ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG))$/.test(code)
 }

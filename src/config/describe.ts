@@ -3,30 +3,18 @@
 import { MASK } from './messages.ts'
 import type { Configuration } from './resolve.ts'
 import { SETTINGS, type Setting } from './settings.ts'
+import type { Provenance } from './sources.ts'
 
-export interface DescribedSetting {
+export interface DescribedSetting extends Provenance {
   readonly name: string
   readonly value: unknown
-  /** `flag`, `env`, `file` or `default`. */
-  readonly source: string
-  /** The flag, variable or file itself. */
-  readonly from: string
-  readonly flag: string
-  readonly env: string
-  readonly description: string
 }
-
-export { MASK }
 
 export function describeConfig({ settings, provenance }: Configuration): DescribedSetting[] {
   return SETTINGS.map((setting) => ({
     name: setting.name,
     value: masked(setting, settings[setting.name]),
-    source: provenance[setting.name].source,
-    from: provenance[setting.name].from,
-    flag: setting.flag,
-    env: setting.env,
-    description: setting.description,
+    ...provenance[setting.name],
   }))
 }
 

@@ -17,10 +17,8 @@ export type AddressRole = 'listen' | 'peer' | 'name'
 const LOG_LEVELS = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const
 const PEER_ENCRYPTIONS = ['preferred', 'required'] as const
 const SECRET_ROLLOUTS = ['off', 'accept', 'send'] as const
-export type LogLevel = (typeof LOG_LEVELS)[number]
 
 const LOG_FORMATS = ['auto', 'json', 'text'] as const
-export type LogFormat = (typeof LOG_FORMATS)[number]
 
 const KIB = 1024
 const MIB = 1024 * KIB

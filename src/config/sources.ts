@@ -1,7 +1,7 @@
 // Collects what the flags, the environment and the config file say about each setting. It reports unknown names and
 // unreadable files; `resolve.ts` validates the values. The caller supplies the function that reads files.
 
-import { messageOf } from '../errors.ts'
+import { codeOf, messageOf } from '../errors.ts'
 import type { MemoryLimit } from './memory-default.ts'
 import { quote, showPath } from './messages.ts'
 import { nearest } from './nearest.ts'
@@ -183,8 +183,7 @@ function advice(meant: string | null): string {
 }
 
 function reason(error: unknown): string {
-  if (error instanceof Error && 'code' in error) return String(error.code)
-  return messageOf(error)
+  return codeOf(error) || messageOf(error)
 }
 
 function found(

@@ -12,6 +12,9 @@ export const SIZE_UNITS: Units = new Map([
   ]),
 ])
 
+/** Largest first. */
+export const SHOWN_SIZE_UNITS: Readonly<Record<string, number>> = { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10 }
+
 /** Milliseconds per unit, by lower-case name. */
 export const DURATION_UNITS: Units = new Map([
   ...spellings(1, 'ms', 'msec', 'millisecond', 'milliseconds'),
@@ -52,11 +55,7 @@ export function unquote(text: string): string {
 
 /** Formats a size exactly: `1.5 MiB`, `64 KiB`, `17 bytes`. */
 export function formatBytes(count: number): string {
-  for (const [unit, size] of [
-    ['GiB', 2 ** 30],
-    ['MiB', 2 ** 20],
-    ['KiB', 2 ** 10],
-  ] as const) {
+  for (const [unit, size] of Object.entries(SHOWN_SIZE_UNITS)) {
     if (count >= size && (count * 2) % size === 0) return `${count / size} ${unit}`
   }
   return `${count} bytes`

@@ -4,8 +4,8 @@
 
 import { constants } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { getSystemErrorMessage } from 'node:util'
 import { messageOf, QuorateError } from '../errors.ts'
+import { reasonOf } from './system-error.ts'
 
 export const WATCHED_FILE_BYTES_MAX: number = 4 * 2 ** 20
 const POLL_MS = 1000
@@ -98,8 +98,6 @@ export async function readSmallFile(path: string): Promise<Buffer> {
     if (stats.size > WATCHED_FILE_BYTES_MAX) throw new Error(`it is larger than ${WATCHED_FILE_BYTES_MAX} bytes`)
     return await file.readFile()
   } catch (error) {
-    const errno = error instanceof Error && 'errno' in error ? error.errno : null
-    const reason = typeof errno === 'number' ? getSystemErrorMessage(errno) : messageOf(error)
-    throw new Error(`${path} cannot be read: ${reason}`, { cause: error })
+    throw new Error(`${path} cannot be read: ${reasonOf(error)}`, { cause: error })
   }
 }

@@ -10,7 +10,7 @@ import { Pauses } from '../coordinator/pauses.ts'
 import { MalformedBytes } from '../core/bytes.ts'
 import { HybridClock } from '../core/causality/hybrid-clock.ts'
 import { rememberPlacement } from '../core/ring/placement.ts'
-import { QuorateError } from '../errors.ts'
+import { codeOf, QuorateError } from '../errors.ts'
 import { sleep } from '../ports/clock.ts'
 import { SteadyTime } from '../repair/steady-time.ts'
 import { LatencyRecorder } from '../telemetry/latency.ts'
@@ -322,7 +322,7 @@ export class NodeLifecycle {
 /** Tells the operator what to do. The operating system's error is the cause of `error`. */
 function diskFailure(error: Error): QuorateError {
   const { cause } = error
-  const isFull = cause instanceof Error && 'code' in cause && cause.code === 'ENOSPC'
+  const isFull = codeOf(cause) === 'ENOSPC'
   const what = isFull
     ? 'the disk is full; this node stops, free space and start it again'
     : 'the disk failed; this node stops'

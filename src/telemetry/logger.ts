@@ -3,8 +3,6 @@
 
 import { type DestinationStream, type LevelWithSilent, type Logger, pino, stdTimeFunctions } from 'pino'
 
-export type { Logger } from './log.ts'
-
 export interface LoggerOptions {
   /** The member's name, logged as `node` on every line. */
   readonly node: string

@@ -6,11 +6,12 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { HOST } from '../cli/child-node.ts'
 import { checkOptions } from '../client/arguments.ts'
 import { createClient, type NodeResponse } from '../client/index.ts'
 import { clock, sleep } from '../client/time.ts'
 import { LocalNode } from './local-node.ts'
-import { HOST, reservePorts } from './port-blocks.ts'
+import { reservePorts } from './port-blocks.ts'
 import { serverExecPath, serverScript } from './server-runtime.ts'
 import type { ClusterOptions, NodeRef, RestartOptions, TestCluster, TestNode } from './types.ts'
 

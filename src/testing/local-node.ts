@@ -2,9 +2,9 @@
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { ChildNode } from '../cli/child-node.ts'
+import { ChildNode, HOST, loopbackFlags } from '../cli/child-node.ts'
 import { clearTimeout, setTimeout } from '../client/time.ts'
-import { HOST, type PortBlock } from './port-blocks.ts'
+import type { PortBlock } from './port-blocks.ts'
 import type { TestNode } from './types.ts'
 
 export interface Launch {
@@ -64,7 +64,7 @@ export class LocalNode implements TestNode {
   /** Resolves once the node serves requests. On failure the process is gone, and the error holds the end of its log. */
   async start({ args, env, execPath, script, timeoutMs }: Launch): Promise<void> {
     const { name, port, peerPort } = this
-    const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(peerPort)]
+    const addresses = loopbackFlags(port, peerPort)
     const plan = { name, port, peerPort, args: ['--name', name, ...addresses, ...args], logFile: this.#logFile }
     const child = new ChildNode({ ...plan, execPath, script }, env, null)
     this.#process = child
@@ -77,8 +77,8 @@ export class LocalNode implements TestNode {
       this.#isReady = true
     } catch (error) {
       await child.kill()
-      const output = child.logTail().replaceAll(/^/gm, '  ')
-      throw new Error(`${(error as Error).message}; its output ends with:\n${output}`, { cause: error })
+
+      throw new Error(`${(error as Error).message}; its output ends with:\n${child.logTail()}`, { cause: error })
     } finally {
       clearTimeout(timer)
     }

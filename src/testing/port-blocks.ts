@@ -6,9 +6,9 @@
 // below the ephemeral ports of Linux and macOS, so an outgoing connection never takes one of these ports.
 
 import { randomInt } from 'node:crypto'
+import { HOST } from '../cli/child-node.ts'
 import { listenIfFree, portsInUse } from '../cli/free-ports.ts'
 
-export const HOST = '127.0.0.1'
 const LOWEST = 27_200
 const BLOCK_PORTS = 4
 const BLOCKS = 1200

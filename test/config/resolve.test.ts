@@ -2,7 +2,8 @@
 
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
-import { describeConfig, MASK } from '../../src/config/describe.ts'
+import { describeConfig } from '../../src/config/describe.ts'
+import { MASK } from '../../src/config/messages.ts'
 import { resolveConfig, type Configuration } from '../../src/config/resolve.ts'
 import { SETTINGS } from '../../src/config/settings.ts'
 import type { ConfigInput } from '../../src/config/sources.ts'

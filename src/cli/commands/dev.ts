@@ -4,13 +4,14 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { extname, join, relative, resolve } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { InvalidArgumentError, type Command } from 'commander'
 import { formatAddress, parseAddress } from '../../config/address.ts'
 import { defaultMemoryBudget } from '../../config/memory-default.ts'
 import { MASK } from '../../config/messages.ts'
 import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { messageOf } from '../../errors.ts'
-import { ChildNode, type ChildNodePlan, type Exit } from '../child-node.ts'
+import { ChildNode, type ChildNodePlan, type Exit, HOST, loopbackFlags } from '../child-node.ts'
 import { print, printStatus, styled, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, UsageError } from '../exit-status.ts'
 import { portsInUse } from '../free-ports.ts'
@@ -31,7 +32,6 @@ interface DevFlags {
   readonly tlsKey?: string
 }
 
-const HOST = '127.0.0.1'
 const PORT_STEP = 10
 const PORT_MAX = 65_535
 /** How the user invokes the CLI, which differs between a clone and an installed package. */
@@ -110,9 +110,7 @@ function warnOfLittleMemory(nodes: number, io: CommandIo): void {
  * wildcard.
  */
 function peerHostOf(startOptions: readonly string[]): string {
-  const words = startOptions.flatMap((word) => word.split('='))
-  const index = words.lastIndexOf('--peer-host')
-  const host = index < 0 ? undefined : parseAddress(words[index + 1] ?? '')?.host
+  const host = parseAddress(settingOf(startOptions, '--peer-host', undefined) ?? '')?.host
   return host === undefined || host === '0.0.0.0' || host === '::' ? HOST : host
 }
 
@@ -127,7 +125,7 @@ function plans(folder: string, flags: DevFlags, startOptions: readonly string[])
     const name = `node-${index}`
     const others = ports.filter((other) => other !== port).map((other) => formatAddress(peerHost, other + 1))
     const storage = flags.memory ? ['--memory'] : ['--data', join(folder, name)]
-    const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(port + 1)]
+    const addresses = loopbackFlags(port, port + 1)
     const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(flags.nodes)] : []
     const args = [
       '--name',
@@ -169,7 +167,8 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
   })
   try {
     const allReady = Promise.all(nodes.map((node) => node.ready))
-    const lines = await Promise.race([allReady, asked.promise, after(flags.readyWithin)])
+    const late = delay(flags.readyWithin * 1000, 'late' as const, { ref: false })
+    const lines = await Promise.race([allReady, asked.promise, late])
     if (lines === undefined) return
     if (lines === 'late') {
       throw new CommandError(`the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}`)
@@ -193,12 +192,8 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
   }
 }
 
-function after(delaySeconds: number): Promise<'late'> {
-  return new Promise((done) => setTimeout(() => done('late'), delaySeconds * 1000).unref())
-}
-
 function tails(nodes: readonly ChildNode[]): string {
-  return nodes.map((node) => `${node.plan.logFile}\n${node.logTail().replaceAll(/^/gm, '  ')}`).join('\n')
+  return nodes.map((node) => `${node.plan.logFile}\n${node.logTail()}`).join('\n')
 }
 
 function printExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void {

@@ -1,9 +1,10 @@
 // `quorate put`: writes an argument, a file or standard input under a key.
 
 import { extname } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { InvalidArgumentError, type Command } from 'commander'
 import { jsonBody } from '../answers.ts'
-import { printJson, printValue, readAll, warn, type CommandIo } from '../command-io.ts'
+import { printJson, printValue, warn, type CommandIo } from '../command-io.ts'
 import { UsageError } from '../exit-status.ts'
 import { readNamedFile } from '../file-errors.ts'
 import { context, entityTag, headerText, ttl } from '../flag-values.ts'
@@ -84,7 +85,7 @@ async function valueOf(
       `no value for key ${quote(key)} in bucket ${quote(bucket)}: use "quorate put <bucket> <key> <value>", --file, or standard input`,
     )
   }
-  return { bytes: await readAll(io.stdin), contentType: flags.contentType ?? BINARY }
+  return { bytes: await buffer(io.stdin), contentType: flags.contentType ?? BINARY }
 }
 
 function collectMeta(text: string, before: readonly MetaEntry[] = []): MetaEntry[] {

@@ -2,6 +2,7 @@
 
 import { bucketPath } from '../../client/http.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { expectJson, jsonBody } from '../answers.ts'
 import { CommandError, UsageError } from '../exit-status.ts'
 import { flagAt, jsonObject, type JsonObject, listAt, numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
@@ -59,9 +60,7 @@ export async function lookUpBucket(connection: Connection, name: string, node?: 
  */
 export function readLevelsOf(n: number, r: Level, w: Level): readonly Level[] {
   const majority = Math.floor(n / 2) + 1
-  const count = (level: Level): number =>
-    Math.min(n, level === 'one' ? 1 : level === 'quorum' ? majority : level === 'all' ? n : level)
-  const needed = Math.min(count(r), n - count(w) + 1)
+  const needed = Math.min(effectiveQuorum(r, n), n - effectiveQuorum(w, n) + 1)
   // A named level stays right if N grows during the transfer.
   return needed > majority ? [needed === n ? 'all' : needed] : needed === majority ? ['quorum'] : ['quorum', needed]
 }

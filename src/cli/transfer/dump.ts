@@ -3,6 +3,7 @@
 
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
+import { counted } from '../display.ts'
 import { CommandError, UsageError } from '../exit-status.ts'
 import { startProgress } from '../progress.ts'
 import { escapeText, quote } from '../terminal-text.ts'
@@ -14,7 +15,7 @@ import type { TransferFlags } from './flags.ts'
 import { openOutput, type Output } from './output.ts'
 import { lineOf } from './record.ts'
 import { revisionFloorOf } from './revisions.ts'
-import { counted, Stopwatch } from './summary.ts'
+import { Stopwatch } from './summary.ts'
 
 interface DumpFlags extends TransferFlags {
   readonly r?: Level

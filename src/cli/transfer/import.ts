@@ -6,6 +6,7 @@ import { accessSync, constants, createReadStream, statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { messageOf } from '../../errors.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
+import { counted } from '../display.ts'
 import { CommandError, UsageError } from '../exit-status.ts'
 import { unreadableFile } from '../file-errors.ts'
 import { startProgress } from '../progress.ts'
@@ -19,7 +20,7 @@ import { type InputOptions, readRecords } from './input/read-records.ts'
 import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
 import type { KeyRecord } from './record.ts'
-import { counted, Stopwatch, Tally } from './summary.ts'
+import { Stopwatch, Tally } from './summary.ts'
 
 export interface ImportFlags extends WriteFlags, Omit<InputOptions, 'name' | 'rule'> {
   readonly bucket: string

@@ -5,12 +5,12 @@ import { bucketPath } from '../../client/http.ts'
 import { DEFAULT_BUCKET, FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
 import { expectJson } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
+import { counted } from '../display.ts'
 import { CommandError } from '../exit-status.ts'
 import { escapeText, quote } from '../terminal-text.ts'
 import { listPage } from './bucket-reader.ts'
 import { type Bucket, type BucketEntry, configuredBuckets, lookUpBucket, type Settings } from './buckets.ts'
 import type { Connection } from './connection.ts'
-import { counted } from './summary.ts'
 
 export interface SettingsFlags {
   readonly overwrite?: boolean

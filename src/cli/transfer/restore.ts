@@ -6,6 +6,7 @@ import { type FileHandle, mkdtemp, open, rm, stat, writeFile } from 'node:fs/pro
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type CommandIo, print, printJson, warn } from '../command-io.ts'
+import { counted } from '../display.ts'
 import { CommandError, EXIT, UsageError } from '../exit-status.ts'
 import { unreadableFile } from '../file-errors.ts'
 import { startProgress } from '../progress.ts'
@@ -19,7 +20,7 @@ import type { WriteFlags } from './flags.ts'
 import { BrokenInput } from './input/item.ts'
 import { prepareBuckets, type SettingsFlags } from './restore-buckets.ts'
 import { raiseRevisions } from './revisions.ts'
-import { counted, Stopwatch, Tally } from './summary.ts'
+import { Stopwatch, Tally } from './summary.ts'
 
 export interface RestoreFlags extends WriteFlags, SettingsFlags {
   readonly verify?: boolean

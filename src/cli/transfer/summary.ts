@@ -3,10 +3,6 @@
 import { type CommandIo, printStatus } from '../command-io.ts'
 import type { Outcome } from './bucket-writer.ts'
 
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
-}
-
 export class Stopwatch {
   readonly #startedAt = performance.now()
   #doneBefore = 0
