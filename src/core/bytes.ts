@@ -208,6 +208,14 @@ export class ByteWriter {
     this.raw(bytes)
   }
 
+  /** Like `bytes` for a part of `source`, without a view on it. */
+  range(source: Buffer, from: number, to: number): void {
+    this.varint(to - from)
+    this.#ensureCapacity(to - from)
+    if (to - from > SHORT_TEXT_MAX) this.#length += source.copy(this.#buffer, this.#length, from, to)
+    else for (let at = from; at < to; at++) this.#buffer[this.#length++] = source[at] as number
+  }
+
   /** Writes what `bytes` would for the encoding of `value`, which must have no tail, without a buffer in between. */
   prefixed(value: { encode(writer: ByteWriter): void }): void {
     this.u8(0)

@@ -78,7 +78,7 @@ export const DEFAULT_LIMITS = {
   segmentBytesMax: 64 << 20,
   checkpointBytesMin: 16 << 20,
   /** Overwritten data up to this size may always stay in memory, because compacting less is not worth the cost. */
-  deadBytesMin: 4 << 20,
+  deadBytesMin: 16 << 20,
   /** Larger peer messages are split into parts of this size. */
   partBytes: DEFAULT_LINK_SETTINGS.partBytes,
   /** The fewest reads or writes that are sent to a peer as a batch. */

@@ -6,9 +6,11 @@
 
 import { crc32 } from 'node:zlib'
 import type { Dot } from '../core/causality/dot.ts'
+import { EVERY_HASH } from '../core/ring/key-hash.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Disk, DiskFile } from '../ports/disk.ts'
 import {
+  beginRecordEntry,
   type CheckpointCounts,
   encodeCatalogEntry,
   encodeClockEntry,
@@ -19,6 +21,7 @@ import {
 } from './entries.ts'
 import { checkpointName, encodeHeader, type StorageKeys, TEMPORARY } from './file-header.ts'
 import { FRAME_HEADER_BYTES, FrameBuilder, saltChecksum } from './frames.ts'
+import type { RecordTest } from './memtable.ts'
 import type { StorageState } from './storage-state.ts'
 import { type Coverage, FACTS, unitOf } from './units.ts'
 
@@ -98,8 +101,18 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
   }
   for (const partition of state.partitions()) {
     if (unitOf(partition) < from || unitOf(partition) >= to) continue
-    for (const { bucket, key, bytes } of state.memtable.scan(partition, null)) {
-      encodeRecordEntry(frame, partition, bucket, key, bytes, NO_DOTS)
+    // A record is copied from the arena, unless it has a tail to refer to or fills the block.
+    const isLeftOver: RecordTest = (buffer, at, bytes, bucket, keyAt, _hash, hasTail) => {
+      if (hasTail || !blocks.fits(at + bytes - keyAt)) return true
+      beginRecordEntry(frame, 0, partition, bucket)
+      frame.writer.range(buffer, keyAt, at)
+      frame.writer.range(buffer, at, at + bytes)
+      blocks.isFullAfter('records')
+      return false
+    }
+    for (const entry of state.memtable.scanMatching(partition, EVERY_HASH, isLeftOver)) {
+      if (entry === null) continue
+      encodeRecordEntry(frame, partition, entry.bucket, entry.key, entry.bytes, NO_DOTS)
       if (blocks.isFullAfter('records') && !(await blocks.flush())) return false
     }
     // The clock is written after the partition's records, so that it covers all of their dots.
@@ -132,6 +145,10 @@ class Blocks {
     this.#saltCrc = saltChecksum(work.keys)
     this.#blockBytes = work.blockBytes()
     this.frame = new FrameBuilder(work.coverage.lsn, BLOCK_BYTES_EXPECTED, true)
+  }
+
+  fits(bytes: number): boolean {
+    return this.frame.bytes + bytes < this.#blockBytes
   }
 
   /** Counts the entry that was just encoded, and returns whether the block is full. */

@@ -123,7 +123,7 @@ export function encodeRecordEntry(
   received: readonly Dot[],
   seen: DotSet | null = null,
 ): void {
-  const { writer, last } = sink
+  const { writer } = sink
   const [dot] = received
   const own =
     dot !== undefined &&
@@ -132,16 +132,10 @@ export function encodeRecordEntry(
     startsWithDot(record instanceof Split ? record.head : record, dot)
   const isListed = received.length > 0 && !own
   let flags = record === null ? RECORD.removed : 0
-  if (partition === last.partition) flags |= RECORD.samePartition
-  if (bucket === last.bucket) flags |= RECORD.sameBucket
   if (own) flags |= RECORD.ownDot
   else if (isListed) flags |= RECORD.received
   if (seen !== null) flags |= RECORD.seen
-  writer.u8(CODE.record | flags)
-  if (partition !== last.partition) writer.varint(partition)
-  if (bucket !== last.bucket) writer.text(bucket)
-  last.partition = partition
-  last.bucket = bucket
+  beginRecordEntry(sink, flags, partition, bucket)
   writer.text(key)
   if (isListed) {
     writer.varint(received.length)
@@ -153,6 +147,21 @@ export function encodeRecordEntry(
   if (record !== null) sink.blob(record)
   // Length-prefixed, so that a recovery that finds no corruption can skip it without decoding.
   if (seen !== null) sink.writer.prefixed(seen)
+}
+
+/** The key and the record follow, each with its length. */
+export function beginRecordEntry(
+  { writer, last }: EntrySink,
+  flags: number,
+  partition: PartitionId,
+  bucket: string,
+): void {
+  const [isSamePartition, isSameBucket] = [partition === last.partition, bucket === last.bucket]
+  writer.u8(CODE.record | flags | (isSamePartition ? RECORD.samePartition : 0) | (isSameBucket ? RECORD.sameBucket : 0))
+  if (!isSamePartition) writer.varint(partition)
+  if (!isSameBucket) writer.text(bucket)
+  last.partition = partition
+  last.bucket = bucket
 }
 
 export function encodeClockEntry(sink: EntrySink, partition: PartitionId, clock: DotSet, replace: boolean): void {

@@ -85,6 +85,7 @@ export type RecordTest = (
   bucket: string,
   keyAt: number,
   hash: number,
+  hasTail: boolean,
 ) => boolean
 
 /** How many records `scanMatching` skips before it yields null. */

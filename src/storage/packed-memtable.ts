@@ -239,8 +239,8 @@ export class PackedMemtable implements Memtable {
 
   #isWanted(ref: Ref, hash: number, test: RecordTest): boolean {
     const buffer = this.#read(ref)
-    const { recordAt, recordBytes, bucket, keyAt } = this.#head
-    return test(buffer, recordAt, recordBytes, this.#buckets.name(bucket), keyAt, hash)
+    const { recordAt, recordBytes, bucket, keyAt, tail } = this.#head
+    return test(buffer, recordAt, recordBytes, this.#buckets.name(bucket), keyAt, hash, tail >= 0)
   }
 
   #entryAt(ref: Ref): Entry {

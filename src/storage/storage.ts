@@ -52,7 +52,7 @@ export interface StorageOptions {
    * due.
    */
   readonly checkpointBytesMin: number
-  /** Bytes of overwritten records that may stay in memory however little is live. Defaults to 0. */
+  /** Bytes of overwritten records that may stay in memory however little is live, up to `DEAD_SHARE_MAX`. Defaults to 0. */
   readonly deadBytesMin?: number
   readonly hintBytesMax: number
   /** The budget for the process's resident memory. Without `processMemory` it covers only keys, records and hints. */
@@ -78,6 +78,8 @@ export interface RecoveryReport {
   readonly elapsedMs: number
 }
 
+/** Caps `deadBytesMin` at this fraction of the memory budget. */
+const DEAD_SHARE_MAX = 1 / 32
 /** Caps `checkpointBytesMin` at this fraction of the disk, so that the WAL cannot fill a small one. */
 const WAL_SHARE_MAX = 1 / 16
 
@@ -148,8 +150,9 @@ export class Storage {
   static async open(options: StorageOptions): Promise<Storage> {
     const { clock, random, logger } = options
     const from = clock.monotonic()
+    const deadBytesMin = Math.min(options.deadBytesMin ?? 0, options.bytesMax * DEAD_SHARE_MAX)
     const newState = (): StorageState =>
-      new StorageState(new HintStore(options.hintBytesMax, () => clock.now()), options.deadBytesMin)
+      new StorageState(new HintStore(options.hintBytesMax, () => clock.now()), deadBytesMin)
     if (options.disk === null) {
       const nothing = { isNew: true, wasClean: true, corrupted: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
       const state = newState()
