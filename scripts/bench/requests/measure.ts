@@ -44,7 +44,7 @@ const QUIET_SHARE = 0.15
 const QUIET_POLL_MS = 250
 const QUIET_POLLS_MAX = 20
 /** Ends the warm-up of a slow operation. */
-const WARM_UP_SECONDS_MAX = 8
+const WARM_UP_SECONDS_MAX = 20
 const PROFILE_LINES = 40
 
 export async function measure(
