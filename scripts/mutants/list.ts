@@ -200,8 +200,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'repair/hint-delivery.ts',
-        '    if (!(await send(hint, budgetMs))) return this.#skip(hint)\n',
-        '    this.#deps.storage.hints.remove(hint)\n    if (!(await send(hint, budgetMs))) return this.#skip(hint)\n',
+        '    if (!(await send(hint, budgetMs))) {\n',
+        '    this.#deps.storage.hints.remove(hint)\n    if (!(await send(hint, budgetMs))) {\n',
       ),
     ],
   },
@@ -404,7 +404,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'twin-not-refused',
     guarantee: 'G3',
     edits: [
-      edit('link/handshake.ts', 'return isLater(hello, mine) ? refuseDuplicate(hello) :', 'return'),
+      edit('link/handshake.ts', "return isLater(hello, mine) ? refuse('name-taken', detail) :", 'return'),
       edit('link/links.ts', 'if (!isEstablished && !isLater(hello, before)) return null', 'return null'),
     ],
   },

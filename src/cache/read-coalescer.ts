@@ -36,7 +36,6 @@ interface Lane {
   readonly id: string
   /** The callers of the latest fan-out. */
   flying: Caller[]
-  startedAt: number
   queued: Caller[]
   /** Starts the queued fan-out at `dueAt`, or closes the lane if nothing is queued by then. */
   timer: Timer | null
@@ -60,7 +59,7 @@ export class ReadCoalescer {
       const caller = { options, deadlineAt: now + options.timeoutMs, resolve, reject }
       const lane = this.#lanes.get(id)
       if (lane === undefined) {
-        const opened = { id, flying: [], startedAt: now, queued: [caller], timer: null, dueAt: Infinity }
+        const opened = { id, flying: [], queued: [caller], timer: null, dueAt: Infinity }
         this.#lanes.set(id, opened)
         return this.#advance(opened)
       }
@@ -83,7 +82,7 @@ export class ReadCoalescer {
     const callers = lane.queued
     const startedAt = clock.monotonic()
     lane.timer?.cancel()
-    Object.assign(lane, { flying: callers, startedAt, queued: [], timer: null, dueAt: Infinity })
+    Object.assign(lane, { flying: callers, queued: [], timer: null, dueAt: Infinity })
     const [first] = callers
     if (first === undefined) return void this.#lanes.delete(lane.id)
     const ended = (): void => {

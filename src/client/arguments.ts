@@ -28,6 +28,11 @@ export function shown(value: unknown): string {
   return inspect(value, { depth: 0, maxStringLength: 80, maxArrayLength: 4, breakLength: Infinity })
 }
 
+/** Names a key in a message. */
+export function shownKey(bucket: string, key: string): string {
+  return `${shown(key)} in bucket ${shown(bucket)}`
+}
+
 export function checkName(what: 'bucket' | 'key' | 'prefix', name: unknown): void {
   if (typeof name !== 'string') throw invalid(`the ${what} must be a string (got ${shown(name)})`, 'bad-key')
   if (what !== 'prefix' && (name === '' || name === '.' || name === '..'))

@@ -13,6 +13,7 @@ import {
   lockTtlMsOf,
   lockTtlWarning,
   shown,
+  shownKey,
   timeoutMsOf,
   tokenOf,
   ttlMsOf,
@@ -119,7 +120,7 @@ export class BucketHandle<T> implements Bucket<T> {
     if (typeof compute !== 'function') throw invalid(`getOrCompute takes a function (got ${shown(compute)})`)
     if (onError !== undefined && typeof onError !== 'function')
       throw invalid(`onError must be a function (got ${shown(onError)})`)
-    this.#session.checkCall(() => `getOrCompute of ${shown(key)} in bucket ${shown(this.name)}`, false, signal)
+    this.#session.checkCall(() => `getOrCompute of ${shownKey(this.name, key)}`, false, signal)
     const values = await this.#session.computations.run({
       get: { ...this.#operation('get', key, options, COMPUTE), leaseMs: leaseMsOf(lease) },
       put,
@@ -397,7 +398,7 @@ export class BucketHandle<T> implements Bucket<T> {
     shares: (() => string | null) | null,
     perform: (call: Call) => Promise<R>,
   ): Promise<R> {
-    const describe = (): string => `${verb} of ${shown(key)} in bucket ${shown(this.name)}`
+    const describe = (): string => `${verb} of ${shownKey(this.name, key)}`
     const isWrite = op !== 'get'
     const id = keyId(this.name, key)
     if (isWrite) this.#session.computations.detach(id)

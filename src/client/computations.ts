@@ -4,7 +4,7 @@
 // Invariant: a call shares no flight that began before a write of the key by this client. If it joins a computation
 // whose fill is then refused, it starts over, because the write that voided the lease may have preceded the call.
 
-import { shown } from './arguments.ts'
+import { shownKey } from './arguments.ts'
 import { type Call, onAbort } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { AbortError, ClosedError, InvalidRequestError } from './errors.ts'
@@ -214,7 +214,7 @@ function follow({ state, outcome }: Flight, { get, signal }: Computation): Promi
 }
 
 function describe({ bucket, key }: Operation): string {
-  return `getOrCompute of ${shown(key)} in bucket ${shown(bucket)}`
+  return `getOrCompute of ${shownKey(bucket, key)}`
 }
 
 function aborted(get: Operation, { reason }: AbortSignal): AbortError {

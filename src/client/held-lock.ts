@@ -5,7 +5,7 @@
 // Renewals and the release are conditional on the ETag of this holder's write, so they never affect another holder.
 
 import type { Lock } from './api.ts'
-import { shown } from './arguments.ts'
+import { shownKey } from './arguments.ts'
 import { isConflict, LockLostError, messageOf, QuorateError } from './errors.ts'
 import type { Operation } from './operations.ts'
 import type { Session } from './session.ts'
@@ -136,7 +136,7 @@ export class HeldLock implements Lock {
     if (this.#controller.signal.aborted) return
     clearTimeout(this.#renewalTimer)
     clearTimeout(this.#expiryTimer)
-    const message = `the lock ${shown(this.key)} in bucket ${shown(this.#grant.bucket)} ${what}`
+    const message = `the lock ${shownKey(this.#grant.bucket, this.key)} ${what}`
     this.#controller.abort(new LockLostError(code, message, { cause: this.#lastFailure }))
   }
 
@@ -153,7 +153,7 @@ export class HeldLock implements Lock {
       expectConflict: 'atomic',
       ...(isRenewal && { ttlMs, isRepeatable: true }),
     }
-    const describe = (): string => `${isRenewal ? 'renewal' : 'release'} of ${shown(key)} in bucket ${shown(bucket)}`
+    const describe = (): string => `${isRenewal ? 'renewal' : 'release'} of ${shownKey(bucket, key)}`
     const session = this.#session
     try {
       const result = await session.call(describe, true, { timeout, signal }, (call) => session.execute(call, operation))

@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { Lock } from './api.ts'
-import { shown } from './arguments.ts'
+import { shown, shownKey } from './arguments.ts'
 import { create } from './atomic.ts'
 import type { Call } from './call.ts'
 import { QuorateError, TimeoutError, UnavailableError } from './errors.ts'
@@ -144,7 +144,7 @@ export class Locks {
 }
 
 function describer({ bucket, key }: LockRequest): () => string {
-  return () => `lock of ${shown(key)} in bucket ${shown(bucket)}`
+  return () => `lock of ${shownKey(bucket, key)}`
 }
 
 function grantOf({ bucket, key, ttlMs }: LockRequest, { etag, revision }: Success, sentAt: number): Grant {
@@ -156,7 +156,7 @@ function grantOf({ bucket, key, ttlMs }: LockRequest, { etag, revision }: Succes
 function stillHeld({ bucket, key, waitMs, holder }: Waiter, outcome: TimeoutError['outcome']): TimeoutError {
   const waited = waitMs ? `; gave up after ${waitMs} ms` : ''
   const by = holder === null ? 'another caller' : holderName(holder)
-  return new TimeoutError('lock-held', `the lock ${shown(key)} in bucket ${shown(bucket)} is held by ${by}${waited}`, {
+  return new TimeoutError('lock-held', `the lock ${shownKey(bucket, key)} is held by ${by}${waited}`, {
     outcome,
   })
 }

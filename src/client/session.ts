@@ -145,11 +145,7 @@ export class Session {
   }
 
   /** Sends a request that is safe to repeat to any node. `request` gets the time that the attempt has. */
-  async json(
-    call: Call,
-    request: (timeoutMs: number) => HttpRequest,
-    onFailure?: Attempts<JsonReply>['onFailure'],
-  ): Promise<JsonReply['json']> {
+  async json(call: Call, request: (timeoutMs: number) => HttpRequest): Promise<JsonReply['json']> {
     const isWrite = request(call.timeoutMs).method !== 'GET'
     const reply = await withRetries<JsonReply>(this.topology, call, {
       route: null,
@@ -158,7 +154,6 @@ export class Session {
         call.isWriting = isWrite
         return jsonReplyOf(await endpoint.send(request(timeoutMs), timeoutMs))
       },
-      onFailure,
     })
     return reply.json
   }

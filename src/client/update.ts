@@ -1,7 +1,7 @@
 // The loop of `update`: read, let the caller compute, and write in place of what was read. In an atomic bucket the write
 // is a compare-and-set. The read's receipt says which kind of bucket it is, so cached settings cannot mislead.
 
-import { shown } from './arguments.ts'
+import { shownKey } from './arguments.ts'
 import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
 import { isConflict, TimeoutError } from './errors.ts'
@@ -53,7 +53,7 @@ function contextOf({ context }: Success): Partial<Operation> {
 async function afterConflict(call: Call, { bucket, key }: Operation, round: number, tryMs: number): Promise<void> {
   const waitMs = Math.random() * Math.min(BACKOFF_MS_MAX, tryMs * Math.min(2 ** round, BACKOFF_TRIES_MAX))
   if (clock.now() + waitMs + tryMs < call.deadline) return call.pause(waitMs)
-  const what = `update of ${shown(key)} in bucket ${shown(bucket)} timed out after ${call.timeoutMs} ms`
+  const what = `update of ${shownKey(bucket, key)} timed out after ${call.timeoutMs} ms`
   const why = `another write came first in each of ${round + 1} tries; nothing was written`
   throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })
 }

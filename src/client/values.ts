@@ -2,7 +2,7 @@
 // and merges siblings.
 
 import { isDeepStrictEqual } from 'node:util'
-import { checkHeaderName, checkHeaderText, invalid, shown, ttlMsOf } from './arguments.ts'
+import { checkHeaderName, checkHeaderText, invalid, shown, shownKey, ttlMsOf } from './arguments.ts'
 import { codecOf } from './codecs.ts'
 import { dataTypeValueOf } from './data-types.ts'
 import { DecodeError, messageOf } from './errors.ts'
@@ -39,7 +39,11 @@ export class Values<T> {
       if (typeof encoded === 'string' || ArrayBuffer.isView(encoded)) return Buffer.from(encoded)
       throw new TypeError(`encode must return a string or a Uint8Array (got ${shown(encoded)})`)
     } catch (error) {
-      throw invalid(`the value for ${this.#name(key)} cannot be stored: ${messageOf(error)}`, 'bad-value', error)
+      throw invalid(
+        `the value for ${shownKey(this.#bucket, key)} cannot be stored: ${messageOf(error)}`,
+        'bad-value',
+        error,
+      )
     }
   }
 
@@ -50,7 +54,8 @@ export class Values<T> {
     if (newest === undefined) return undefined
     if (this.#merge === undefined || distinct.length === 1) return this.#decode(key, newest)
     const merged = this.#merge(distinct.map((sibling) => this.#decode(key, sibling)))
-    if (merged === undefined) throw invalid(`merge returned undefined for ${this.#name(key)}; it must return a value`)
+    if (merged === undefined)
+      throw invalid(`merge returned undefined for ${shownKey(this.#bucket, key)}; it must return a value`)
     return merged
   }
 
@@ -72,13 +77,9 @@ export class Values<T> {
       return merged ?? this.#codec.decode(sibling.value, sibling)
     } catch (error) {
       const type = [sibling.contentType, sibling.contentEncoding ?? []].flat().map(shown).join(', ')
-      const message = `the value of ${this.#name(key)} (${type}) cannot be decoded: ${shown(messageOf(error))}; use the codec that wrote it, or "bytes"`
+      const message = `the value of ${shownKey(this.#bucket, key)} (${type}) cannot be decoded: ${shown(messageOf(error))}; use the codec that wrote it, or "bytes"`
       throw new DecodeError('decode-failed', message, { cause: error })
     }
-  }
-
-  #name(key: string): string {
-    return `${shown(key)} in bucket ${shown(this.#bucket)}`
   }
 }
 

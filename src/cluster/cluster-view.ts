@@ -48,7 +48,6 @@ export class ClusterViewCache {
 function derive(self: string, { table, ring, buckets }: Source): ClusterView {
   return {
     self,
-    clusterId: table.clusterId,
     ring,
     membersDigest: table.digest,
     syncDigest: table.syncDigest,

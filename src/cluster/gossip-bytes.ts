@@ -3,13 +3,12 @@
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
-import type { Rumor, Liveness } from '../core/membership/failure-detector.ts'
-import { isMemberName } from '../core/membership/identity.ts'
+import { LIVENESS_STATES, type Rumor } from '../core/membership/failure-detector.ts'
+import { readMemberName } from '../core/membership/identity.ts'
 import { MemberTable } from '../core/membership/member-table.ts'
 import { memoByBytes } from '../core/memo.ts'
 import { messageOf } from '../errors.ts'
 
-const LIVENESS_STATES: readonly Liveness[] = ['alive', 'suspected', 'unreachable']
 const CONFIRMERS_MAX = 8
 /** Leaves headroom, so that an accepted incarnation can still be incremented exactly. */
 const INCARNATION_MAX = 2 ** 48
@@ -34,14 +33,12 @@ export function packNews(news: MemberTable): Uint8Array {
 /** `news` is the result of `packNews`, or empty. */
 export function encodeGossip(rumors: readonly Rumor[], news: Uint8Array): Buffer {
   const writer = new ByteWriter(64 + news.length)
-  writer.varint(rumors.length)
-  for (const { member, liveness, incarnation, confirmers } of rumors) {
+  writer.list(rumors, ({ member, liveness, incarnation, confirmers }) => {
     writer.text(member)
     writer.u8(LIVENESS_STATES.indexOf(liveness))
     writer.varint(Math.min(incarnation, INCARNATION_MAX))
-    writer.varint(confirmers.length)
-    for (const confirmer of confirmers) writer.text(confirmer)
-  }
+    writer.list(confirmers, (confirmer) => writer.text(confirmer))
+  })
   writer.raw(news)
   return writer.finish()
 }
@@ -52,7 +49,7 @@ export function decodeGossip(bytes: Uint8Array): {
   readonly news: Uint8Array
 } {
   const reader = new ByteReader(bytes)
-  const rumors = Array.from({ length: reader.count(4) }, () => readRumor(reader))
+  const rumors = reader.list(4, () => readRumor(reader))
   return { rumors, news: reader.raw(reader.remaining) }
 }
 
@@ -66,19 +63,13 @@ export const unpackNews: (packed: Uint8Array) => MemberTable = memoByBytes(
 )
 
 function readRumor(reader: ByteReader): Rumor {
-  const member = readName(reader)
+  const member = readMemberName(reader)
   const liveness = LIVENESS_STATES[reader.u8()]
   const incarnation = reader.varint()
-  const confirmers = Array.from({ length: reader.count(2) }, () => readName(reader))
+  const confirmers = reader.list(2, () => readMemberName(reader))
   if (liveness === undefined || incarnation > INCARNATION_MAX || confirmers.length > CONFIRMERS_MAX)
     throw new MalformedBytes('invalid rumor')
   return { member, liveness, incarnation, confirmers }
-}
-
-function readName(reader: ByteReader): string {
-  const name = reader.text()
-  if (!isMemberName(name)) throw new MalformedBytes('not a member name')
-  return name
 }
 
 function inflated(bytes: Uint8Array): Buffer {

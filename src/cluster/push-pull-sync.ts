@@ -80,7 +80,6 @@ export class PushPullSync {
   #take(member: string, what: Kind, bytes: Uint8Array): void {
     const { membership, buckets } = this.#deps
     if (what === 'settings') return buckets.mergeMessage(bytes)
-    const table = decodeTable(bytes)
-    membership.receive(member, table)
+    membership.receive(member, decodeTable(bytes))
   }
 }

@@ -278,6 +278,12 @@ export class ByteWriter {
     this.#length = at + 8
   }
 
+  /** Writes the number of items, and then each item. */
+  list<T>(items: readonly T[], write: (item: T) => void): void {
+    this.varint(items.length)
+    for (const item of items) write(item)
+  }
+
   /** Restarts in the same buffer, which invalidates earlier results. */
   clear(): void {
     this.#start = 0
@@ -381,6 +387,11 @@ export class ByteReader {
     const count = this.varint()
     if (count * unitBytes > this.remaining) throw new MalformedBytes('count exceeds the input')
     return count
+  }
+
+  /** Reads what `ByteWriter.list` wrote. `unitBytes` is as for `count`. */
+  list<T>(unitBytes: number, read: () => T): T[] {
+    return Array.from({ length: this.count(unitBytes) }, read)
   }
 
   /** A view on the next `length` bytes, not a copy. */

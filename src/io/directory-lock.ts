@@ -6,8 +6,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { chmod, link, readdir, rm } from 'node:fs/promises'
-import { createConnection, createServer } from 'node:net'
-import type { Server } from 'node:net'
+import { createConnection, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { QuorateError } from '../errors.ts'
 import { directoryFailure, prepareDirectory, PRIVATE_FILE_MODE } from './data-directory.ts'

@@ -4,15 +4,13 @@
 // append that was called before it.
 
 import { constants, write, writev } from 'node:fs'
-import { open, readdir, rename, rm, statfs } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import { type FileHandle, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { constants as osConstants } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Disk, DiskFile, OpenMode, Space } from '../ports/disk.ts'
 import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
-import { lockDirectory } from './directory-lock.ts'
-import type { Release } from './directory-lock.ts'
+import { lockDirectory, type Release } from './directory-lock.ts'
 import { systemCode } from './system-error.ts'
 
 /** Up to this size, copying the chunks into one buffer is cheaper than a vectored write. */

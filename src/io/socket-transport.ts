@@ -4,8 +4,7 @@
 
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
-import { createServer } from 'node:http'
-import type { IncomingMessage, Server } from 'node:http'
+import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { isIP, type LookupFunction } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { Client } from 'undici'

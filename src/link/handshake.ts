@@ -100,56 +100,46 @@ export class Handshake {
   receive(frame: Frame, body: Uint8Array): HandshakeStep {
     if (frame.type === 'hello' && this.#peer === null) return this.#receiveHello(frame, body)
     if (frame.type === 'proof' && this.#peer !== null) return this.#receiveProof(frame, this.#peer)
-    return { step: 'refuse', reason: 'protocol', detail: `${frame.type} during the handshake` }
+    return refuse('protocol', `${frame.type} during the handshake`)
   }
 
   #receiveHello(hello: HelloFrame, body: Uint8Array): HandshakeStep {
     this.#peer = hello
     const mine = this.hello
     const sent = this.#sent ?? this.#sendHello(isForeign(hello, mine))
-    if (Buffer.compare(hello.nonce, mine.nonce) === 0) {
-      return { step: 'refuse', reason: 'protocol', detail: "the hello repeats the receiver's own nonce" }
-    }
-    if (Math.min(hello.version, PROTOCOL_VERSION) < VERSION_MIN) {
-      return { step: 'refuse', reason: 'protocol', detail: `protocol version ${hello.version} is no longer supported` }
-    }
-    if (hello.clusterName !== mine.clusterName) {
-      return { step: 'refuse', reason: 'wrong-cluster', detail: clusterNamesDiffer(mine, hello) }
-    }
+    if (Buffer.compare(hello.nonce, mine.nonce) === 0)
+      return refuse('protocol', "the hello repeats the receiver's own nonce")
+    if (Math.min(hello.version, PROTOCOL_VERSION) < VERSION_MIN)
+      return refuse('protocol', `protocol version ${hello.version} is no longer supported`)
+    if (hello.clusterName !== mine.clusterName) return refuse('wrong-cluster', clusterNamesDiffer(mine, hello))
     this.#transcript = this.#role === 'initiator' ? join(sent, body) : join(body, sent)
     if (isForeign(hello, mine))
-      return this.#isAnonymous
-        ? { step: 'wait' }
-        : { step: 'refuse', reason: 'wrong-cluster', detail: CLUSTER_IDS_DIFFER }
-    if (this.#isAnonymous) return { step: 'refuse', reason: 'closing', detail: 'another peer was expected here' }
-    const proof = this.#secrets[0] === undefined ? new Uint8Array(0) : this.#prove(this.#secrets[0], this.#role)
+      return this.#isAnonymous ? { step: 'wait' } : refuse('wrong-cluster', CLUSTER_IDS_DIFFER)
+    if (this.#isAnonymous) return refuse('closing', 'another peer was expected here')
+    const proof = this.#prove(this.#secrets[0] ?? '', this.#role)
     return { step: 'prove', proof: { type: 'proof', proof } }
   }
 
   #receiveProof(frame: ProofFrame, hello: HelloFrame): HandshakeStep {
-    if (!this.#proven(frame.proof)) return { step: 'refuse', reason: 'bad-secret', detail: SECRETS_DIFFER }
+    if (!this.#proven(frame.proof)) return refuse('bad-secret', SECRETS_DIFFER)
     const mine = this.hello
     // The proof covers both hellos, so unlike the transport's negotiation they cannot have been altered.
-    if (mine.encryptsLinks && hello.encryptsLinks && !this.#isEncrypted)
-      return { step: 'refuse', reason: 'protocol', detail: DOWNGRADED }
+    if (mine.encryptsLinks && hello.encryptsLinks && !this.#isEncrypted) return refuse('protocol', DOWNGRADED)
     if (this.#isAnonymous) {
       // A caller that asks for another name has reached a reused address.
       const isForThisNode = hello.to === null || hello.to === mine.name
-      return isForThisNode
-        ? { step: 'foreign', hello }
-        : { step: 'refuse', reason: 'wrong-cluster', detail: CLUSTER_IDS_DIFFER }
+      return isForThisNode ? { step: 'foreign', hello } : refuse('wrong-cluster', CLUSTER_IDS_DIFFER)
     }
     this.#isProven = true
     if (hello.name === mine.name && hello.storage === mine.storage) {
       if (incarnationOf(hello) === incarnationOf(mine)) return { step: 'self' }
-      return isLater(hello, mine) ? refuseDuplicate(hello) : { step: 'wait' }
+      const detail = `another process is already running as ${hello.name}; this node's data directory is a copy of that one's`
+      return isLater(hello, mine) ? refuse('name-taken', detail) : { step: 'wait' }
     }
-    if (this.#expected !== null && hello.name !== this.#expected) {
-      return { step: 'refuse', reason: 'wrong-peer', detail: `asked for ${this.#expected}, found ${hello.name}` }
-    }
-    if (hello.to !== null && hello.to !== mine.name) {
-      return { step: 'refuse', reason: 'wrong-peer', detail: `this is ${mine.name}, not ${hello.to}` }
-    }
+    if (this.#expected !== null && hello.name !== this.#expected)
+      return refuse('wrong-peer', `asked for ${this.#expected}, found ${hello.name}`)
+    if (hello.to !== null && hello.to !== mine.name)
+      return refuse('wrong-peer', `this is ${mine.name}, not ${hello.to}`)
     return { step: 'greeted', hello }
   }
 
@@ -224,12 +214,8 @@ export function printable(text: string, lengthMax: number): string {
   return text.slice(0, lengthMax).replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, '?')
 }
 
-function refuseDuplicate(hello: HelloFrame): HandshakeStep {
-  return {
-    step: 'refuse',
-    reason: 'name-taken',
-    detail: `another process is already running as ${hello.name}; this node's data directory is a copy of that one's`,
-  }
+function refuse(reason: GoodbyeFrame['reason'], detail: string): HandshakeStep {
+  return { step: 'refuse', reason, detail }
 }
 
 // The lengths are included so that no two pairs of hellos give the same bytes.

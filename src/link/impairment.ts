@@ -12,7 +12,6 @@ export class Impairment {
   readonly #cut = new Set<string>()
   #delayMs = 0
   #dropRate = 0
-  #active = false
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock
@@ -21,23 +20,21 @@ export class Impairment {
 
   /** Whether any fault is configured. */
   get active(): boolean {
-    return this.#active
+    return this.#cut.size > 0 || this.#delayMs > 0 || this.#dropRate > 0
   }
 
   isCut(member: string): boolean {
-    return this.#active && this.#cut.has(member)
+    return this.#cut.size > 0 && this.#cut.has(member)
   }
 
   setCut(member: string, cut: boolean): void {
     if (cut) this.#cut.add(member)
     else this.#cut.delete(member)
-    this.#judge()
   }
 
   set(delayMs: number, dropRate: number): void {
     this.#delayMs = delayMs
     this.#dropRate = dropRate
-    this.#judge()
   }
 
   /** Passes a frame on, delays it or drops it. Handshake frames do not go through here, so links still come up. */
@@ -46,9 +43,5 @@ export class Impairment {
     if (type !== 'goodbye' && this.#dropRate > 0 && this.#random.next() < this.#dropRate) return
     if (this.#delayMs > 0) this.#clock.after(this.#delayMs, go)
     else go()
-  }
-
-  #judge(): void {
-    this.#active = this.#cut.size > 0 || this.#delayMs > 0 || this.#dropRate > 0
   }
 }

@@ -10,25 +10,22 @@ import { NAME_BYTES_MAX } from '../protocol/fields.ts'
 import type { GoodbyeFrame, HelloFrame, Request } from '../protocol/messages.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { LinkCounters } from './counters.ts'
-import { Dialing } from './dialing.ts'
-import type { DialOutcome } from './dialing.ts'
+import { Dialing, type DialOutcome } from './dialing.ts'
 import {
   FRESH_BYTES,
   incarnationOf,
   isLater,
   newIncarnation,
   nonceOf,
+  type Opening,
   PLAIN_TEXT_REFUSED,
   printable,
   SECRETS_DIFFER,
 } from './handshake.ts'
-import type { Opening } from './handshake.ts'
 import { Impairment } from './impairment.ts'
 import { connectProblem, encryptionRefusalOf, handshakeProblem } from './join-problems.ts'
-import { afterMicrotasks } from './outbox.ts'
-import type { Schedule } from './outbox.ts'
-import { PeerLink } from './peer-link.ts'
-import type { CloseReason } from './peer-link.ts'
+import { afterMicrotasks, type Schedule } from './outbox.ts'
+import { type CloseReason, PeerLink } from './peer-link.ts'
 import type { AnswerTo, Peers, RequestOptions } from './peers.ts'
 import { AdaptiveTimeout } from './adaptive-timeout.ts'
 import { isPreferred } from './duplicate-links.ts'

@@ -9,8 +9,7 @@ import { decodeFrame, encodeFrame } from '../protocol/codec.ts'
 import { DETAIL_BYTES_MAX, NAME_BYTES_MAX } from '../protocol/fields.ts'
 import type { Frame, GoodbyeFrame, HelloFrame, Request, RequestFrame } from '../protocol/messages.ts'
 import { FrameReader, HEAD_BYTES } from './framing.ts'
-import { CLUSTER_IDS_DIFFER, Handshake, printable } from './handshake.ts'
-import type { Opening, Role } from './handshake.ts'
+import { CLUSTER_IDS_DIFFER, Handshake, type Opening, printable, type Role } from './handshake.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { InFlight } from './in-flight.ts'
 import { Outbox } from './outbox.ts'
@@ -26,8 +25,8 @@ export interface LinkEvents {
   readonly onOpen: (link: PeerLink) => void
   /** This side refuses the peer; the link is closed right afterwards. */
   readonly onRefused: (link: PeerLink, reason: GoodbyeFrame['reason'], detail: string) => void
-  /** Runs once, whichever side closed the link. `sent` is true if the reason came from the peer. */
-  readonly onClosed: (link: PeerLink, reason: CloseReason, sent: boolean) => void
+  /** Runs once, whichever side closed the link.  */
+  readonly onClosed: (link: PeerLink, reason: CloseReason) => void
 }
 
 /** A paused link resumes reading at this fraction of the limits that paused it. */
@@ -102,11 +101,11 @@ export class PeerLink {
     this.#heartbeats = new Heartbeats(environment, {
       send: (heartbeat) => void this.#send(heartbeat),
       suspect: () => environment.hooks.onSuspect(this.#from.name),
-      silent: () => this.#end('silent', false),
+      silent: () => this.#end('silent'),
       paused: () => this.#paused && this.inbound > settings.inboundMax * RESUMED_AT,
       waiting: () => this.requests.count > 0,
     })
-    this.#greeting = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout', false))
+    this.#greeting = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout'))
     connection.onData = (bytes) => this.#receive(bytes)
     connection.onDrain = () => {
       // While reading is paused by a full send queue, a drain is the only sign that the peer is alive.
@@ -114,7 +113,7 @@ export class PeerLink {
       this.#outbox.drained()
       this.#adjustReading()
     }
-    connection.onClose = () => this.#end('broken', false)
+    connection.onClose = () => this.#end('broken')
     this.#handshake.begin(opening)
   }
 
@@ -165,7 +164,7 @@ export class PeerLink {
 
   /** Closes the link as if it had timed out. */
   giveUp(): void {
-    this.#end('silent', false)
+    this.#end('silent')
   }
 
   /**
@@ -256,7 +255,7 @@ export class PeerLink {
     this.#outbox.flushAll()
     this.#send(frame)
     this.#outbox.flushAll()
-    this.#end(reason, false)
+    this.#end(reason)
   }
 
   #receive(bytes: Uint8Array): void {
@@ -316,7 +315,7 @@ export class PeerLink {
         this.close('wrong-cluster', CLUSTER_IDS_DIFFER)
         return this.#environment.hooks.foreignPeers?.onAuthenticated(next.hello)
       case 'self':
-        return this.#end('self', false)
+        return this.#end('self')
       case 'wait':
         return
       case 'greeted':
@@ -387,7 +386,7 @@ export class PeerLink {
     const { heardAt } = this
     this.#heartbeats.beat(null)
     clock.after(settings.heartbeatMs / 2, () => {
-      if (this.heardAt === heardAt) this.#end('silent', false)
+      if (this.heardAt === heardAt) this.#end('silent')
     })
   }
 
@@ -397,7 +396,7 @@ export class PeerLink {
     logger.debug({ peer, remote: this.remote, reason: frame.reason, detail: frame.detail }, 'peer said goodbye')
     if (this.#handshake.isProven || SENT_BEFORE_AUTHENTICATION.has(frame.reason))
       hooks.onGoodbye(peer && printable(peer, NAME_BYTES_MAX), frame.reason, printable(frame.detail, DETAIL_BYTES_MAX))
-    this.#end(frame.reason, true)
+    this.#end(frame.reason)
   }
 
   /**
@@ -459,7 +458,7 @@ export class PeerLink {
     return this.#stage === stage
   }
 
-  #end(reason: CloseReason, sent: boolean): void {
+  #end(reason: CloseReason): void {
     if (this.#stage === 'closed') return
     this.#stage = 'closed'
     this.#greeting.cancel()
@@ -469,6 +468,6 @@ export class PeerLink {
     this.requests.failAll(
       new QuorateError('closed', `the link to ${this.#peer?.name ?? this.remote} closed: ${reason}`),
     )
-    this.#events.onClosed(this, reason, sent)
+    this.#events.onClosed(this, reason)
   }
 }

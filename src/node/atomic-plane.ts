@@ -19,7 +19,6 @@ import type { StorageLayer } from './storage-layer.ts'
 
 export interface AtomicPlane {
   readonly coordinator: AtomicCoordinator
-  readonly acceptor: Acceptor
   readonly ballots: Ballots
   readonly router: Router
   readonly sweeper: Sweeper
@@ -84,7 +83,6 @@ export function buildAtomicPlane(
 
   return {
     coordinator: new AtomicCoordinator({ ...shared, router, claim: (bucket) => buckets.reservation.claim(bucket) }),
-    acceptor,
     ballots,
     router,
     sweeper: new Sweeper(deps, proposer),

@@ -351,8 +351,6 @@ export class AntiEntropy {
     return merged
   }
 
-  // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────
-
   async #page(
     peer: string,
     partition: PartitionId,

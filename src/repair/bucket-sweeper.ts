@@ -42,7 +42,7 @@ export class BucketSweeper {
       const isRemoved = this.#isDeleted(hint.bucket) && storage.hints.remove(hint) !== null
       yield isRemoved ? WORK.swept : WORK.passedOver
     }
-    const deleted = new Set(this.#deletedBuckets())
+    const deleted = new Set(storage.memtable.buckets().filter((bucket) => this.#isDeleted(bucket)))
     const isDeleted = (_buffer: Buffer, _at: number, _bytes: number, bucket: string): boolean => deleted.has(bucket)
     for (const partition of storage.memtable.partitions()) {
       for (const bucket of deleted) if (storage.memtable.usageOf(bucket).keys === 0) deleted.delete(bucket)
@@ -53,11 +53,6 @@ export class BucketSweeper {
       }
       yield WORK.partition + (storage.memtable.count(partition) % SIFTED) * WORK.passedOver
     }
-  }
-
-  /** The stored names of the deleted buckets that still have records here. */
-  #deletedBuckets(): string[] {
-    return this.#deps.storage.memtable.buckets().filter((bucket) => this.#isDeleted(bucket))
   }
 
   #isDeleted(bucket: string): boolean {

@@ -40,20 +40,9 @@ const OWN_BYTES = 1 << 20
 export class HintDelivery {
   readonly #deps: HintDeliveryDeps
   readonly #passes = new Map<string, Pass>()
-  #delivered = 0
-  #passedOver = 0
 
   constructor(deps: HintDeliveryDeps) {
     this.#deps = deps
-  }
-
-  get delivered(): number {
-    return this.#delivered
-  }
-
-  /** How many times a reachable target did not accept a hint. */
-  get passedOver(): number {
-    return this.#passedOver
   }
 
   /**
@@ -94,20 +83,14 @@ export class HintDelivery {
   }
 
   async #deliverOne(hint: Hint): Promise<boolean> {
-    const { send, budgetMs, onDelivered, now } = this.#deps
-    if (!(await send(hint, budgetMs))) return this.#skip(hint)
+    const { send, budgetMs, onDelivered, onSkipped, now } = this.#deps
+    if (!(await send(hint, budgetMs))) {
+      if (this.#isReachable(hint.target)) onSkipped?.(hint)
+      return false
+    }
     if (!this.#remove(hint)) return false
-    this.#delivered++
     onDelivered(Math.max(0, now() - hint.sinceMs))
     return true
-  }
-
-  #skip(hint: Hint): false {
-    if (this.#isReachable(hint.target)) {
-      this.#passedOver++
-      this.#deps.onSkipped?.(hint)
-    }
-    return false
   }
 
   #isReachable(target: string): boolean {

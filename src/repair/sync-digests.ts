@@ -108,10 +108,8 @@ export function packPartitions(partitions: readonly PartitionId[]): Buffer {
 
 export function unpackPartitions(bytes: Uint8Array): PartitionId[] {
   const reader = new ByteReader(bytes)
-  const count = reader.count(1)
-  const partitions: PartitionId[] = []
   let previous = 0
-  for (let i = 0; i < count; i++) partitions.push((previous = partitionAfterGap(previous, reader.varint())))
+  const partitions = reader.list(1, () => (previous = partitionAfterGap(previous, reader.varint())))
   reader.end()
   return partitions
 }

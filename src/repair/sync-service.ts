@@ -24,6 +24,7 @@ import type {
   TreeReply,
   TreeRequest,
 } from '../protocol/messages.ts'
+import type { Sender } from '../protocol/peer-requests.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ScanPosition } from '../storage/memtable.ts'
@@ -42,6 +43,8 @@ export interface SyncServiceDeps {
   readonly reported: ReportedClocks
 }
 
+type Requester = Pick<Sender, 'name' | 'storage'>
+
 export class SyncService {
   readonly #deps: SyncServiceDeps
   readonly #knowsEviction: (member: string) => boolean
@@ -51,11 +54,7 @@ export class SyncService {
     this.#knowsEviction = knowsEviction
   }
 
-  async compare(
-    from: { readonly name: string; readonly storage: string },
-    request: CompareRequest,
-    budgetMs?: number,
-  ): Promise<CompareReply> {
+  async compare(from: Requester, request: CompareRequest, budgetMs?: number): Promise<CompareReply> {
     const { storage, replica } = this.#deps
     // The peer takes "equal" as proof of what this replica holds, so a bootstrapping partition is always reported as
     // different.
@@ -79,11 +78,7 @@ export class SyncService {
     }
   }
 
-  async sync(
-    from: { readonly name: string; readonly storage: string },
-    request: SyncRequest,
-    budgetMs?: number,
-  ): Promise<SyncReply> {
+  async sync(from: Requester, request: SyncRequest, budgetMs?: number): Promise<SyncReply> {
     const { storage, replica, indexes, reported } = this.#deps
     const { partition } = request
     this.#checkShared(partition, from)
@@ -129,7 +124,7 @@ export class SyncService {
     }
   }
 
-  tree(from: { readonly name: string; readonly storage: string }, request: TreeRequest): TreeReply {
+  tree(from: Requester, request: TreeRequest): TreeReply {
     this.#checkShared(request.partition, from)
     return {
       type: 'tree',
@@ -171,7 +166,7 @@ export class SyncService {
    * writes built on the member's previous storage. Otherwise an acknowledgement from that storage could form a quorum
    * for a write that this snapshot does not include.
    */
-  #clusterViewWith(from: { readonly name: string; readonly storage: string }): ClusterView {
+  #clusterViewWith(from: Requester): ClusterView {
     const clusterView = this.#deps.clusterView()
     if (clusterView?.storageOf(from.name) !== from.storage) {
       throw new QuorateError('refused', `${from.name} is not a member, or is known here with another storage`)
@@ -179,7 +174,7 @@ export class SyncService {
     return clusterView
   }
 
-  #checkShared(partition: PartitionId, from: { readonly name: string; readonly storage: string }): void {
+  #checkShared(partition: PartitionId, from: Requester): void {
     const { ring, self } = this.#clusterViewWith(from)
     const exists = partitionOf(partition) < ring.partitions
     if (!exists || !ring.isPrimary(partition, self) || !ring.isPrimary(partition, from.name)) {

@@ -18,24 +18,30 @@ async function turns(
     const key = keyIn(primary!.clusterView, i)
     primary!.storage.hints.add('y', key, 'siblings', write(version({ actor: A, counter: i }, 'value')))
   }
-  const passedOver: string[] = []
+  let delivered = 0
+  const refused: string[] = []
+  const skipped: string[] = []
   const delivery = new HintDelivery({
     self: 'x',
     storage: primary!.storage,
     peers: fakePeers(() => ({ reply: { type: 'handoff', bytesGranted }, storage: 'y', time: 0 })),
-    send: (hint) => Promise.resolve(takes(hint.key)),
+    send: ({ key }) => {
+      const isTaken = takes(key)
+      if (!isTaken) refused.push(key)
+      return Promise.resolve(isTaken)
+    },
     budgetMs: 1000,
     concurrency,
-    onDelivered: () => {},
-    onSkipped: (hint) => passedOver.push(hint.key),
+    onDelivered: () => delivered++,
+    onSkipped: (hint) => skipped.push(hint.key),
     now: () => 0,
   })
   const after: [number, boolean][] = []
   for (let i = 0; i < count; i++) {
     const more = await delivery.deliver('y')
-    after.push([delivery.delivered, more])
+    after.push([delivered, more])
   }
-  expect(delivery.passedOver).toBe(passedOver.length)
+  expect(skipped).toEqual(refused)
   return after
 }
 

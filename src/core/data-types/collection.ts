@@ -165,25 +165,21 @@ function encode(state: Collection): Buffer {
   const places = new Map(actors.map((actor, place) => [actor, place]))
   writer.u8(FORMAT)
   state.seen.encode(writer)
-  writer.varint(actors.length)
-  for (const actor of actors) writer.actor(actor)
-  writer.varint(state.elements.size)
-  for (const [name, entries] of sorted(state)) {
+  writer.list(actors, (actor) => writer.actor(actor))
+  writer.list(sorted(state), ([name, entries]) => {
     writer.text(name)
-    writer.varint(entries.length)
-    for (const { dot, timestamp, json } of entries) {
+    writer.list(entries, ({ dot, timestamp, json }) => {
       writer.varint(places.get(dot.actor) ?? 0)
       writer.varint(dot.counter)
       writer.varint(timestamp)
       writer.text(json)
-    }
-  }
-  writer.varint(state.updates.length)
-  for (const { id, fingerprint, timestamp } of state.updates) {
+    })
+  })
+  writer.list(state.updates, ({ id, fingerprint, timestamp }) => {
     writer.hex(id, 8)
     writer.hex(fingerprint, 4)
     writer.varint(timestamp)
-  }
+  })
   return writer.finish()
 }
 
@@ -191,16 +187,15 @@ function decode(bytes: Uint8Array): Collection {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown format of a set or map')
   const seen = DotSet.decode(reader)
-  const actors = Array.from({ length: reader.count(8) }, () => reader.actor())
+  const actors = reader.list(8, () => reader.actor())
   const entry = (): Entry => {
     const [actor, counter] = [actors[reader.varint()], reader.varint()]
     if (actor === undefined || !seen.has({ actor, counter })) throw new MalformedBytes('an entry with an unseen dot')
     return { dot: { actor, counter }, timestamp: reader.varint(), json: reader.text() }
   }
   const elements = new Map<string, readonly Entry[]>()
-  for (let left = reader.count(2); left > 0; left--)
-    store(elements, reader.text(), Array.from({ length: reader.count(4) }, entry))
-  const updates = Array.from({ length: reader.count(13) }, () => ({
+  for (let left = reader.count(2); left > 0; left--) store(elements, reader.text(), reader.list(4, entry))
+  const updates = reader.list(13, () => ({
     id: reader.hex(8),
     fingerprint: reader.hex(4),
     timestamp: reader.varint(),

@@ -65,13 +65,12 @@ function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void
   writer.u8(Number(base.upTo !== NONE_RETIRED))
   if (base.upTo !== NONE_RETIRED) writer.actor(base.upTo)
   writeAmount(writer, base.sum)
-  writer.varint(shares.length)
-  for (const { id, revision, total, settled } of shares) {
+  writer.list(shares, ({ id, revision, total, settled }) => {
     writeDot(writer, id)
     writer.varint(revision)
     writeAmount(writer, total)
     writer.varint(settled)
-  }
+  })
   writer.varint(attempts.length)
   let previous: Dot | undefined
   for (const { token, share, revision, amount, atMs, isRetry, isDuplicate } of attempts) {
@@ -87,11 +86,11 @@ function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void
 
 function readTally(reader: ByteReader): Tally {
   const base = { upTo: reader.u8() === 0 ? NONE_RETIRED : reader.actor(), sum: readAmount(reader) }
-  const shares = Array.from({ length: reader.count(12) }, (): Share => {
+  const shares = reader.list(12, (): Share => {
     return { id: readDot(reader), revision: reader.varint(), total: readAmount(reader), settled: reader.varint() }
   })
   let share: Dot | undefined
-  const attempts = Array.from({ length: reader.count(12) }, (): Attempt => {
+  const attempts = reader.list(12, (): Attempt => {
     const flags = reader.u8()
     if (flags & STARTS_SHARE) share = readDot(reader)
     if (share === undefined) throw new MalformedBytes('an increment without a share')

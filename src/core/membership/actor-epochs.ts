@@ -16,7 +16,7 @@
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { Actor } from '../causality/dot.ts'
 import { type ActorEpoch, EPOCH_MAX, lastActorOf } from '../causality/actor.ts'
-import { compareText } from './identity.ts'
+import { compareText, sortedByName } from './identity.ts'
 
 /** What the current epoch implies for older actors. Each bound is the last actor to which its statement applies. */
 export interface EpochBounds {
@@ -108,12 +108,11 @@ export class ActorEpochs {
   write(writer: ByteWriter): void {
     if (this.current === 1 && this.#acks.size === 0) return
     writer.varint(this.current)
-    writer.varint(this.#acks.size)
-    for (const [name, { of, revision }] of [...this.#acks].sort(([a], [b]) => compareText(a, b))) {
+    writer.list(sortedByName(this.#acks), ([name, { of, revision }]) => {
       writer.text(name)
       writer.text(of)
       writer.varint(revision)
-    }
+    })
   }
 
   /** Throws `MalformedBytes`. */

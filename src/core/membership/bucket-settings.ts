@@ -4,6 +4,7 @@
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { CONFLICT_MODES, type ConflictMode } from '../causality/merge-policy.ts'
+import { sortedByName } from './identity.ts'
 
 /** A replica count: a number, or a name that is resolved against the effective N. */
 export type Level = number | 'one' | 'quorum' | 'all'
@@ -173,8 +174,8 @@ function encodeOne(entry: BucketEntry): Buffer {
   return writer.finish()
 }
 
-function mergeEntries(a: BucketEntry | undefined, b: BucketEntry | undefined): BucketEntry | undefined {
-  if (!a || !b) return a ?? b
+function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
+  if (!a) return b
   if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
   if (a.reservation !== b.reservation) return (a.reservation ?? 0) > (b.reservation ?? 0) ? a : b
   if (textOf(a.settings) === textOf(b.settings)) return a
@@ -186,17 +187,16 @@ function mergeEntries(a: BucketEntry | undefined, b: BucketEntry | undefined): B
 
 export function mergeBucketTables(a: BucketTable, b: BucketTable): BucketTable {
   const merged = new Map(a)
-  for (const [bucket, entry] of b) merged.set(bucket, mergeEntries(merged.get(bucket), entry) as BucketEntry)
+  for (const [bucket, entry] of b) merged.set(bucket, mergeEntries(merged.get(bucket), entry))
   return merged
 }
 
 export function encodeBucketTable(table: BucketTable): Buffer {
   const writer = new ByteWriter()
-  writer.varint(table.size)
-  for (const bucket of [...table.keys()].sort()) {
+  writer.list(sortedByName(table), ([bucket, entry]) => {
     writer.text(bucket)
-    writer.bytes(encodeOne(table.get(bucket) as BucketEntry))
-  }
+    writer.bytes(encodeOne(entry))
+  })
   return writer.finish()
 }
 
@@ -230,6 +230,7 @@ function parseSettings(text: string): Parsed {
     throw new MalformedBytes('bucket settings are not JSON')
   }
   const given = new Map<string, unknown>([...Object.entries(DEFAULT_CACHE), ...Object.entries(parsed ?? {})])
+  const count = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 1
   const level = (value: unknown): value is Level =>
     value === 'one' || value === 'quorum' || value === 'all' || (Number.isInteger(value) && (value as number) >= 1)
   const amount = (value: unknown): value is number => typeof value === 'number' && value >= 0
@@ -239,22 +240,19 @@ function parseSettings(text: string): Parsed {
     return value
   }
   const boolean = (value: unknown): value is boolean => typeof value === 'boolean'
-  const count = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 1
+  const limit = (value: unknown): value is number | null => value === null || amount(value)
   const mode = (value: unknown): value is ConflictMode => CONFLICT_MODES.some((one) => one === value)
   const settings: BucketSettings = {
-    n: read(
-      'n',
-      (value): value is number => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 15,
-    ),
+    n: read('n', (value): value is number => count(value) && value <= 15),
     r: read('r', level),
     w: read('w', level),
     sloppy: read('sloppy', boolean),
     conflict: read(given.has('reservation') ? 'reserved' : 'conflict', mode),
     durability: read('durability', (value): value is 'durable' | 'memory' => value === 'durable' || value === 'memory'),
-    ttlSeconds: read('ttlSeconds', (value): value is number | null => value === null || amount(value)),
+    ttlSeconds: read('ttlSeconds', limit),
     ttlJitter: read('ttlJitter', (value): value is number => amount(value) && value <= 1),
     eviction: read('eviction', boolean),
-    maxBytes: read('maxBytes', (value): value is number | null => value === null || amount(value)),
+    maxBytes: read('maxBytes', limit),
     staleWhileRevalidateSeconds: read('staleWhileRevalidateSeconds', amount),
     negativeTtlSeconds: read('negativeTtlSeconds', amount),
     localCacheMs: read('localCacheMs', amount),

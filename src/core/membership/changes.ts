@@ -5,7 +5,7 @@ import type { RingLayout } from '../ring/placement.ts'
 import type { RingMember } from '../ring/shares.ts'
 import { MalformedBytes } from '../bytes.ts'
 import { memoByIdentity, memoByText } from '../memo.ts'
-import { compareText, isMemberName, isWeight, isZone } from './identity.ts'
+import { compareNames, compareText, isMemberName, isWeight, isZone } from './identity.ts'
 
 export type Change =
   | { readonly type: 'join'; readonly name: string; readonly weight: number; readonly zone: string }
@@ -142,5 +142,5 @@ export function layoutAfter({ ringMembers }: RingLayout, changes: readonly Chang
       if (after.delete(name) && before.has(name) && isFree) successors.set(replacement, name)
     }
   }
-  return { ringMembers: [...after.values()].sort((a, b) => compareText(a.name, b.name)), successors }
+  return { ringMembers: [...after.values()].sort(compareNames), successors }
 }

@@ -22,7 +22,6 @@ export interface SettingsInForce {
 export interface ClusterView {
   /** This node's member name. */
   readonly self: string
-  readonly clusterId: string
   readonly ring: Ring
   /** Digest of all (member, storage) pairs. Equal on two nodes iff they agree on every member's storage identity. */
   readonly membersDigest: string

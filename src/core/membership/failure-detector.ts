@@ -5,8 +5,8 @@
 //
 // Invariants: only a member itself can refute a suspicion of it, and being unreachable does not affect membership.
 
-/** Within one incarnation, a later state overrides an earlier one. */
-const LIVENESS_STATES = ['alive', 'suspected', 'unreachable'] as const
+/** Within one incarnation, a later state overrides an earlier one. A state's index is its code on the wire. */
+export const LIVENESS_STATES = ['alive', 'suspected', 'unreachable'] as const
 export type Liveness = (typeof LIVENESS_STATES)[number]
 
 /** A claim about a member's liveness. Rumors are ordered by incarnation, then liveness, then number of confirmers. */

@@ -3,14 +3,15 @@
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { hashOfFields, hexOf } from '../hash64.ts'
-import { MEMBERS_MAX, pairsHash, readIdentity, writeIdentity } from './identity.ts'
-import type { Identity } from './identity.ts'
-import { readParams } from './member-table.ts'
-import type { ClusterParams } from './member-table.ts'
+import { type Identity, MEMBERS_MAX, pairsHash, readIdentity, writeIdentity } from './identity.ts'
+import { type ClusterParams, readParams, writeParams } from './member-table.ts'
 
-export interface FormationView extends ClusterParams {
+export interface FormationParams extends ClusterParams {
   /** The number of initial members that the candidate waits for. */
   readonly expect: number
+}
+
+export interface FormationView extends FormationParams {
   /** Sorted by name and including the sender; at most `expect`. */
   readonly candidates: readonly Identity[]
 }
@@ -27,12 +28,9 @@ export function formationDigest(view: FormationView): string {
 export function encodeFormationView(view: FormationView): Buffer {
   const writer = new ByteWriter(64 + 96 * view.candidates.length)
   writer.u8(FORMAT)
-  writer.text(view.clusterName)
-  writer.varint(view.partitions)
-  writer.text(view.defaults)
+  writeParams(writer, view)
   writer.varint(view.expect)
-  writer.varint(view.candidates.length)
-  for (const candidate of view.candidates) writeIdentity(writer, candidate)
+  writer.list(view.candidates, (candidate) => writeIdentity(writer, candidate))
   return writer.finish()
 }
 

@@ -13,17 +13,9 @@
 
 import { QuorateError, invariant } from '../../errors.ts'
 import { hashOfFields, hexOf } from '../hash64.ts'
-import { formationDigest } from './formation-view.ts'
-import type { FormationView } from './formation-view.ts'
-import { compareText, uuidOf } from './identity.ts'
-import type { Identity } from './identity.ts'
-import { MemberTable, sameParams } from './member-table.ts'
-import type { ClusterParams } from './member-table.ts'
-
-export interface FormationParams extends ClusterParams {
-  /** The number of initial members. */
-  readonly expect: number
-}
+import { formationDigest, type FormationParams, type FormationView } from './formation-view.ts'
+import { compareNames, type Identity, uuidOf } from './identity.ts'
+import { type ClusterParams, MemberTable, sameParams } from './member-table.ts'
 
 /** The progress of formation, for log lines: what is missing and which nodes are blocking it. */
 export type FormationStatus =
@@ -80,7 +72,7 @@ export class ClusterFormation {
 
   /** Sorted by name, including this node. */
   get candidates(): readonly Identity[] {
-    return [...this.#candidates.values()].sort((a, b) => compareText(a.name, b.name))
+    return [...this.#candidates.values()].sort(compareNames)
   }
 
   /** The view to publish: only this node until it freezes, then the frozen view, in which only addresses can change. */
@@ -94,17 +86,15 @@ export class ClusterFormation {
 
   get status(): FormationStatus {
     if (this.#formed !== null) return { state: 'formed', table: this.#formed }
-    const refused = [...this.#refused.values()].sort((a, b) => compareText(a.name, b.name))
-    const known = [...this.#candidates.keys()].sort(compareText)
+    const refused = [...this.#refused.values()].sort(compareNames)
+    const { candidates } = this
+    const known = candidates.map(({ name }) => name)
     if (!this.#frozen)
       return { state: 'discovering', known, missing: Math.max(0, this.#params.expect - known.length), refused }
     const mine = formationDigest(this.view)
-    const others = [...this.#candidates.values()].filter(({ name }) => name !== this.#self.name)
+    const others = candidates.filter(({ name }) => name !== this.#self.name)
     const namesOf = (matches: (candidate: Identity) => boolean): readonly string[] =>
-      others
-        .filter(matches)
-        .map(({ name }) => name)
-        .sort(compareText)
+      others.filter(matches).map(({ name }) => name)
     return {
       state: 'frozen',
       silent: namesOf(({ name }) => this.#published.get(name)?.full !== true),
@@ -132,7 +122,7 @@ export class ClusterFormation {
     const full = view.candidates.length === this.#params.expect
     // Adopt a frozen view that includes this node, so that surplus candidates cannot split the initial members.
     if (!this.#frozen && full && this.#names(view)) {
-      this.#candidates = byName(view)
+      this.#candidates = byName(view.candidates)
       this.#candidates = this.#with(this.#self)
       this.#frozen = true
     }
@@ -146,10 +136,7 @@ export class ClusterFormation {
 
   /** The number of candidates that froze a view without this node, and so may be about to form the cluster. */
   get excludedByCount(): number {
-    if (this.#frozen) return 0
-    let count = 0
-    for (const { full } of this.#published.values()) if (full) count++
-    return count
+    return this.#frozen ? 0 : [...this.#published.values()].filter(({ full }) => full).length
   }
 
   /**
@@ -165,7 +152,7 @@ export class ClusterFormation {
       .filter(({ name }) => name === me || isFree(name))
       .slice(0, this.#params.expect)
     if (initialMembers.length < this.#params.expect || !initialMembers.some(({ name }) => name === me)) return
-    this.#candidates = new Map(initialMembers.map((initialMember) => [initialMember.name, initialMember]))
+    this.#candidates = byName(initialMembers)
     this.#frozen = true
     this.#finalize()
   }
@@ -174,7 +161,7 @@ export class ClusterFormation {
     if (!sameParams(kept, this.#params) || kept.expect !== this.#params.expect || !this.#names(kept)) {
       throw new QuorateError('config', 'this node began forming its cluster with different settings')
     }
-    this.#candidates = byName(kept)
+    this.#candidates = byName(kept.candidates)
   }
 
   #objection(from: Identity, view: FormationView): Refused['reason'] | null {
@@ -206,8 +193,8 @@ export class ClusterFormation {
   }
 }
 
-function byName(view: FormationView): ReadonlyMap<string, Identity> {
-  return new Map(view.candidates.map((candidate) => [candidate.name, candidate]))
+function byName(candidates: readonly Identity[]): ReadonlyMap<string, Identity> {
+  return new Map(candidates.map((candidate) => [candidate.name, candidate]))
 }
 
 /**

@@ -1,10 +1,8 @@
 // A member's identity (name, storage identity, addresses and attributes) and its encoding. Decoding validates names,
 // UUIDs and addresses, whatever the source.
 
-import { MalformedBytes } from '../bytes.ts'
-import type { ByteReader, ByteWriter } from '../bytes.ts'
-import type { Hash64 } from '../hash64.ts'
-import { hashOfFields } from '../hash64.ts'
+import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
+import { type Hash64, hashOfFields } from '../hash64.ts'
 
 export interface Identity {
   readonly name: string
@@ -62,9 +60,14 @@ export function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.text(identity.zone)
 }
 
-export function readIdentity(reader: ByteReader): Identity {
+export function readMemberName(reader: ByteReader): string {
   const name = reader.text()
   if (!isMemberName(name)) throw new MalformedBytes('not a member name')
+  return name
+}
+
+export function readIdentity(reader: ByteReader): Identity {
+  const name = readMemberName(reader)
   const storage = readUuid(reader)
   const peerAddress = readAddress(reader)
   const clientAddress = readAddress(reader)
@@ -106,11 +109,19 @@ export function readText(reader: ByteReader, bytesMax: number): string {
 
 /** Hashes the (name, storage identity) pairs, ignoring order and addresses. */
 export function pairsHash(pairs: readonly Pick<Identity, 'name' | 'storage'>[]): Hash64 {
-  const sorted = pairs.toSorted((a, b) => compareText(a.name, b.name) || compareText(a.storage, b.storage))
+  const sorted = pairs.toSorted((a, b) => compareNames(a, b) || compareText(a.storage, b.storage))
   return hashOfFields(sorted.flatMap(({ name, storage }) => [name, storage]))
 }
 
 /** Compares by code unit, so the order does not depend on the locale. */
 export function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0
+}
+
+export function compareNames(a: { readonly name: string }, b: { readonly name: string }): number {
+  return compareText(a.name, b.name)
+}
+
+export function sortedByName<T>(byName: ReadonlyMap<string, T>): [string, T][] {
+  return [...byName].sort(([a], [b]) => compareText(a, b))
 }

@@ -11,8 +11,10 @@ import { hashOfFields, hashOfLongBytes, hexOf } from '../hash64.ts'
 import { memoByIdentity } from '../memo.ts'
 import { isPartitionCount } from '../ring/key-hash.ts'
 import {
-  MEMBERS_MAX,
+  compareNames,
   compareText,
+  type Identity,
+  MEMBERS_MAX,
   pairsHash,
   readIdentity,
   readText,
@@ -20,7 +22,6 @@ import {
   writeIdentity,
   writeUuid,
 } from './identity.ts'
-import type { Identity } from './identity.ts'
 import type { Change } from './changes.ts'
 import { ActorEpochs } from './actor-epochs.ts'
 import { Transitions } from './transitions.ts'
@@ -71,7 +72,7 @@ export class MemberTable {
     this.clusterId = clusterId
     this.params = params
     const { names } = transitions
-    this.members = members.filter(({ name }) => names.has(name)).sort((a, b) => compareText(a.name, b.name))
+    this.members = members.filter(({ name }) => names.has(name)).sort(compareNames)
     this.transitions = transitions
     this.epochs = epochs.among(names)
     this.#byName = new Map(this.members.map((member) => [member.name, member]))
@@ -105,7 +106,7 @@ export class MemberTable {
         generation: 1,
         addressVersion: 1,
       })),
-      Transitions.formed({ ringMembers: ringMembers.sort((a, b) => compareText(a.name, b.name)) }),
+      Transitions.formed({ ringMembers: ringMembers.sort(compareNames) }),
     )
   }
 
@@ -222,11 +223,8 @@ export class MemberTable {
     const writer = new ByteWriter(512 + 160 * this.members.length)
     writer.u8(FORMAT)
     writeUuid(writer, this.clusterId)
-    writer.text(this.params.clusterName)
-    writer.varint(this.params.partitions)
-    writer.text(this.params.defaults)
-    writer.varint(this.members.length)
-    for (const member of this.members) writer.raw(rowOf(member))
+    writeParams(writer, this.params)
+    writer.list(this.members, (member) => writer.raw(rowOf(member)))
     this.transitions.write(writer)
     this.epochs.write(writer)
     return writer.finish()
@@ -282,6 +280,12 @@ function identityOf({ name, storage, peerAddress, clientAddress, weight, zone }:
 
 export function sameParams(a: ClusterParams, b: ClusterParams): boolean {
   return a.clusterName === b.clusterName && a.partitions === b.partitions && a.defaults === b.defaults
+}
+
+export function writeParams(writer: ByteWriter, { clusterName, partitions, defaults }: ClusterParams): void {
+  writer.text(clusterName)
+  writer.varint(partitions)
+  writer.text(defaults)
 }
 
 /** Reads the cluster parameters of a member table or formation view. Throws `MalformedBytes`. */

@@ -4,7 +4,7 @@
 import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { RingLayout } from '../ring/placement.ts'
 import { type Change, changeOf, textOf } from './changes.ts'
-import { compareText } from './identity.ts'
+import { sortedByName } from './identity.ts'
 
 export interface Proposal {
   /** The number of the transition that it belongs to, starting at 1. */
@@ -35,43 +35,36 @@ export interface Facts {
 
 export function encodeFacts({ initialMembers, agreed, committed, proposals, acks }: Facts): Buffer {
   const writer = new ByteWriter(1024)
-  const list = <T>(items: readonly T[], one: (item: T) => void): void => {
-    writer.varint(items.length)
-    for (const item of items) one(item)
-  }
-  list(initialMembers.ringMembers, ({ name, weight, zone }) => writer.text(textOf({ type: 'set', name, weight, zone })))
-  list(agreed, (changes) => list(changes, (change) => writer.text(textOf(change))))
+  const writeChange = (change: Change): void => writer.text(textOf(change))
+  writer.list(initialMembers.ringMembers, ({ name, weight, zone }) => writeChange({ type: 'set', name, weight, zone }))
+  writer.list(agreed, (changes) => writer.list(changes, writeChange))
   writer.varint(committed)
-  list(proposals, ({ transition, change }) => {
+  writer.list(proposals, ({ transition, change }) => {
     writer.varint(transition)
-    writer.text(textOf(change))
+    writeChange(change)
   })
-  list(
-    [...acks].sort(([a], [b]) => compareText(a, b)),
-    ([name, { transition, step, of, revision }]) => {
-      writer.text(name)
-      writer.varint(transition)
-      writer.u8(step === 'has-all-data' ? 0 : 1)
-      writer.text(of)
-      writer.varint(revision)
-    },
-  )
+  writer.list(sortedByName(acks), ([name, { transition, step, of, revision }]) => {
+    writer.text(name)
+    writer.varint(transition)
+    writer.u8(step === 'has-all-data' ? 0 : 1)
+    writer.text(of)
+    writer.varint(revision)
+  })
   return writer.finish()
 }
 
 /** Throws `MalformedBytes`. */
 export function readFacts(reader: ByteReader): Facts {
-  const list = <T>(one: () => T): T[] => Array.from({ length: reader.count(1) }, one)
-  const ringMembers = list(() => {
+  const ringMembers = reader.list(1, () => {
     const initialMember = changeOf(reader.text())
     if (initialMember.type !== 'set') throw new MalformedBytes('invalid initial member')
     const { name, weight, zone } = initialMember
     return { name, weight, zone }
   })
-  const agreed = list(() => list(() => changeOf(reader.text())))
+  const agreed = reader.list(1, () => reader.list(1, () => changeOf(reader.text())))
   const committed = reader.varint()
-  const proposals = list(() => ({ transition: reader.varint(), change: changeOf(reader.text()) }))
-  const acks = list((): readonly [string, Acknowledgement] => [
+  const proposals = reader.list(1, () => ({ transition: reader.varint(), change: changeOf(reader.text()) }))
+  const acks = reader.list(1, (): readonly [string, Acknowledgement] => [
     reader.text(),
     {
       transition: reader.varint(),

@@ -4,8 +4,7 @@
 
 import { MalformedBytes } from '../bytes.ts'
 import { hexOf } from '../hash64.ts'
-import { isNode } from './merkle-tree.ts'
-import type { MerkleTree } from './merkle-tree.ts'
+import { isNode, type MerkleTree } from './merkle-tree.ts'
 
 /** Either the nodes whose `childDigests` to request from the peer next, or the result. */
 export type DiffStep =

@@ -12,8 +12,7 @@
 // between replicas that trust each other.
 
 import { invariant } from '../../errors.ts'
-import type { Hash64 } from '../hash64.ts'
-import { hexOf } from '../hash64.ts'
+import { type Hash64, hexOf } from '../hash64.ts'
 
 /** Part of the protocol: both sides of a sync must use the same shape. */
 export interface TreeShape {
@@ -49,7 +48,6 @@ export class MerkleTree {
     this.leaves = leavesOf(shape)
   }
 
-  /** The number of keys in the tree. */
   get keys(): number {
     return this.#keys
   }
@@ -95,14 +93,6 @@ export class MerkleTree {
       lo = (lo + (lanes[at + 1] as number)) >>> 0
     }
     return { hi, lo }
-  }
-
-  /** Resets the tree to empty. */
-  clear(): void {
-    this.#keys = 0
-    this.#high = 0
-    this.#low = 0
-    this.#lanes = null
   }
 }
 

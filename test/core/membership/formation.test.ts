@@ -1,9 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
-import { decodeFormationView, encodeFormationView } from '../../../src/core/membership/formation-view.ts'
+import {
+  decodeFormationView,
+  encodeFormationView,
+  type FormationParams,
+} from '../../../src/core/membership/formation-view.ts'
 import { ClusterFormation, clusterIdOf } from '../../../src/core/membership/formation.ts'
-import type { FormationParams } from '../../../src/core/membership/formation.ts'
 import { isUuid } from '../../../src/core/membership/identity.ts'
 import type { Identity } from '../../../src/core/membership/identity.ts'
 
