@@ -97,7 +97,6 @@ export class ChildNode {
     return this.exited.finally(() => clearTimeout(timer))
   }
 
-  /** Sends SIGKILL. */
   kill(): Promise<Exit> {
     if (this.#running) this.#child.kill('SIGKILL')
     return this.exited

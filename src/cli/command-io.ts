@@ -66,7 +66,6 @@ export function warn(io: CommandIo, line: string): void {
   printStatus(io, styled(io.stderr, 'yellow', `warning: ${line}`))
 }
 
-/** Writes a dimmed label and its value to stderr. */
 export function printLabelled(io: CommandIo, label: string, value: string): void {
   io.stderr.write(`${styled(io.stderr, 'dim', label)} ${escapeText(value)}\n`)
 }

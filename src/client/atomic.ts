@@ -19,7 +19,6 @@ export function isLinearizable({ receipt }: Success): boolean {
   return receipt.guarantee === 'linearizable'
 }
 
-/** The attempts of one write. */
 export class WriteAttempts {
   readonly #settings: SettingsCache
   readonly #call: Call

@@ -23,7 +23,6 @@ export async function newIdentity(storage: Storage, random: Random): Promise<str
   return fresh
 }
 
-/** The id of the rebuild of the storage with this identity. */
 export function rebuildIdOf(identity: string): string {
   return identity.slice(0, 8)
 }

@@ -37,7 +37,6 @@ export interface Metrics {
   countOverloaded(): void
   /** Returns the counter of batch results. The series of `operations` exist at zero from the start. */
   batchOperations(operations: readonly string[]): (operation: string, status: number) => void
-  /** Returns the text of one scrape. */
   scrape(): Promise<string>
 }
 

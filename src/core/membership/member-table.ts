@@ -123,7 +123,6 @@ export class MemberTable {
     return this.#byName.get(name)?.storage
   }
 
-  /** The name of the member with this storage identity. */
   ownerOf(storage: string): string | undefined {
     return this.members.find((member) => member.storage === storage)?.name
   }
