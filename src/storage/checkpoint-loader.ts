@@ -49,6 +49,8 @@ export interface Loaded {
   readonly throughOf: (partition: PartitionId) => Lsn
   /** How far the WAL was synced when the checkpoints were published. A WAL that ends earlier has lost its end. */
   readonly reaches: { readonly batch: number; readonly lsn: Lsn }
+  /** The highest LSN of a loaded record or hint. It exceeds `reaches` only if it comes from a corrupt file. */
+  readonly lastLsn: Lsn
 }
 
 export interface LoaderWork {
@@ -101,10 +103,13 @@ async function loadOnce(
     batch: Math.max(...layers.map(({ by }) => by.batch)),
     lsn: Math.max(...layers.map(({ by }) => by.lsn)),
   }
+  let lastLsn = 0
   for (const file of work.files) {
     if (!layers.some(({ by }) => by.files.includes(file))) continue
     effective.add(file.name)
-    const { faults, through } = await readOne(work, file, new UnitFilter(state, layers, file))
+    const filter = new UnitFilter(state, layers, file)
+    const { faults, through } = await readOne(work, file, filter)
+    lastLsn = Math.max(lastLsn, filter.lastLsn)
     if (!faulty.has(file)) {
       reaches.lsn = Math.max(reaches.lsn, through + 1)
       throughs.set(file, through)
@@ -117,7 +122,7 @@ async function loadOnce(
   const lsnOf = (partition: PartitionId): Lsn => sourceOf(partition).lsn
   const throughOf = (partition: PartitionId): Lsn =>
     Math.max(0, ...sourceOf(partition).files.map((file) => throughs.get(file) ?? Infinity))
-  return { state, layers, isWhole, batch: firstBatchOf(layers), effective, lsnOf, throughOf, reaches }
+  return { state, layers, isWhole, batch: firstBatchOf(layers), effective, lsnOf, throughOf, reaches, lastLsn }
 }
 
 /**
@@ -154,6 +159,7 @@ async function readOne(work: LoaderWork, file: CheckpointFile, target: EntryTarg
 
 /** Passes on only the entries of units that are assigned to this file. */
 class UnitFilter implements EntryTarget {
+  lastLsn: Lsn = 0
   readonly #state: StorageState
   readonly #layers: readonly Layer<Source>[]
   readonly #file: CheckpointFile
@@ -178,10 +184,12 @@ class UnitFilter implements EntryTarget {
       this.#partition = partition
       this.#isOwn = this.#counts(unitOf(partition))
     }
+    this.lastLsn = Math.max(this.lastLsn, lsn)
     if (this.#isOwn) this.#state.record(partition, bucket, key, record, received, lsn, null)
   }
 
   entry(entry: Entry): void {
+    if (entry.type === 'hint') this.lastLsn = Math.max(this.lastLsn, entry.hint.revision)
     if (this.#counts(unitOfEntry(entry))) this.#state.entry(entry)
   }
 

@@ -159,7 +159,7 @@ class Recovery {
         batch: corrupted ? Math.max(wal.expected, loaded.reaches.batch) + 1 : wal.expected,
         // Skip LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer
         // changes.
-        lsn: corrupted ? Math.max(wal.lsn, loaded.reaches.lsn) + LSN_SKIP : wal.lsn,
+        lsn: corrupted ? Math.max(wal.lsn, loaded.reaches.lsn, loaded.lastLsn) + LSN_SKIP : wal.lsn,
       },
       repeat: repeat && Buffer.concat(repeat),
       files: files.filter((file) => file !== removed && !outdated.includes(file)),

@@ -218,6 +218,18 @@ describe('corruption', () => {
     expect(contentOf(again)).toBe(content)
   })
 
+  it('continues above the LSNs of a corrupt checkpoint when the WAL is gone too', async () => {
+    const made = await make({ close: true, segmentBytesMax: 100 })
+    const disk = CrashDisk.of(flipped(made.image, 'log-00000002', 100))
+    await (await openStorage(disk)).quarantineDone()
+    const checkpoint = [...disk.names.keys()].find((name) => name.startsWith('checkpoint-')) as string
+    const rest = [...flipped(disk.image(), checkpoint, 20)].filter(([name]) => !name.includes('log-'))
+    const storage = await openStorage(CrashDisk.of(new Map(rest)))
+    const { lsn } = storage.memtable.get(16, 'b', 'k1')!
+    expect(storage.lastLsn).toBeGreaterThanOrEqual(lsn)
+    await storage.synced(lsn)
+  })
+
   it('does not mistake bytes inside a value for a batch', async () => {
     const made = await make({ close: false })
     const disk = new CrashDisk()
