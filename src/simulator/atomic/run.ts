@@ -2,6 +2,7 @@
 // sends pipelines on these and further keys. Afterwards every key is read and deleted through the recovered cluster, its
 // history must be linearizable, and its memory must come back.
 
+import { decodeRecord } from '../../core/causality/record.ts'
 import { whyNotLinearizable } from '../checkers/linearizability.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
@@ -130,7 +131,8 @@ class Workload {
       )
     await everyKey(keys, 'get', 'delete')
     const swept = keys.filter(({ remembers }) => !remembers)
-    const isHeld = (): boolean => cluster.hosts.some((host) => swept.some(({ name }) => holds(host, name)))
+    const isHeld = (): boolean =>
+      cluster.hosts.some((host) => swept.some(({ name }) => holds(host, name, cluster.hosts)))
     for (const until = cluster.time.now + SWEEP_MS_MAX; isHeld() && cluster.time.now < until;)
       await cluster.time.runFor(100)
     if (isHeld()) violations.add('G14', `deleted atomic keys are still stored after ${SWEEP_MS_MAX / 1000} s`)
@@ -145,9 +147,17 @@ class Workload {
   }
 }
 
-function holds({ node }: Host, key: string): boolean {
-  const memtable = node?.components?.storage.memtable
-  return (
-    node?.components?.storage.partitions().some((partition) => memtable?.has(partition, ATOMIC_BUCKET, key)) === true
-  )
+/**
+ * A record without versions does not count while it waits for a dot that no clock has, because the only replica that
+ * received it was corrupted. It goes when that dot's actor is retired.
+ */
+function holds({ node }: Host, key: string, hosts: readonly Host[]): boolean {
+  const storage = node?.components?.storage
+  return (storage?.partitions() ?? []).some((partition) => {
+    const entry = storage?.memtable.get(partition, ATOMIC_BUCKET, key)
+    if (entry === undefined) return false
+    const { versions, past } = decodeRecord(entry.bytes)
+    const clocks = hosts.flatMap((host) => host.node?.components?.storage.clockOf(partition) ?? [])
+    return versions.length > 0 || clocks.reduce((lost, clock) => lost.subtract(clock), past).isEmpty
+  })
 }
