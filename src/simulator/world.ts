@@ -1,7 +1,7 @@
 // The state that all parts of one run share: the cluster, the clients' history, the violations and the counts for the
 // report.
 
-import type { SimulatedCluster } from './simulated-cluster.ts'
+import type { Host, SimulatedCluster } from './simulated-cluster.ts'
 import type { History } from './history.ts'
 import type { SeedPlan } from './seed-plan.ts'
 import type { Violations } from './violation.ts'
@@ -26,6 +26,8 @@ export interface Load {
   readonly isBlind?: boolean
   /** All operations are reads. */
   readonly isReading?: boolean
+  /** The node that coordinates all operations while it serves. */
+  readonly through?: Host
   /**
    * The network is split between these hosts: a write and a read of the hot key go to one side, then a read to the
    * other.

@@ -115,7 +115,8 @@ export class Client {
 
   /** Usually keeps the same coordinator, and switches if that node is not serving. */
   #coordinator(): Host | null {
-    const { cluster } = this.#world
+    const { cluster, load } = this.#world
+    if (load?.through?.serving) return load.through
     if (!this.#preferredCoordinator.serving || this.#random.chance(0.25))
       this.#preferredCoordinator = this.#random.pick(cluster.hosts)
     return this.#preferredCoordinator.serving ? this.#preferredCoordinator : (cluster.serving[0] ?? null)

@@ -13,7 +13,7 @@ import { between } from './network-shapes.ts'
 
 /** For `forgetfulQuorum`: how long the key is written once the cut is noticed, and read from the crash on. */
 const WRITING_MS = 600
-const READING_MS = 2500
+const READING_MS = 3500
 
 export class ProcessFaultKinds {
   readonly #context: FaultContext
@@ -51,7 +51,7 @@ export class ProcessFaultKinds {
     await cut([absent.name], (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS)
     host.disk.faults = { ...host.disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
     stability.end(host.name)
-    world.load = { hot, pace: 0.5, isReading: true }
+    world.load = { hot, pace: 0.5, isReading: true, through: absent }
     const healed = cut([absent.name, host.name], READING_MS)
     if (host.serving && !operator.keepsDown(host)) {
       this.#context.end(host, 'reset', random.chance(0.5))
