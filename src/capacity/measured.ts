@@ -38,14 +38,14 @@ export interface CostModel {
 
 /** What one operation cost three nodes together in these rows of the benchmark, which prints this declaration. */
 export const MEASURED_ROWS = {
-  'resp-get': { cpuMicroseconds: 38.8, clientBytes: 139, peerBytes: 30 },
+  'resp-get': { cpuMicroseconds: 30.7, clientBytes: 139, peerBytes: 28 },
   'resp-spread-put': { cpuMicroseconds: 134, clientBytes: 144, peerBytes: 294 },
-  'spread-get': { cpuMicroseconds: 206, clientBytes: 794, peerBytes: 42 },
-  'spread-put': { cpuMicroseconds: 567, clientBytes: 721, peerBytes: 349 },
-  'large-get': { cpuMicroseconds: 223, clientBytes: 8887, peerBytes: 43 },
-  'large-put': { cpuMicroseconds: 1250, clientBytes: 8807, peerBytes: 16554 },
-  'hot-get': { cpuMicroseconds: 219, clientBytes: 790, peerBytes: 23 },
-  'hot-cached-get': { cpuMicroseconds: 83.0, clientBytes: 803, peerBytes: 0 },
+  'spread-get': { cpuMicroseconds: 180, clientBytes: 794, peerBytes: 42 },
+  'spread-put': { cpuMicroseconds: 447, clientBytes: 730, peerBytes: 355 },
+  'large-get': { cpuMicroseconds: 196, clientBytes: 8887, peerBytes: 44 },
+  'large-put': { cpuMicroseconds: 1025, clientBytes: 8812, peerBytes: 16552 },
+  'hot-get': { cpuMicroseconds: 209, clientBytes: 795, peerBytes: 24 },
+  'hot-cached-get': { cpuMicroseconds: 115, clientBytes: 808, peerBytes: 0 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
@@ -78,7 +78,7 @@ export const MEASURED: CostModel = {
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 4.8e-6, perByte: 13e-9 },
   rebuild: { each: 13e-6, perByte: 16e-9 },
-  processBytes: 182e6,
+  processBytes: 180e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {
