@@ -5,8 +5,8 @@
 import type { ProcessMetrics } from '../schemas/status.ts'
 import { type LatencyHistogram, LatencyRecorder } from './latency.ts'
 
-/** The interval of the timer whose delay is measured: each tick wakes an idle process, which costs as much as a request. */
-export const DELAY_SAMPLE_MS = 50
+/** The interval of the timer whose delay is measured: the default resolution of `perf_hooks.monitorEventLoopDelay`. */
+export const DELAY_SAMPLE_MS = 10
 
 /** Six buckets per doubling, from 0.5 ms to 8 s, so a percentile read from them is at most one eighth too high. */
 const DELAY_BOUNDS: readonly number[] = Array.from({ length: 6 * 14 + 1 }, (_, index) =>
