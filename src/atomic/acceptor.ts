@@ -59,10 +59,13 @@ export class Acceptor {
     this.#deps = deps
   }
 
-  /** Why this node cannot act as an acceptor for the request; null if it can. */
-  whyNot(address: AtomicAddress): RefusalReason | null {
+  /** Why this node cannot act as an acceptor for the request, or run its command in a cache; null if it can. */
+  whyNot(address: AtomicAddress, isAtomic: boolean = true): RefusalReason | null {
     const { service, bootstrap } = this.#deps
-    return service.admitAtomic(address, address) ?? (bootstrap.hasLostState(address.partition) ? 'not-serving' : null)
+    return (
+      service.admitAtomic(address, address, isAtomic) ??
+      (bootstrap.hasLostState(address.partition) ? 'not-serving' : null)
+    )
   }
 
   /** The stored proposal, which may not be durable yet. Its bytes stay valid after later writes. */

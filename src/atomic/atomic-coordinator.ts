@@ -32,7 +32,7 @@ import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
 import { defaultLifetimeMs, type Plan, receiptOf, startPlan } from '../coordinator/plan.ts'
 import { BALLOT_MAX, majorityOf } from '../core/atomic/paxos.ts'
 import { isReadOnly } from '../core/atomic/proposal.ts'
-import { GET, type Step, type StepResult } from '../core/atomic/steps.ts'
+import { GET, PROGRAM_LEVEL, type Step, type StepResult } from '../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type Dot, formatDot, parseDot } from '../core/causality/dot.ts'
 import { hybridFromMs } from '../core/causality/hybrid-clock.ts'
@@ -43,6 +43,7 @@ import type { Router } from './router.ts'
 
 export interface AtomicCoordinatorDeps extends ReadingDeps {
   readonly notServing: () => string | null
+  readonly membersBelow: (level: number) => readonly string[]
   readonly pauses: Pauses
   readonly router: Router
   /** Called with the stored name before a write starts, which configures a bucket whose mode is only reserved. */
@@ -158,9 +159,16 @@ export class AtomicCoordinator {
   }
 
   /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single step can have an idempotency key. */
-  async execute(options: KeyOptions & RetryOptions, steps: readonly Step[]): Promise<Executed | Failure> {
+  async execute(options: KeyOptions & RetryOptions, given: readonly Step[]): Promise<Executed | Failure> {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
+    const isNew =
+      plan.settings.eviction || given.some(({ op, condition }) => op === 'program' || condition === 'revision')
+    const members = isNew || given.some(({ needsString }) => needsString) ? this.#deps.membersBelow(PROGRAM_LEVEL) : []
+    if (isNew && members.length > 0)
+      return { type: 'upgrade-required', feature: 'this command', members, ...emptyResult(plan, majorityOf(plan.n)) }
+    // No Redis client can have written a hash yet.
+    const steps = members.length === 0 ? given : given.map((step) => ({ ...step, needsString: undefined }))
     const token = steps.length === 1 ? tokenOf(options, steps[0] as Step) : null
     const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
     const operation = isReadOnly(command) ? 'read' : 'write'

@@ -46,6 +46,8 @@ export interface Job {
   readonly transitMs: number | null
   readonly deadlineAt: number
   readonly trace: string | null
+  /** Whether it runs here only because its key seemed uncontended. */
+  readonly isOptimistic: boolean
   /** The number of proposals with this command that an acceptor may hold. */
   exposures: number
   isOver: boolean
@@ -207,7 +209,7 @@ export class Batch {
   }
 }
 
-const NO_TALLY: Tally = { answers: [], granted: 0, durable: 0 }
+export const NO_TALLY: Tally = { answers: [], granted: 0, durable: 0 }
 
 export function failureOf(job: Job, verdict: 'no-quorum' | 'storage-full', tally: Tally | null): CommandReply {
   return { type: 'command', verdict, mayApply: job.exposures > 0, results: [], ...(tally ?? NO_TALLY) }

@@ -1,23 +1,30 @@
 // Queues the commands for each key, and proposes all that have arrived as one batch. The cost of a round is therefore
 // shared by all clients of a contended key, and this node never competes with itself.
 //
+// Commands with a program, and those in a cache, wait in the same queue, but run as a `SerialBatch`.
+//
 // Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
 
 import { FanOut, type Timed } from '../coordinator/fan-out.ts'
+import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
 import type { KeyName } from '../replica/replica.ts'
 import { idOf } from './acceptor.ts'
 import { Batch, type BatchDeps, failureOf, type Job } from './batch.ts'
+import { cacheStore, registerStore } from './cell-stores.ts'
+import { hasProgram, type Programs, SerialBatch } from './serial-batch.ts'
 
 export interface ProposerDeps extends BatchDeps {
+  readonly keys: KeyCoordinator
+  readonly programs: Programs | undefined
   /** Keeps the node from stopping until the work has ended. */
   readonly background: (work: Promise<void>) => void
 }
 
 interface Lane {
   readonly waiting: Job[]
-  batch: Batch | null
+  batch: Batch | SerialBatch | null
 }
 
 const BATCH_COMMANDS_MAX = 512
@@ -33,17 +40,27 @@ export class Proposer {
     this.#deps = deps
   }
 
+  /** See `Job` for `transitMs` and `isOptimistic`. */
   submit(
     name: KeyName,
     command: Command,
     budgetMs: number,
     trace: string | null,
     transitMs: number | null = null,
+    isOptimistic: boolean = false,
   ): Promise<CommandReply> {
-    const { clock, background } = this.#deps
     const id = idOf(name)
     const known = this.#lanes.get(id)
     const lane = known ?? { waiting: [], batch: null }
+    const job = this.#jobOf(lane, command, budgetMs, trace, transitMs)
+    job.isOptimistic = isOptimistic
+    lane.waiting.push(job)
+    if (known === undefined) this.#deps.background(this.#drain(id, name, lane))
+    return job.reply.promise
+  }
+
+  #jobOf(lane: Lane, command: Command, budgetMs: number, trace: string | null, transitMs: number | null): QueuedJob {
+    const { clock } = this.#deps
     const arrivedAt = clock.monotonic()
     const deadlineAt = arrivedAt + budgetMs
     const sharedAt = this.#fanOut?.deadlineAt ?? -Infinity
@@ -56,9 +73,7 @@ export class Proposer {
       this.#fanOut = new FanOut(clock, deadlineAt - Math.min(DEADLINES_APART_MS, budgetMs / 100) / 2, Infinity)
     const job = new QueuedJob(lane, command, arrivedAt, transitMs, trace, this.#fanOut)
     this.#fanOut.run(job)
-    lane.waiting.push(job)
-    if (known === undefined) background(this.#drain(id, name, lane))
-    return job.reply.promise
+    return job
   }
 
   async #drain(id: string, name: KeyName, lane: Lane): Promise<void> {
@@ -67,13 +82,34 @@ export class Proposer {
     proposing.add(id)
     try {
       while (lane.waiting.length > 0) {
-        lane.batch = new Batch(this.#deps, name, lane.waiting.splice(0, BATCH_COMMANDS_MAX))
+        lane.batch = this.#nextBatch(name, lane)
         await lane.batch.run()
       }
     } finally {
       this.#lanes.delete(id)
       proposing.delete(id)
     }
+  }
+
+  /** Takes the waiting jobs that are of the first one's kind. All of them are concurrent, so their order is free. */
+  #nextBatch(name: KeyName, lane: Lane): Batch | SerialBatch {
+    const deps = this.#deps
+    const { clock, keys, programs } = deps
+    const { settings } = deps.clusterView().settingsOf(name.bucket)
+    const taken = lane.waiting.splice(0, BATCH_COMMANDS_MAX)
+    if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, name, settings), taken)
+    const isSerial = ({ command }: Job): boolean => hasProgram(command.steps)
+    if (!taken.some(isSerial)) return new Batch(deps, name, taken)
+    const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
+    const isSerialFirst = serial[0] === taken[0]
+    lane.waiting.unshift(...(isSerialFirst ? plain : serial))
+    if (!isSerialFirst) return new Batch(deps, name, plain)
+    const store = registerStore(async (steps, deadlineAt) => {
+      const job = this.#jobOf(lane, { steps, token: null, ageMs: 0 }, deadlineAt - clock.monotonic(), null, null)
+      await new Batch(deps, name, [job]).run()
+      return job.reply.promise
+    })
+    return new SerialBatch(deps, programs, store, serial)
   }
 }
 
@@ -84,6 +120,7 @@ class QueuedJob implements Job, Timed {
   readonly deadlineAt: number
   readonly trace: string | null
   readonly reply: PromiseWithResolvers<CommandReply> = Promise.withResolvers()
+  isOptimistic = false
   exposures = 0
   isOver = false
   readonly #lane: Lane

@@ -34,7 +34,7 @@ const CONTENDED_MS = 1000
 /** About what a step takes in a message, without its value. */
 const STEP_BYTES = 32
 
-type Route = Pick<Plan, 'name' | 'deadlineAt' | 'options' | 'primaries' | 'self'>
+type Route = Pick<Plan, 'name' | 'deadlineAt' | 'options' | 'primaries' | 'self' | 'settings'>
 
 export class Router {
   readonly #deps: RouterDeps
@@ -56,7 +56,8 @@ export class Router {
       return this.#forward(route, command, heldSince)
     const { clock } = this.#deps
     const { name, deadlineAt, options } = route
-    return this.#proposer.submit(name, command, deadlineAt - clock.monotonic(), options.trace ?? null).then((reply) => {
+    const budgetMs = deadlineAt - clock.monotonic()
+    return this.#proposer.submit(name, command, budgetMs, options.trace ?? null, null, true).then((reply) => {
       const isOver =
         reply.verdict !== 'no-quorum' || reply.mayApply || clock.monotonic() >= deadlineAt - DEADLINES_APART_MS
       return isOver ? reply : this.#forward(route, command, heldSince)
@@ -67,9 +68,9 @@ export class Router {
    * Whether this node can save the hop to the first primary, because no other proposer is at work on the key. A register with
    * results stays with its proposer, since their clock runs only for the last writer.
    */
-  #mayPropose({ name, primaries, self }: Route): boolean {
+  #mayPropose({ name, primaries, self, settings }: Route): boolean {
     const { acceptor, replicas, run, clock } = this.#deps
-    if (!primaries.includes(self) || !replicas.full.isEmpty) return false
+    if (settings.eviction || !primaries.includes(self) || !replicas.full.isEmpty) return false
     const { register } = acceptor.held(name)
     if (register === null) return true
     const { writers, results } = decodeRegister(register)
@@ -80,7 +81,7 @@ export class Router {
   }
 
   async #forward(
-    { name, deadlineAt, options: { trace = null, asksAll = false } }: Route,
+    { name, deadlineAt, settings, options: { trace = null, asksAll = false } }: Route,
     command: Command,
     heldSince: () => number | null,
   ): Promise<CommandReply> {
@@ -107,7 +108,8 @@ export class Router {
         round = new Round(this.#deps, view, name, deadlineAt, trace)
         return this.#inOrder(round.acceptors)
       },
-      withoutPrimary: () => (isRead && round.isQuorumInReach ? this.#read(round, command, asksAll) : null),
+      withoutPrimary: () =>
+        isRead && !settings.eviction && round.isQuorumInReach ? this.#read(round, command, asksAll) : null,
       canAsk,
       ask: (member, budgetMs, mayHaveApplied) => {
         const { bucket, key, partition, membersDigest, settingsVersion } = round.address
@@ -158,7 +160,8 @@ export class Router {
     trace: string | null,
     transitMs: number | null,
   ): Promise<CommandReply> | Refused {
-    const reason = this.#deps.acceptor.whyNot(request)
+    const { acceptor, clusterView } = this.#deps
+    const reason = acceptor.whyNot(request, !clusterView().settingsOf(request.bucket).settings.eviction)
     return reason === null
       ? this.#proposer.submit(request, request, budgetMs, trace, transitMs)
       : { type: 'refused', reason }
@@ -191,7 +194,7 @@ export class Router {
     const { clock, replicas, clusterView } = this.#deps
     const { steps, partition, key } = request
     // Commands share a reply only if they wait for the same acceptors, and if their results are small.
-    const isSmall = steps.every(({ op, content }) => op !== 'get' && !content?.meta.length)
+    const isSmall = steps.every(({ op, content }) => op !== 'get' && op !== 'program' && !content?.meta.length)
     const group = isSmall ? `commands ${clusterView().ring.primaries(partition).toSorted().join()}` : null
     const bytes = steps.reduce(
       (sum, { content }) => sum + STEP_BYTES + (content ? contentBytesOf(content) : 0),

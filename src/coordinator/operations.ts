@@ -108,7 +108,7 @@ export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions
   readonly precondition?: Precondition
 }
 
-export interface ExecuteOptions extends KeyOptions {
+export interface ExecuteOptions extends KeyOptions, RetryOptions {
   readonly steps: readonly Step[]
 }
 
@@ -261,7 +261,7 @@ export interface Updated extends WithReceipt {
   readonly context: CausalContext | null
 }
 
-/** `results` has one entry for each step. `not-atomic`: the bucket has another `conflict`, and nothing was applied. */
+/** `results` has one entry for each step. `not-atomic`: the bucket is neither atomic nor a cache, and nothing was applied. */
 export type ExecuteOutcome =
   | { readonly type: 'executed'; readonly results: readonly StepResult[] }
   | { readonly type: 'not-atomic'; readonly conflict: string }

@@ -8,6 +8,7 @@ import type { BucketPrecondition, BucketState } from '../cluster/bucket-catalog.
 import type { BucketDeletion } from '../cluster/bucket-deletion.ts'
 import type { Coordinator } from '../coordinator/calls.ts'
 import type { UpgradeRequired } from '../coordinator/operations.ts'
+import type { ScriptRequest } from '../protocol/messages.ts'
 import type {
   ClusterStatus,
   HintStatus,
@@ -40,7 +41,7 @@ export type MembersOutcome =
   | { readonly type: 'quorum-at-risk'; readonly partitions: number; readonly stays: string | null }
   | NotServing
 
-export type { BucketState }
+export type { BucketState, ScriptRequest }
 
 export interface ListedBucket extends BucketState {
   readonly name: string
@@ -120,6 +121,10 @@ export interface NodeApi {
   hints(): HintStatus
   /** Asks every member for the keys that were requested most through it. */
   hotKeys(): Promise<HotKeyReport>
+  /** Sends a request about scripts to the other members in reach. Resolves with the first source that one of them has. */
+  askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
+  /** Estimates a bucket's keys in the whole cluster from the records on this node. */
+  estimateKeys(bucket: string): number
   /** Asks every reachable member for its vital signs. */
   overview(): Promise<MembersOverview>
   repairStatus(): RepairStatus

@@ -4,7 +4,7 @@ import { Acceptor, type Refused } from '../atomic/acceptor.ts'
 import { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
 import { Ballots } from '../atomic/ballots.ts'
 import { GenerationFloors } from '../atomic/generation-floors.ts'
-import { Proposer } from '../atomic/proposer.ts'
+import { Proposer, type ProposerDeps } from '../atomic/proposer.ts'
 import { Router } from '../atomic/router.ts'
 import { Sweeper } from '../atomic/sweeper.ts'
 import type { KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
@@ -30,7 +30,7 @@ export interface AtomicPlane {
 const FLOOR_BUDGET_MS = 1000
 
 export function buildAtomicPlane(
-  shared: KeyCoordinatorDeps,
+  shared: KeyCoordinatorDeps & Pick<ProposerDeps, 'keys' | 'programs'>,
   service: ReplicaService,
   lifecycle: NodeLifecycle,
   below: StorageLayer & ControlPlane,

@@ -116,7 +116,7 @@ export function buildDataPlane(
     },
   }
   const keys = new KeyCoordinator(deps)
-  const atomic = buildAtomicPlane(deps, service, lifecycle, below)
+  const atomic = buildAtomicPlane({ ...deps, keys, programs: options.programs }, service, lifecycle, below)
   let wantedRetired = NONE_RETIRED
   const dataTypes = new DataTypeCoordinator(
     {
@@ -144,6 +144,10 @@ export function buildDataPlane(
   })
   buckets.onDeleted((bucket) => hotKeys.bucketDeleted(bucket))
   below.requests.registerGuarded('rates', () => ({ type: 'rates', keys: hotKeys.hottest(KEYS_PER_MEMBER_MAX) }))
+  below.requests.register('script', (_from, request) => ({
+    type: 'script',
+    source: options.programs?.answer(request) ?? null,
+  }))
   const table = new LeaseTable({ monotonic, latestTimestamp: (name) => replica.latestTimestamp(name) })
   below.requests.registerGuarded('lease', (_from, request) => ({ type: 'lease', isTaken: table.handle(request) }))
   const leases = new Leases({

@@ -93,7 +93,8 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
     case 'update':
       return each(hotKeys.writing(call), () => engines['data-types'].update(call.options))
     case 'execute':
-      if (conflict !== 'atomic') return call.resolve({ type: 'not-atomic', conflict })
+      if (conflict !== 'atomic' && !deps.buckets.settingsOf(call.options.bucket).settings.eviction)
+        return call.resolve({ type: 'not-atomic', conflict })
       return each(hotKeys.writing(call), () => engines.registers.execute(call.options, call.options.steps))
     case 'leaseRead':
       return each(call, () => leases.read(call.options))

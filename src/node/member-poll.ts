@@ -1,10 +1,11 @@
 // Asks the members for status that only they know: their transfer progress and whether they are bootstrapping. A member
 // that does not answer in time is shown as this node last saw it.
 
+import { PROGRAM_LEVEL } from '../core/atomic/steps.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import type { PeerLinks } from '../link/links.ts'
-import type { ReplyOf, Request } from '../protocol/messages.ts'
+import type { ReplyOf, Request, ScriptRequest } from '../protocol/messages.ts'
 import type { ClusterStatus, KeyPlacement, Progress } from '../schemas/status.ts'
 import type { Components } from './components.ts'
 
@@ -62,6 +63,20 @@ export async function withBootstrappingReplicas(
     return reply?.bootstrapping ? ({ ...replica, state: 'filling' } as const) : replica
   })
   return { ...placement, replicas: await Promise.all(replicas) }
+}
+
+/** See `NodeApi`. */
+export function askAboutScript(
+  { links, featureLevels, membership }: Components,
+  request: ScriptRequest,
+  budgetMs: number,
+): Promise<Uint8Array | null> {
+  const members = membership.peers.filter(
+    ({ name }) => links.reachable(name) && featureLevels.of(name) >= PROGRAM_LEVEL,
+  )
+  const sourceAt = async (member: string): Promise<Uint8Array> =>
+    (await poll(links, member, request, budgetMs))?.source ?? Promise.reject(new Error('not there'))
+  return Promise.any(members.map(({ name }) => sourceAt(name))).catch(() => null)
 }
 
 /** The member's reply, or null after a refusal or an operating failure such as a timeout. */

@@ -46,7 +46,10 @@ import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
-import { progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
+import { askAboutScript, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
+import { storedNameOf } from '../core/bucket-generation.ts'
+import { partitionId } from '../core/ring/partition.ts'
+import type { ScriptRequest } from '../protocol/messages.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 
@@ -256,6 +259,20 @@ export class QuorateNode implements NodeApi {
 
   pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {
     return withBootstrappingReplicas(this.#joined(), this.place(bucket, key), bucket, this.#options.timings.heartbeatMs)
+  }
+
+  askAboutScript(request: ScriptRequest): Promise<Uint8Array | null> {
+    const { components } = this.lifecycle
+    return components ? askAboutScript(components, request, this.#options.timings.heartbeatMs) : Promise.resolve(null)
+  }
+
+  estimateKeys(bucket: string): number {
+    const { storage, buckets, clusterView } = this.#joined()
+    const { keys } = storage.memtable.usageOf(storedNameOf(bucket, buckets.generationOf(bucket)))
+    const { ring, self } = clusterView()
+    const { n } = buckets.stateOf(bucket).settings
+    const all = Array.from({ length: ring.partitions }, (_, partition) => partitionId(partition, n))
+    return Math.round((keys * all.length) / Math.max(1, all.filter((id) => ring.isPrimary(id, self)).length))
   }
 
   repairStatus(): RepairStatus {

@@ -1,6 +1,8 @@
 // A node's settings and ports (clock, transport, disk, randomness). A node reaches the outside world only through
 // these.
 
+import type { Programs } from '../atomic/serial-batch.ts'
+import type { ScriptRequest } from '../protocol/messages.ts'
 import type { ReservedMode } from '../cluster/bucket-reservation.ts'
 import type { Schedule } from '../link/outbox.ts'
 import { DEFAULT_LINK_SETTINGS } from '../link/settings.ts'
@@ -42,6 +44,8 @@ export interface NodeOptions {
   readonly dev: boolean
   /** A bucket whose mode this node reserves until the bucket is configured. */
   readonly reservedMode?: ReservedMode | undefined
+  /** Runs the programs that any member's Redis port sends to this node, and answers their questions about scripts. */
+  readonly programs?: Programs & { answer(request: ScriptRequest): Uint8Array | null }
 
   readonly clock: Clock
   readonly transport: Transport

@@ -107,6 +107,7 @@ const STEP = tuple<Step>({
   ttlMs: nullable(MS),
   expiresAtMs: nullable(MS),
   by: nullable(INT64),
+  needsString: optional({ parse: (fields, at) => fields[at] === true || reject(at, 'true') }),
 })
 
 const STEP_RESULT = tuple<StepResult>({

@@ -269,6 +269,11 @@ const MESSAGES: Table = {
     request: { requests: listOf(atomic<AtomicRequest>(() => REQUESTS)), extension: tuple<Traced>(TRACED) },
     reply: { results: listOf(nullable(atomic<AtomicReply>(() => REPLIES))) },
   },
+  script: {
+    code: 75,
+    request: { action: oneOf(['add', 'find', 'flush']), bytes: BINARY },
+    reply: { source: nullable(BINARY) },
+  },
   scan: {
     code: 80,
     request: { bucket: BUCKET, partitions: listOf(INTEGER), ...LISTING },

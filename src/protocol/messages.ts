@@ -210,6 +210,18 @@ export interface UsesRequest {
   readonly uses: Uint8Array
 }
 
+/** Concerns the receiver's cache of Lua scripts. `bytes` is the source for `add`, and its SHA-1 for `find`. Feature level 2. */
+export interface ScriptRequest {
+  readonly type: 'script'
+  readonly action: 'add' | 'find' | 'flush'
+  readonly bytes: Uint8Array
+}
+
+export interface ScriptReply {
+  readonly type: 'script'
+  readonly source: Uint8Array | null
+}
+
 /** Asks for the keys that were requested most through the receiver. Feature level 1. */
 export interface RatesRequest {
   readonly type: 'rates'
@@ -250,6 +262,7 @@ export type Request =
   | ProbeRequest
   | UsesRequest
   | RatesRequest
+  | ScriptRequest
   | VitalsRequest
   | LeaseRequest
   | BucketsRequest
@@ -441,6 +454,7 @@ export type Reply =
   | ProbeReply
   | UsesReply
   | RatesReply
+  | ScriptReply
   | VitalsReply
   | LeaseReply
   | BucketsReply

@@ -237,8 +237,8 @@ export class ReplicaService {
   }
 
   /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */
-  admitAtomic(name: KeyName, basis: Basis): RefusalReason | null {
-    const admitted = this.#admit(name, basis, true)
+  admitAtomic(name: KeyName, basis: Basis, isAtomic: boolean): RefusalReason | null {
+    const admitted = this.#admit(name, basis, isAtomic)
     if (admitted.type === 'refused') return admitted.reason
     const { ring, self } = admitted.clusterView
     return ring.isPrimary(name.partition, self) ? null : 'not-home'

@@ -141,7 +141,7 @@ export function checkSteps(steps: readonly Step[], limits: ServiceLimits, nowMs:
   let [written, reads] = [0, 0]
   for (const { op, content, ttlMs, expiresAtMs } of steps) {
     const rejection =
-      (content && checkContent(content, limits)) ??
+      (content && op !== 'program' ? checkContent(content, limits) : null) ??
       checkTtl(ttlMs) ??
       (expiresAtMs === null ? null : checkRange('the expiry', expiresAtMs, Math.ceil(nowMs) + TTL_SECONDS_MAX * 1000))
     if (rejection !== null) return rejection

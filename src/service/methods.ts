@@ -249,7 +249,12 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
         trace: null,
         steps,
       }
-      return prepare(request, options, deps) ?? checkSteps(steps, limits, node.nowMs()) ?? options
+      return (
+        prepare(request, options, deps) ??
+        checkSteps(steps, limits, node.nowMs()) ??
+        prepareRetry(request, options) ??
+        options
+      )
     },
     resultOf: (outcome) => outcome,
   },

@@ -131,7 +131,7 @@ export type UpdateRequest = DeleteRequest &
   Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> &
   Pick<UpdateOptions, 'add' | 'set' | 'remove'>
 
-export interface ExecuteRequest extends KeyRequest {
+export interface ExecuteRequest extends KeyRequest, Pick<DeleteRequest, 'idempotencyKey'> {
   /** The service sets the greatest length of an `append`. The bucket's default TTL does not apply. */
   readonly steps: readonly Step[]
 }

@@ -176,6 +176,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
+  fc.record({ type: fc.constant('script' as const), action: fc.constantFrom('add', 'find', 'flush'), bytes: binary }),
   fc.record({ type: fc.constant('floor' as const), bucket: orNull(bucket), floor: orNull(whole) }),
   fc.record({ type: fc.constant('vitals' as const) }),
   fc.record({ type: fc.constant('read-batch' as const), ...batch, expectDigests: fc.array(orNull(label)) }),
@@ -283,6 +284,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('tree' as const), digests: fc.array(label, { maxLength: 20 }) }),
   fc.record({ type: fc.constant('handoff' as const), bytesGranted: amount }),
+  fc.record({ type: fc.constant('script' as const), source: orNull(binary) }),
   fc.record({ type: fc.constant('floor' as const), highest: whole, isKnown: fc.boolean() }),
   fc.record({ type: fc.constant('probe' as const), storage: orNull(label), bootstrapping: fc.boolean() }),
   fc.record({

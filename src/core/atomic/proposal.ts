@@ -8,7 +8,7 @@ import type { IdempotencyToken } from '../causality/version.ts'
 import type { Ballot } from './paxos.ts'
 import type { Register } from './register.ts'
 import { OpenWindow, type Remembered } from './result-window.ts'
-import { afterExpiry, applyStep, type Cell, type Step, type StepResult } from './steps.ts'
+import { afterExpiry, afterGuard, applyStep, type Cell, type Step, type StepResult } from './steps.ts'
 
 /** The most steps in one command. */
 export const STEPS_MAX = 1024
@@ -71,7 +71,11 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   }
   const results = commands.map(({ steps, token, ageMs }): CommandResult => {
     const [step] = steps
-    if (token === null || step === undefined) return steps.map(apply)
+    if (step === undefined) return []
+    if (token === null) {
+      const head = apply(step)
+      return steps.map((one, at) => (at === 0 ? head : (afterGuard(steps, head) ?? apply(one))))
+    }
     const earlier = window.find(token, cell.revision)
     if (earlier !== null) return earlier === 'mismatch' ? earlier : [replayed(earlier, step, cell)]
     // Even a refusal writes the register, because the window's clock runs only for its last writer.

@@ -5,9 +5,21 @@
 // `HOLDS`. Steps and results travel as they are (protocol/atomic-layouts.ts), so the lists are append-only.
 
 import { type Content, NO_META } from '../causality/version.ts'
+import { decodeHash } from './hash.ts'
 import type { Value } from './register.ts'
 
-export const OPS = ['get', 'put', 'delete', 'touch', 'increment', 'replace', 'append', 'measure'] as const
+export const OPS = [
+  'get',
+  'put',
+  'delete',
+  'touch',
+  'increment',
+  'replace',
+  'append',
+  'measure',
+  'program',
+  'clear',
+] as const
 export const CONDITIONS = [
   'always',
   'exists',
@@ -18,9 +30,12 @@ export const CONDITIONS = [
   'extends',
   'shortens',
   'shortens-expiring',
+  'revision',
 ] as const
 /** Every status but `done` means that the step changed nothing. */
-export const STATUSES = ['done', 'unmet', 'absent', 'not-an-integer', 'overflow'] as const
+export const STATUSES = ['done', 'unmet', 'absent', 'not-an-integer', 'overflow', 'wrong-type'] as const
+/** The feature level of `program`, `clear`, `revision`, `needsString` and commands in caches. */
+export const PROGRAM_LEVEL = 2
 
 export type Op = (typeof OPS)[number]
 export type Condition = (typeof CONDITIONS)[number]
@@ -29,9 +44,9 @@ export type Status = (typeof STATUSES)[number]
 export interface Step {
   readonly op: Op
   readonly condition: Condition
-  /** For the condition `version`: the value must have one of these. */
+  /** For the conditions `version` and `revision`: the value or the key must have one of these. */
   readonly versions: readonly number[]
-  /** For `put`, `append`, and `replace`, which is a `put` that keeps the expiry. */
+  /** For `put`, `append`, `program`, and `replace`, which is a `put` that keeps the expiry. */
   readonly content: Content | null
   /**
    * The expiry for `put`, `touch`, and an `increment` that creates the key. `ttlMs` counts from the round, and
@@ -42,6 +57,8 @@ export interface Step {
   readonly expiresAtMs: number | null
   /** For `increment`, the amount. For `append`, the greatest length that the value may reach. */
   readonly by: bigint | null
+  /** On a hash, the step then has the status `wrong-type`. */
+  readonly needsString?: true | undefined
 }
 
 /** Spread this into a step, and set the fields that it needs. */
@@ -65,7 +82,7 @@ export interface StepResult {
   readonly version: number
   readonly writtenAtMs: number
   readonly expiresAtMs: number | null
-  /** For `get`. */
+  /** For `get`. For `program`, its reply. */
   readonly content: Content | null
   /** For `increment`, the new value. For `append` and `measure`, the value's length in bytes. */
   readonly sum: bigint | null
@@ -87,6 +104,7 @@ const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step, at: Mo
   extends: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) > (value.expiresAtMs ?? Infinity),
   shortens: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) < (value.expiresAtMs ?? Infinity),
   'shortens-expiring': (value, step, at) => HOLDS.expiring(value, step, at) && HOLDS.shortens(value, step, at),
+  revision: (_value, { versions }, { version }) => versions.includes(version - 1),
 }
 
 /** Returns the next value, which is the same object if nothing changes, or why the step does not apply. */
@@ -119,6 +137,10 @@ const CHANGES: Readonly<Record<Op, Change>> = {
     return written(content, value?.expiresAtMs ?? null, at)
   },
   measure: (value) => value ?? 'absent',
+  // `atomic/serial-batch.ts` runs programs, outside any round.
+  program: () => 'unmet',
+  // A delete that raises the revision even of an absent key, which a program may have set and deleted.
+  clear: () => null,
 }
 
 const EMPTY: Content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.alloc(0) }
@@ -144,11 +166,13 @@ export function applyStep(
   nowMs: number,
 ): { readonly cell: Cell; readonly result: StepResult } {
   const version = before.revision + 1
-  const next = HOLDS[step.condition](before.value, step, { nowMs, version })
-    ? CHANGES[step.op](before.value, step, { nowMs, version })
-    : 'unmet'
+  const at = { nowMs, version }
+  const isWrongType = step.needsString && before.value && decodeHash(before.value.content)
+  const holds = HOLDS[step.condition](before.value, step, at)
+  const next = isWrongType ? 'wrong-type' : holds ? CHANGES[step.op](before.value, step, at) : 'unmet'
   const status = typeof next === 'string' ? next : 'done'
-  const cell = typeof next === 'string' || next === before.value ? before : { revision: version, value: next }
+  const isSame = typeof next === 'string' || (next === before.value && step.op !== 'clear')
+  const cell = isSame ? before : { revision: version, value: next }
   const { revision, value } = cell
   const shown = status === 'done' ? value?.content : undefined
   const result: StepResult = {
@@ -162,6 +186,14 @@ export function applyStep(
     sum: shown ? sumOf(step.op, shown) : null,
   }
   return { cell, result }
+}
+
+/**
+ * A first step with the condition `revision` guards its command. Given that step's result, returns the result of every later
+ * step if they must not run.
+ */
+export function afterGuard([first]: readonly Step[], result: StepResult): StepResult | null {
+  return first?.condition === 'revision' && result.status === 'unmet' ? result : null
 }
 
 function sumOf(op: Op, { bytes }: Content): bigint | null {

@@ -1,0 +1,93 @@
+// How a `SerialBatch` reads and writes its key.
+
+import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
+import type { DeleteOutcome, GetOutcome, PutOutcome } from '../coordinator/operations.ts'
+import { type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import type { Clock } from '../ports/clock.ts'
+import type { CommandReply } from '../protocol/atomic-messages.ts'
+import type { KeyName } from '../replica/replica.ts'
+import type { CellStore } from './serial-batch.ts'
+
+/** A key of an atomic bucket. The write has a condition, so other proposers cannot interfere. `execute` runs one command. */
+export function registerStore(
+  execute: (steps: readonly Step[], deadlineAt: number) => Promise<CommandReply>,
+): CellStore {
+  return {
+    async read(deadlineAt) {
+      const reply = await execute([GET], deadlineAt)
+      if (reply.verdict !== 'done') return { ...reply, mayApply: false }
+      const { revision, content, version, writtenAtMs, expiresAtMs } = reply.results[0] as StepResult
+      return { revision, value: content && { content, version, writtenAtMs, expiresAtMs } }
+    },
+    async write(base, { value }, isExact, deadlineAt) {
+      const isTouch = value !== null && value.content === base.value?.content
+      const change: Step = {
+        ...GET,
+        op: value === null ? 'clear' : isTouch ? 'touch' : 'put',
+        content: isTouch ? null : (value?.content ?? null),
+        expiresAtMs: value?.expiresAtMs ?? null,
+        // A key without a register has no fixed revision.
+        condition: base.value === null ? 'absent' : 'revision',
+        versions: [base.revision],
+      }
+      const guard: Step = { ...GET, op: 'measure', condition: 'revision', versions: [base.revision] }
+      const reply = await execute(isExact ? [guard, change] : [change], deadlineAt)
+      if (reply.results.at(-1)?.status !== 'unmet') return reply
+      // Writing the register makes this node one of its writers, which stops the others from proposing themselves.
+      await execute([], deadlineAt)
+      return 'conflict'
+    },
+  }
+}
+
+/**
+ * A key of a cache. Its revision is the timestamp of its latest version. Nothing keeps other writers out, so commands are
+ * exact only among those that this node runs.
+ */
+export function cacheStore(keys: KeyCoordinator, clock: Clock, name: KeyName, settings: BucketSettings): CellStore {
+  const w = settings.w === 'all' ? 'all' : 'quorum'
+  const { bucket, key } = name
+  const optionsUntil = (deadlineAt: number) =>
+    ({ bucket, key, r: 'quorum', w, sloppy: false, timeoutMs: deadlineAt - clock.monotonic() }) as const
+  let read: CausalContext = EMPTY_CONTEXT
+  return {
+    async read(deadlineAt): Promise<Cell | CommandReply> {
+      const outcome = await keys.get(optionsUntil(deadlineAt))
+      if (outcome.type !== 'found' && outcome.type !== 'not-found') return replyOf(outcome)
+      read = outcome.context ?? EMPTY_CONTEXT
+      const { content = null, expiresAtMs = null } = (outcome.type === 'found' && outcome.versions[0]) || {}
+      const revision = read.timestamp
+      return {
+        revision,
+        value: content && { content, version: revision, writtenAtMs: msFromHybrid(revision), expiresAtMs },
+      }
+    },
+    async write(_base, { revision, value }, _isExact, deadlineAt) {
+      // The timestamp is then above every revision that a command of this batch has reported.
+      const options = { ...optionsUntil(deadlineAt), context: { ...read, timestamp: revision } }
+      if (value === null) return replyOf(await keys.delete(options))
+      const { content, expiresAtMs } = value
+      return replyOf(
+        await keys.put({ ...options, content, ...(expiresAtMs === null ? { ttlMs: null } : { expiresAtMs }) }),
+      )
+    },
+  }
+}
+
+function replyOf(outcome: GetOutcome | PutOutcome | DeleteOutcome): CommandReply {
+  const { type, receipt } = outcome
+  const verdict = type === 'stored' || type === 'deleted' ? 'done' : type === 'storage-full' ? type : 'no-quorum'
+  const mayApply = 'outcome' in outcome && outcome.outcome === 'unknown'
+  return {
+    type: 'command',
+    verdict,
+    mayApply,
+    results: [],
+    answers: [],
+    granted: receipt.replied,
+    durable: receipt.durable,
+  }
+}

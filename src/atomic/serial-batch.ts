@@ -1,0 +1,132 @@
+// Runs commands that cannot run inside a round: those with a program, which may take long, and all commands in a cache,
+// which has no rounds. It reads the key, applies the commands to that copy, and stores the result with one write.
+//
+// Invariant: the commands are applied again only after a definite conflict, and none that was told that it failed is stored.
+
+import { afterGuard, applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
+import { NO_META } from '../core/causality/version.ts'
+import { sleep } from '../ports/clock.ts'
+import type { CommandReply } from '../protocol/atomic-messages.ts'
+import { type BatchDeps, failureOf, type Job, NO_TALLY } from './batch.ts'
+import type { Tally } from './round.ts'
+
+/** Runs a program on a key. If the reply would exceed `replyBytesMax`, it is an error and the key stays unchanged. */
+export type Interpreter = (
+  program: Uint8Array,
+  cell: Cell,
+  nowMs: number,
+  replyBytesMax: number,
+) => { readonly cell: Cell; readonly reply: Uint8Array }
+
+/** Runs the steps whose `op` is `program`. Their bytes mean nothing to the engine. */
+export interface Programs {
+  /** Fetches what the program needs. */
+  prepare(program: Uint8Array): Promise<unknown> | null
+  /** Calls tasks in order. One that is interrupted is called again, so it must be repeatable. */
+  schedule(task: (interpret: Interpreter) => void): Promise<void>
+}
+
+/** One key. A reply whose verdict is not `done` is a failure. */
+export interface CellStore {
+  read(deadlineAt: number): Promise<Cell | CommandReply>
+  /** `isExact`: a key that was absent has also changed if it was set and deleted since. */
+  write(base: Cell, next: Cell, isExact: boolean, deadlineAt: number): Promise<CommandReply | 'conflict'>
+}
+
+/** For all programs of one command, so that its reply fits in a message. */
+const REPLY_BYTES_MAX = 8 << 20
+const BACKOFF_MS_MAX = 32
+
+export function hasProgram(steps: readonly Step[]): boolean {
+  return steps.some(({ op }) => op === 'program')
+}
+
+interface Applied {
+  readonly cell: Cell
+  readonly result: StepResult
+  /** The replies of the command's programs so far. */
+  readonly replyBytes: number
+}
+
+export class SerialBatch {
+  readonly tally = null
+  readonly #deps: BatchDeps
+  readonly #programs: Programs | undefined
+  readonly #store: CellStore
+  #jobs: readonly Job[]
+
+  constructor(deps: BatchDeps, programs: Programs | undefined, store: CellStore, jobs: readonly Job[]) {
+    this.#deps = deps
+    this.#programs = programs
+    this.#store = store
+    this.#jobs = jobs
+  }
+
+  /** Ends every job. */
+  async run(): Promise<void> {
+    const { clock, random } = this.#deps
+    const steps = this.#jobs.flatMap(({ command }) => command.steps)
+    const isExact = steps.some(({ condition }) => condition === 'revision')
+    const programs = hasProgram(steps) ? this.#programs : undefined
+    const prepared = steps.flatMap(
+      ({ op, content }) => (op === 'program' && content && programs?.prepare(content.bytes)) || [],
+    )
+    if (prepared.length > 0) await Promise.all(prepared)
+    for (let attempt = 0; (this.#jobs = this.#jobs.filter(({ isOver }) => !isOver)).length > 0; attempt++) {
+      const jobs = this.#jobs
+      const deadlineAt = Math.max(...jobs.map((job) => job.deadlineAt))
+      const base = await this.#store.read(deadlineAt)
+      if ('verdict' in base) return this.#fail(base)
+      const applied = await this.#apply(base, programs)
+      if (jobs.some(({ isOver }) => isOver)) continue
+      const cell = applied.at(-1)?.cell ?? base
+      if (cell === base) return this.#succeed(applied)
+      for (const job of jobs) job.exposures++
+      const reply = await this.#store.write(base, cell, isExact, deadlineAt)
+      if (reply === 'conflict' || !reply.mayApply) for (const job of jobs) job.exposures--
+      if (reply !== 'conflict') return reply.verdict === 'done' ? this.#succeed(applied, reply) : this.#fail(reply)
+      for (const job of jobs) if (job.isOptimistic) job.end(failureOf(job, 'no-quorum', null))
+      if (attempt > 0) await sleep(clock, random.next() * Math.min(2 ** attempt, BACKOFF_MS_MAX))
+    }
+  }
+
+  /** Returns the key after each step of each job. */
+  async #apply(base: Cell, programs: Programs | undefined): Promise<readonly Applied[]> {
+    const nowMs = this.#deps.nowMs()
+    const applied: Applied[] = []
+    const tasks: ((interpret?: Interpreter) => void)[] = []
+    for (const job of this.#jobs) {
+      const first = tasks.length
+      const { steps } = job.command
+      for (const [index, step] of steps.entries())
+        tasks.push((interpret) => {
+          const { cell = base, replyBytes: before = 0 } = applied[first + index - 1] ?? {}
+          const replyBytes = index === 0 ? 0 : before
+          const skipped = index === 0 ? null : afterGuard(steps, (applied[first] as Applied).result)
+          if (skipped) applied[first + index] = { cell, result: skipped, replyBytes }
+          else if (step.op === 'program' && step.content && interpret && !job.isOver) {
+            const ran = interpret(step.content.bytes, cell, nowMs, REPLY_BYTES_MAX - replyBytes)
+            const content = { contentType: '', meta: NO_META, bytes: ran.reply }
+            const result = { ...applyStep(ran.cell, GET, nowMs).result, status: 'done', content } as const
+            applied[first + index] = { cell: ran.cell, result, replyBytes: replyBytes + ran.reply.length }
+          } else applied[first + index] = { ...applyStep(cell, step, nowMs), replyBytes }
+        })
+    }
+    if (programs) await Promise.all(tasks.map((task) => programs.schedule(task)))
+    else for (const task of tasks) task()
+    return applied
+  }
+
+  #succeed(applied: readonly Applied[], { answers, granted, durable }: Tally = NO_TALLY): void {
+    let at = 0
+    for (const job of this.#jobs) {
+      const results = applied.slice(at, (at += job.command.steps.length)).map(({ result }) => result)
+      job.end({ type: 'command', verdict: 'done', mayApply: false, results, answers, granted, durable })
+    }
+  }
+
+  #fail({ verdict, answers, granted, durable }: CommandReply): void {
+    for (const job of this.#jobs)
+      job.end(failureOf(job, verdict === 'storage-full' ? verdict : 'no-quorum', { answers, granted, durable }))
+  }
+}
