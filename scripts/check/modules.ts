@@ -57,7 +57,11 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     nodeModules: false,
   },
   http: { values: ['service', 'node', 'config', 'telemetry', 'schemas', 'protocol', 'core'], types: ['coordinator'] },
-  resp: { values: ['service', 'core'], types: ['node', 'coordinator', 'telemetry'], packages: [] },
+  resp: {
+    values: ['service', 'core'],
+    types: ['node', 'atomic', 'coordinator', 'telemetry'],
+    packages: ['msgpackr', 'wasmoon-lua5.1'],
+  },
   io: { values: ['ports'] },
   adapters: { values: ['client'], packages: ['express-session'] },
   testing: { values: ['cli', 'client'], packages: [] },

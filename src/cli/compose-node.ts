@@ -14,6 +14,7 @@ import { SocketTransport } from '../io/socket-transport.ts'
 import { endOfTurn, SystemClock } from '../io/system-clock.ts'
 import { QuorateNode } from '../node/node.ts'
 import { DEFAULT_LIMITS, DEFAULT_REPAIR_OPTIONS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
+import { RedisPrograms } from '../resp/programs.ts'
 import type { RespServer } from '../resp/server.ts'
 import { Admission } from '../service/admission.ts'
 import { createLogger } from '../telemetry/logger.ts'
@@ -96,13 +97,16 @@ export async function composeNode(
     security = await loadSecurity(settings, logger)
     const { access, certificate } = security
     const traffic = new TrafficMeter()
-    const node = new QuorateNode({
+    // A node without the Redis port runs the programs of the others.
+    const programs = new RedisPrograms(settings.valueBytesMax, (request) => node.askAboutScript(request))
+    const node: QuorateNode = new QuorateNode({
       ...nodeSettings(settings),
       version,
       peerAddress: peers.listening,
       advertisedPeerAddress: peers.advertised,
       clientAddress: clients.advertised,
       reservedMode: reservedModeOf(settings),
+      programs,
       clientTls: certificate !== null,
       clock: new SystemClock(),
       transport: new SocketTransport(budget.peerConnectionsMax, {
@@ -134,7 +138,11 @@ export async function composeNode(
     const tls = certificate && { certificate, allowsPlainHttp: settings.allowPlainHttp }
     const admission = new Admission(NODE_EVENT_LOOP)
     const respLimits = { ...limits, connectionsMax: respConnectionsMax }
-    resp = await listenForRedis(settings, { node, logger, limits: respLimits, access, admission, traffic }, tls)
+    resp = await listenForRedis(
+      settings,
+      { node, logger, limits: respLimits, access, admission, traffic, programs },
+      tls,
+    )
     const http = await explainingListen(
       clients,
       createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls }),

@@ -8,15 +8,14 @@ import { terminateTls, type TlsOptions } from '../http/tls-termination.ts'
 import { type DescriptorBudget, descriptorBudget, type Descriptors } from '../io/descriptor-budget.ts'
 import { explainingListen } from '../io/listen-address.ts'
 import type { NodeOptions } from '../node/options.ts'
-import { bucketsOf, CREATED_MODE } from '../resp/databases.ts'
+import { bucketsOf } from '../resp/databases.ts'
 import { RESP_LIMITS } from '../resp/limits.ts'
 import { createRespServer, SURPLUS_CONNECTIONS_MAX, type RespServer, type RespServerOptions } from '../resp/server.ts'
 import { checkNames } from '../service/checks.ts'
-import { RouteLatency } from '../telemetry/latency.ts'
 import type { Logger } from '../telemetry/log.ts'
-import type { TrafficMeter } from '../telemetry/traffic.ts'
+import { RedisCounters, type TrafficMeter } from '../telemetry/traffic.ts'
 
-type Deps = Pick<RespServerOptions, 'node' | 'limits' | 'access' | 'admission'> & {
+type Deps = Pick<RespServerOptions, 'node' | 'limits' | 'access' | 'admission' | 'programs'> & {
   readonly logger: Logger
   readonly traffic: TrafficMeter
 }
@@ -34,8 +33,9 @@ export function connectionBudgets(
 }
 
 /** Clients use database 0 without asking for it, so it must not depend on every member at its first write. */
-export function reservedModeOf({ respPort, respDatabases }: Settings): NodeOptions['reservedMode'] {
-  return respPort === null ? undefined : { bucket: bucketsOf(respDatabases).get(0) as string, conflict: CREATED_MODE }
+export function reservedModeOf({ respPort, respDatabases, respCache }: Settings): NodeOptions['reservedMode'] {
+  if (respPort === null || respCache) return undefined
+  return { bucket: bucketsOf(respDatabases).get(0) as string, conflict: 'atomic' }
 }
 
 /** Null if the port is off. Rejects with `config` if it cannot be bound, or a database has an invalid bucket name. */
@@ -51,7 +51,8 @@ export async function listenForRedis(
     if (rejection !== null)
       throw new QuorateError('config', `--resp-databases, database ${Number.parseInt(entry, 10)}: ${rejection.detail}`)
   }
-  const latency = new RouteLatency('RESP', '*', [])
+  const counters = (deps.traffic.redis = new RedisCounters())
+  const { latency } = counters
   deps.traffic.include('redis', latency)
   const { first, others } = await resolveListenAddresses(host)
   const server = await explainingListen(
@@ -62,6 +63,8 @@ export async function listenForRedis(
       port,
       databases,
       onServed: (isFailed, ms) => latency.observe(isFailed ? 500 : 200, ms),
+      counters,
+      createsCaches: settings.respCache,
       isMultiLoose: settings.respLooseMulti,
       tls: tls && {
         terminate: (listener) => terminateTls(listener, tls, HTTP_LIMITS.headersTimeoutMs),

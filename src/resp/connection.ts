@@ -91,7 +91,7 @@ export class Connection implements Caller, Reader {
     this.#hooks = hooks
     this.#parser = new Parser(shared.limits.valueBytesMax)
     this.#session = new Session(id, this, shared)
-    this.#queues = new KeyQueues(shared.service, shared.databases, {
+    this.#queues = new KeyQueues(shared, {
       resolve: (reply, slot) => this.#end(slot, reply),
       reject: (error, slot) => this.#fail(slot, error),
     })
@@ -207,6 +207,7 @@ export class Connection implements Caller, Reader {
   }
 
   #runPlain(plain: Plain): void {
+    this.#shared.counters.countCommand(plain.content ? 'set' : 'get')
     const slot = this.#begin(1, plain.bytes, plain.content ? 0 : this.#shared.node.largestValueBytes)
     if (slot !== null && !this.#queues.gather(this.#session.client.target, plain, slot))
       this.#execute(jobOf(planOf(plain), this.#shared), slot)
@@ -269,6 +270,7 @@ export class Connection implements Caller, Reader {
   }
 
   #fill(slot: Slot, reply: Reply): void {
+    if (reply instanceof ReplyError) this.#shared.counters.countError(reply.message)
     slot.isValue = reply instanceof Uint8Array
     slot.reply = reply instanceof Uint8Array ? reply : encodeReply(reply, slot.protocol)
     this.#bytes += sizeOf(slot)

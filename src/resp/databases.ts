@@ -1,5 +1,6 @@
 // Maps Redis's numbered databases to buckets, and creates a bucket at the first write to its database.
 
+import { PRESETS } from '../core/membership/bucket-settings.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { Principal } from '../service/access-control.ts'
 import type { KvService } from '../service/kv-service.ts'
@@ -9,13 +10,10 @@ import { ReplyError } from './reply.ts'
 /** As in Redis. A mapping can add higher numbers. */
 const DEFAULT_DATABASES = 16
 
-/** `absent`: the bucket is not configured yet. A read leaves it so. */
-export type Mode = 'atomic' | 'lww' | 'absent'
+/** A `cache` is an `lww` bucket with eviction. `absent`: the bucket is not configured yet. A read leaves it so. */
+export type Mode = 'atomic' | 'lww' | 'cache' | 'absent'
 
 type DatabaseNode = Pick<NodeApi, 'getBucket' | 'putBucket' | 'peers'>
-
-/** The mode of the buckets that a node creates for databases. */
-export const CREATED_MODE = 'atomic'
 
 /** The bucket of each database, by number. Each entry of `mapping` is `number=bucket`. */
 export function bucketsOf(mapping: readonly string[]): ReadonlyMap<number, string> {
@@ -28,11 +26,14 @@ export function bucketsOf(mapping: readonly string[]): ReadonlyMap<number, strin
 export class Databases {
   /** By database number. */
   readonly buckets: ReadonlyMap<number, string>
+  /** The mode of the buckets that this node creates. */
+  readonly createdMode: 'atomic' | 'cache'
   readonly #node: DatabaseNode
   readonly #service: KvService
   readonly #creating = new Map<string, Promise<Mode>>()
 
-  constructor(node: DatabaseNode, service: KvService, mapping: readonly string[]) {
+  constructor(node: DatabaseNode, service: KvService, mapping: readonly string[], createsCaches: boolean) {
+    this.createdMode = createsCaches ? 'cache' : 'atomic'
     this.#node = node
     this.#service = service
     this.buckets = bucketsOf(mapping)
@@ -48,8 +49,16 @@ export class Databases {
   /** Throws a `ReplyError` if the bucket cannot be a database. */
   modeOf(bucket: string): Mode {
     const conflict = this.conflictOf(bucket) ?? 'absent'
+    if (conflict === 'lww' && this.#node.getBucket(bucket).settings.eviction) return 'cache'
     if (conflict === 'atomic' || conflict === 'lww' || conflict === 'absent') return conflict
     throw unusable(bucket, conflict)
+  }
+
+  /** Whether the bucket is a cache, or becomes one at its first write. */
+  isCache(bucket: string): boolean {
+    return this.conflictOf(bucket) === null
+      ? this.createdMode === 'cache'
+      : this.#node.getBucket(bucket).settings.eviction
   }
 
   /** For a bucket that was not configured when a read began, and in which that read has found a key. */
@@ -75,8 +84,9 @@ export class Databases {
   }
 
   async #create(bucket: string): Promise<Mode> {
-    const outcome = await this.#node.putBucket(bucket, { conflict: CREATED_MODE }, ({ configured }) => !configured)
-    if (outcome.type === 'ok') return CREATED_MODE
+    const settings = this.createdMode === 'cache' ? PRESETS.cache : ({ conflict: 'atomic' } as const)
+    const outcome = await this.#node.putBucket(bucket, settings, ({ configured }) => !configured)
+    if (outcome.type === 'ok') return this.createdMode
     // Another node may have created the bucket meanwhile.
     const mode = this.modeOf(bucket)
     if (mode !== 'absent') return mode
@@ -102,5 +112,7 @@ function unusable(bucket: string, conflict: string): ReplyError {
 }
 
 export function needsAtomic(what: string, bucket: string): ReplyError {
-  return new ReplyError(`ERR ${what} needs a bucket with conflict=atomic, but "${bucket}" has conflict=lww`)
+  return new ReplyError(
+    `ERR ${what} needs a bucket with conflict=atomic or a cache, but "${bucket}" has conflict=lww without eviction`,
+  )
 }

@@ -4,8 +4,7 @@
 import { answer, type Receiver } from '../core/receiver.ts'
 import type { Execution, Plan, Shared } from './commands/command.ts'
 import { PartlyApplied, REPLY_TOO_LARGE, UnknownOutcome } from './failures.ts'
-import { isRead, type Result } from './key-operation.ts'
-import type { KeyOperation } from './key-queues.ts'
+import { isRead, type KeyOperation, type Result } from './key-operation.ts'
 import { GROUP_KEYS_MAX, WINDOW_BYTES } from './limits.ts'
 import { asReply, type Reply } from './reply.ts'
 
@@ -35,7 +34,7 @@ export function jobOf(plan: Plan, shared: Shared): Job {
   if (operations.length > 1 && operations.length > groupSizeOf(shared))
     return exclusiveJob(async (execution) => plan.reply(await runOperations(operations, execution)))
   let gets = 0
-  for (const { steps } of operations) for (const { op } of steps) if (op === 'get') gets++
+  for (const { steps } of operations) for (const { op } of steps) if (op === 'get' || op === 'program') gets++
   return new PlanJob(plan, gets === 0 ? 0 : gets * shared.node.largestValueBytes)
 }
 

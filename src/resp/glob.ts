@@ -47,7 +47,7 @@ export class Glob {
     return at
   }
 
-  matches(text: string): boolean {
+  matches(text: string | Buffer): boolean {
     const [tokens, bytes] = [this.#tokens, Buffer.from(text)]
     let [index, starIndex, starAt] = [0, -1, 0]
     for (let at = 0; at < bytes.length;) {

@@ -1,8 +1,8 @@
-// Runs steps on one key through `KvService`. An atomic bucket takes them as one command. Reads, and the steps that an
+// Runs steps on one key through `KvService`. An atomic bucket or a cache takes them as one command. Reads, and the steps that an
 // `lww` bucket allows, become the service's plain operations.
 
 import { answer, type Item, type Receiver } from '../core/receiver.ts'
-import type { Step, StepResult } from '../core/atomic/steps.ts'
+import { applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
 import type { Principal } from '../service/access-control.ts'
 import type { KvService } from '../service/kv-service.ts'
 import type {
@@ -19,6 +19,13 @@ import { errorOf } from './failures.ts'
 
 export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'content' | 'sum'>
 
+export interface KeyOperation {
+  readonly key: string
+  readonly steps: readonly Step[]
+  /** The command or option that an `lww` bucket without eviction cannot run, if there is one. */
+  readonly atomicFeature?: string | undefined
+}
+
 /** The principal and database that a command runs with. A connection has a new one after each AUTH and SELECT. */
 export interface Target {
   readonly principal: Principal
@@ -33,8 +40,8 @@ const DONE: Result = { ...ABSENT, status: 'done', existed: true }
 const arrivedBeforeDrain = true
 const ignoresContext = true
 
-export function isRead({ op }: Step): boolean {
-  return op === 'get' || op === 'measure'
+export function isRead({ op, condition }: Step): boolean {
+  return (op === 'get' || op === 'measure') && condition === 'always'
 }
 
 /**
@@ -44,8 +51,7 @@ export function isRead({ op }: Step): boolean {
 export function runSteps(
   service: KvService,
   { principal, bucket, caller }: Target,
-  key: string,
-  steps: readonly Step[],
+  { key, steps, atomicFeature }: KeyOperation,
   mode: Mode | null,
   receiver: Receiver<readonly Result[]>,
 ): void {
@@ -56,10 +62,25 @@ export function runSteps(
     else receiver.resolve(steps.map((step) => resultOfRead(outcome, step)))
   }
   const reject = (error: unknown): void => receiver.reject(error)
-  if (mode === 'atomic')
+  if (mode === null) service.run('get', request, { resolve, reject })
+  else if (mode === 'atomic' || atomicFeature !== undefined)
     service.run('execute', { principal, bucket, key, caller, arrivedBeforeDrain, steps }, { resolve, reject })
-  else if (mode === null) service.run('get', request, { resolve, reject })
+  else if (mode === 'cache' && (steps.length > 1 || steps[0]?.op === 'touch'))
+    answer(receiver, runInCache(service, request, steps))
   else answer(receiver, runLww(service, request, steps))
+}
+
+/**
+ * An EXPIRE that does not wait its turn could be lost to a concurrent INCR. Without a quorum or during an upgrade no INCR
+ * runs, so the steps can run alone.
+ */
+async function runInCache(service: KvService, request: KeyRequest, steps: readonly Step[]): Promise<readonly Result[]> {
+  const outcome = await service.call('execute', { ...request, steps })
+  if (outcome.type === 'executed') return outcome.results
+  const isUnavailable =
+    outcome.type === 'upgrade-required' || (outcome.type === 'quorum-not-met' && outcome.outcome === 'not-applied')
+  if (isUnavailable) return runLww(service, request, steps)
+  throw errorOf(outcome)
 }
 
 /** `items` are all GETs or all SETs, of different keys. */
@@ -80,12 +101,14 @@ export function runPlain(
   )
 }
 
-function resultOfRead(outcome: FoundResult | NotFoundResult, { op }: Step): Result {
+/** The key that a read has found. Only its value and expiry have a meaning. */
+export function cellOf({ content, expiresAtMs }: Pick<Result, 'content' | 'expiresAtMs'>): Cell {
+  return { revision: 1, value: content && { content, expiresAtMs, version: 1, writtenAtMs: 0 } }
+}
+
+function resultOfRead(outcome: FoundResult | NotFoundResult, step: Step): Result {
   const version = outcome.type === 'found' ? outcome.versions[0] : undefined
-  if (!version?.content) return ABSENT
-  const { content, expiresAtMs } = version
-  const sum = op === 'measure' ? BigInt(content.bytes.length) : null
-  return { status: 'done', existed: true, expiresAtMs, content: op === 'get' ? content : null, sum }
+  return version ? applyStep(cellOf(version), step, 0).result : ABSENT
 }
 
 /** Runs the steps one after another. The only condition that they may have is `expiring`, which costs a read. */
@@ -98,7 +121,8 @@ async function runLww(service: KvService, request: KeyRequest, steps: readonly S
   const results: Result[] = []
   for (const step of steps) {
     if (isRead(step)) results.push(await read(step))
-    else if (step.condition === 'expiring' && (await read(step)).expiresAtMs === null) results.push(ABSENT)
+    else if (step.needsString && results.at(-1)?.status === 'wrong-type') results.push(ABSENT)
+    else if (step.condition === 'expiring' && (await read(GET)).expiresAtMs === null) results.push(ABSENT)
     else results.push(await write(service, { ...request, expectConflict: 'lww' }, step))
   }
   return results

@@ -4,21 +4,17 @@
 // Invariant: one call to the service at a time is in progress for a key.
 
 import type { Receiver } from '../core/receiver.ts'
-import type { Step } from '../core/atomic/steps.ts'
+import { decodeHash } from '../core/atomic/hash.ts'
 import type { KvService } from '../service/kv-service.ts'
 import type { GetResult, PutResult } from '../service/requests.ts'
+import type { RedisCounters } from '../telemetry/traffic.ts'
+import { WRONG_TYPE } from './commands/arguments.ts'
+import type { Shared } from './commands/command.ts'
 import { type Databases, type Mode, needsAtomic } from './databases.ts'
 import { errorOf, tryAgain, UnknownOutcome } from './failures.ts'
-import { isRead, type Result, runPlain, runSteps, type Target } from './key-operation.ts'
+import { isRead, type KeyOperation, type Result, runPlain, runSteps, type Target } from './key-operation.ts'
 import type { Plain } from './plain-commands.ts'
 import { OK, type Reply } from './reply.ts'
-
-export interface KeyOperation {
-  readonly key: string
-  readonly steps: readonly Step[]
-  /** The command or option that an `lww` bucket cannot run, if there is one. */
-  readonly atomicFeature?: string | undefined
-}
 
 interface Waiter {
   readonly operation: KeyOperation
@@ -51,6 +47,7 @@ interface Gathered<Tag> {
 export class KeyQueues<Tag = unknown> {
   readonly #service: KvService
   readonly #databases: Databases
+  readonly #counters: RedisCounters
   /**
    * For each key with a call in progress, the operations behind it, or null if there are none. Ordering equal keys of
    * different databases too does no harm.
@@ -60,9 +57,10 @@ export class KeyQueues<Tag = unknown> {
   readonly #ends: PlainEnds<Tag>
   readonly #gathered: Record<'get' | 'put', Gathered<Tag> | null> = { get: null, put: null }
 
-  constructor(service: KvService, databases: Databases, ends: PlainEnds<Tag>) {
+  constructor({ service, databases, counters }: Shared, ends: PlainEnds<Tag>) {
     this.#service = service
     this.#databases = databases
+    this.#counters = counters
     this.#ends = ends
   }
 
@@ -101,8 +99,10 @@ export class KeyQueues<Tag = unknown> {
     const resolve = (outcome: GetResult | PutResult, at: number = 0): void => {
       if (outcome.type !== 'found' && outcome.type !== 'not-found' && outcome.type !== 'stored')
         return reject(errorOf(outcome), at)
-      const value = outcome.type === 'found' ? outcome.versions[0]?.content?.bytes : null
-      this.#ends.resolve(outcome.type === 'stored' ? OK : (value ?? null), tags[at] as Tag)
+      const content = outcome.type === 'found' ? outcome.versions[0]?.content : null
+      if (method === 'get') this.#counters.countRead(Boolean(content))
+      const value = content ? (decodeHash(content) ? WRONG_TYPE : content.bytes) : null
+      this.#ends.resolve(outcome.type === 'stored' ? OK : value, tags[at] as Tag)
       this.#next((items[at] as Plain).key)
     }
     runPlain(this.#service, target, mode, items, { resolve, reject })
@@ -141,11 +141,12 @@ export class KeyQueues<Tag = unknown> {
       return this.#fail([first], needsAtomic(atomicFeature, target.bucket))
     const queue = this.#queues.get(key)
     const run = queue ? [first, ...queue.splice(0, countSharing(first, queue, mode))] : [first]
-    const steps = run.length === 1 ? operation.steps : run.flatMap((waiter) => waiter.operation.steps)
-    runSteps(this.#service, target, key, steps, isWrite ? mode : null, {
+    const whole = run.length === 1 ? operation : { key, steps: run.flatMap((waiter) => waiter.operation.steps) }
+    runSteps(this.#service, target, whole, isWrite ? mode : null, {
       resolve: (results) => {
         const refusal = mode === 'absent' && results[0]?.existed ? this.#databases.whyUnusable(target.bucket) : null
         if (refusal) return this.#fail(run, refusal)
+        if (!isWrite) for (const { existed } of results) this.#counters.countRead(existed)
         let at = 0
         for (const { operation: one, receiver } of run)
           receiver.resolve(run.length === 1 ? results : results.slice(at, (at += one.steps.length)))
@@ -178,7 +179,9 @@ function countSharing(first: Waiter, queue: readonly Waiter[], mode: Mode): numb
   const end = [first, ...queue].findIndex((waiter) => {
     if (waiter.target !== first.target) return true
     if (!first.isWrite) return waiter.isWrite
-    for (const { op, content } of waiter.operation.steps) {
+    for (const { op, condition, content } of waiter.operation.steps) {
+      // A guard would stop the other commands too.
+      if (condition === 'revision') return true
       steps++
       bytes += content?.bytes.length ?? 0
       if (op === 'get') gets++

@@ -31,6 +31,17 @@ export const WINDOW_BYTES: number = 32 * MIB
 /** The keys of one command that are in progress together. */
 export const GROUP_KEYS_MAX = 32
 
+/** For one run of a script. It blocks the node meanwhile, so this is well below the heartbeat interval. */
+export const SCRIPT_MS_MAX = 250
+/** The memory of the Lua interpreter, with its garbage and the compiled scripts. */
+export const LUA_BYTES_MAX: number = 64 * MIB
+/** One value that a script returns, encodes or passes to a command. Each element counts 16 bytes more than its length. */
+export const LUA_VALUE_BYTES_MAX: number = 16 * MIB
+export const LUA_DEPTH_MAX = 1000
+/** The cache of scripts drops the least recently used ones beyond these. */
+export const SCRIPTS_MAX = 10_000
+export const SCRIPTS_BYTES_MAX: number = 32 * MIB
+
 export interface RespLimits {
   readonly valueBytesMax: number
   readonly connectionsMax: number

@@ -8,7 +8,9 @@ import { GET, type Step } from '../core/atomic/steps.ts'
 import { type Content, NO_META } from '../core/causality/version.ts'
 import { checkKey } from '../service/checks.ts'
 import { SMALL_VALUE_BYTES, TTL_SECONDS_MAX } from '../service/limits.ts'
+import { WRONG_TYPE } from './commands/arguments.ts'
 import type { Plan } from './commands/command.ts'
+import { GET_STRING } from './commands/plans.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from './limits.ts'
 import { copyOf } from './parser.ts'
 import { OK } from './reply.ts'
@@ -49,10 +51,11 @@ export function plainOf(chunk: Buffer, bounds: Int32Array, count: number, valueB
 
 /** For a command that has to wait for its key or its database. */
 export function planOf({ key, content, ttlMs }: Plain): Plan {
-  const step: Step = content ? { ...GET, op: 'put', content, ttlMs } : GET
+  const step: Step = content ? { ...GET, op: 'put', content, ttlMs } : GET_STRING
   return {
     operations: [{ key, steps: [step] }],
-    reply: ([result]) => (content ? OK : (result?.content?.bytes ?? null)),
+    reply: ([result]) =>
+      content ? OK : result?.status === 'wrong-type' ? WRONG_TYPE : (result?.content?.bytes ?? null),
   }
 }
 

@@ -17,8 +17,13 @@ export type Reply =
   | { readonly status: string }
   /** Text for people, which RESP3 marks as such. */
   | { readonly verbatim: string }
-  | { readonly map: Readonly<Record<string, Reply>> }
+  | { readonly map: readonly (readonly [Reply, Reply])[] }
+  | typeof NULL_ARRAY
+  /** Never sent: the key that a script needs (`commands/scripts.ts`). */
+  | { readonly wanted: Buffer }
 
+/** What EXEC answers if a watched key has changed. */
+export const NULL_ARRAY: unique symbol = Symbol('null array')
 export const OK: Reply = { status: 'OK' }
 
 const ENCODED_OK = Buffer.from('+OK\r\n')
@@ -52,6 +57,7 @@ function encodeAny(reply: Reply, protocol: Protocol): Buffer {
   let text = ''
   const add = (item: Reply): void => {
     if (item === null) text += protocol === 3 ? '_\r\n' : '$-1\r\n'
+    else if (item === NULL_ARRAY) text += protocol === 3 ? '_\r\n' : '*-1\r\n'
     else if (typeof item === 'number' || typeof item === 'bigint') text += `:${item}\r\n`
     else if (typeof item === 'string') text += `$${Buffer.byteLength(item)}\r\n${item}\r\n`
     else if (item instanceof Uint8Array) {
@@ -60,15 +66,15 @@ function encodeAny(reply: Reply, protocol: Protocol): Buffer {
     }
     // An error may quote the client's input, in which a line break would start another reply.
     else if (item instanceof ReplyError) text += `-${item.message.replaceAll(/\p{Cc}/gu, ' ')}\r\n`
-    else if ('status' in item) text += `+${item.status}\r\n`
+    else if ('status' in item) text += `+${item.status.replaceAll(/[\r\n]/g, ' ')}\r\n`
     else if ('verbatim' in item) {
       if (protocol === 2) add(item.verbatim)
       else text += `=${Buffer.byteLength(item.verbatim) + 4}\r\ntxt:${item.verbatim}\r\n`
     } else if (isArray(item)) {
       text += `*${item.length}\r\n`
       for (const element of item) add(element)
-    } else {
-      const entries = Object.entries(item.map)
+    } else if ('map' in item) {
+      const entries = item.map
       text += protocol === 3 ? `%${entries.length}\r\n` : `*${2 * entries.length}\r\n`
       for (const entry of entries) for (const element of entry) add(element)
     }
@@ -77,8 +83,17 @@ function encodeAny(reply: Reply, protocol: Protocol): Buffer {
   return parts.length === 0 ? Buffer.from(text) : Buffer.concat([...parts, Buffer.from(text)])
 }
 
-function isArray(reply: Reply): reply is readonly Reply[] {
+export function isArray(reply: Reply): reply is readonly Reply[] {
   return Array.isArray(reply)
+}
+
+/** Returns what `run` returns, or the `ReplyError` that it throws. */
+export function attempt(run: () => Reply): Reply {
+  try {
+    return run()
+  } catch (error) {
+    return asReply(error)
+  }
 }
 
 /** Returns a thrown `ReplyError` as the reply, and rethrows anything else. */

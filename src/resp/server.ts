@@ -10,11 +10,13 @@ import type { Admission } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
 import { SERVICE_LIMITS } from '../service/limits.ts'
 import type { Logger } from '../telemetry/log.ts'
+import type { RedisCounters } from '../telemetry/traffic.ts'
 import type { Shared } from './commands/command.ts'
 import { Connection, type ConnectionHooks, LINGER_MS } from './connection.ts'
 import { Databases } from './databases.ts'
 import { UnknownOutcome } from './failures.ts'
 import { RESP_LIMITS, type RespLimits } from './limits.ts'
+import type { RedisPrograms } from './programs.ts'
 
 export interface RespServerOptions {
   readonly node: NodeApi
@@ -28,6 +30,10 @@ export interface RespServerOptions {
   /** Entries of the form `number=bucket`. */
   readonly databases: readonly string[]
   readonly isMultiLoose: boolean
+  /** Whether the buckets that it creates are caches, and not atomic. */
+  readonly createsCaches: boolean
+  readonly programs: RedisPrograms
+  readonly counters: RedisCounters
   readonly limits?: Partial<RespLimits>
   readonly onServed?: ConnectionHooks['onServed']
   /** Null without TLS. `terminate` gives a server's listeners decrypted sockets, and returns a function that cuts them. */
@@ -52,7 +58,7 @@ const KEEP_ALIVE_MS = 300_000
 const LOG_INTERVAL_MS = 60_000
 
 export async function createRespServer(options: RespServerOptions): Promise<RespServer> {
-  const { node, logger, admission, tls } = options
+  const { node, logger, admission, tls, counters } = options
   const limits: RespLimits = { ...RESP_LIMITS, valueBytesMax: SERVICE_LIMITS.valueBytesMax, ...options.limits }
   const service = new KvService(
     node,
@@ -64,11 +70,12 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
   const shared = {
     node,
     service,
-    databases: new Databases(node, service, options.databases),
+    databases: new Databases(node, service, options.databases, options.createsCaches),
     limits,
     isMultiLoose: options.isMultiLoose,
     port: options.port,
-    connections: () => connections.size,
+    programs: options.programs,
+    counters,
   } satisfies Shared
 
   const loggedAt = new Map<string, number>()
@@ -114,11 +121,16 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
         { connectionsMax: limits.connectionsMax },
         'turning Redis clients away: the connection limit is reached',
       )
+      counters.rejected++
       return turnAway(socket, 'max number of clients reached')
     }
     const connection = new Connection(++lastId, socket, shared, hooks)
-    connections.add(connection)
-    socket.once('close', () => connections.delete(connection))
+    counters.accepted++
+    counters.connections = connections.add(connection).size
+    socket.once('close', () => {
+      connections.delete(connection)
+      counters.connections = connections.size
+    })
   }
 
   const listeners: { readonly server: Server; readonly cut: (() => void) | undefined }[] = []

@@ -4,14 +4,16 @@
 import { ANONYMOUS } from '../service/access-control.ts'
 import type { Caller } from '../service/requests.ts'
 import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
-import type { ClientState, Shared } from './commands/command.ts'
+import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
+import { scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
-import { COMMANDS } from './commands/table.ts'
+import { COMMANDS, UNSUPPORTED } from './commands/table.ts'
 import { exclusiveJob, type Job, jobOf } from './execution.ts'
 import { NO_AUTH } from './failures.ts'
 import type { Parsed, Words } from './parser.ts'
 import { asReply, OK, type Reply, ReplyError } from './reply.ts'
 import { Transaction } from './transaction.ts'
+import { Watch } from './watch.ts'
 
 /** `isLast`: the connection closes after the reply. `bytes` is the size of the job's commands. */
 export type Action = { readonly reply: Reply; readonly isLast?: true } | { readonly job: Job; readonly bytes: number }
@@ -20,10 +22,10 @@ export class Session {
   readonly client: ClientState
   readonly #shared: Shared
   #transaction: Transaction | null = null
+  #watch: Watch | null = null
 
   constructor(id: number, caller: Caller, shared: Shared) {
-    const target = { principal: ANONYMOUS, bucket: shared.databases.buckets.get(0) as string, caller }
-    this.client = { id, target, database: 0, protocol: 2, name: null }
+    this.client = newClient(id, caller, shared)
     this.#shared = shared
   }
 
@@ -42,11 +44,13 @@ export class Session {
   }
 
   accept(parsed: Parsed): Action {
-    if (parsed.type === 'too-large') return this.#refuse(new ReplyError(`ERR ${parsed.detail}`))
+    if (parsed.type === 'too-large') return this.#refuseSupport(new ReplyError(`ERR ${parsed.detail}`))
     const { words, bytes } = parsed
     const name = wordOf(words[0])
     const command = COMMANDS.get(name)
-    if (command === undefined) return this.#refuse(unknownCommand(words))
+    if (command === undefined)
+      return UNSUPPORTED.has(name) ? this.#refuseSupport(unknownCommand(words)) : this.#refuse(unknownCommand(words))
+    this.#shared.counters.countCommand(name)
     if (!hasArity(words, command.arity)) return this.#refuse(wrongArity(name), name)
     if (!('isOpen' in command) && !this.isAuthenticated) {
       // The refusal belongs in the audit log.
@@ -56,38 +60,67 @@ export class Session {
       return this.#refuse(NO_AUTH, name)
     }
     try {
-      if (command.kind === 'control') return this.#control(name)
+      if (command.kind === 'control') return this.#control(name, words)
       if (this.#transaction !== null) return { reply: this.#transaction.add(command, words, bytes) }
       if (command.kind === 'local') return { reply: command.run(words, this.client, this.#shared) }
       if (command.kind === 'scan') return { job: exclusiveJob((execution) => command.run(words, execution)), bytes }
+      if (command.kind === 'script') return { job: scriptJob(command, words, this.client.target, this.#shared), bytes }
       return { job: jobOf(command.plan(words, this.#shared), this.#shared), bytes }
     } catch (error) {
       return { reply: asReply(error) }
     }
   }
 
+  /** For a command that Redis would take. */
+  #refuseSupport(reply: ReplyError): Action {
+    return { reply: this.#transaction?.refuse(reply) ?? reply }
+  }
+
   /** A command that is refused before it could be queued aborts the transaction. */
   #refuse(reply: ReplyError, name?: string): Action {
     this.#transaction?.abort()
     if (name !== 'exec') return { reply }
-    this.#transaction = null
+    this.#transaction = this.#watch = null
     return {
       reply: new ReplyError(`EXECABORT Transaction discarded because of: ${reply.message.replace(/^ERR /, '')}`),
     }
   }
 
-  #control(name: string): Action {
-    if (name === 'quit') return { reply: OK, isLast: true }
-    const transaction = this.#transaction
-    if (name === 'multi') {
-      if (transaction !== null) throw new ReplyError('ERR MULTI calls can not be nested')
-      this.#transaction = new Transaction(this.client, this.#shared)
-      return { reply: OK }
+  #control(name: string, words: Words): Action {
+    const [transaction, watch] = [this.#transaction, this.#watch]
+    switch (name) {
+      case 'quit':
+        return { reply: OK, isLast: true }
+      case 'reset':
+        this.#transaction = this.#watch = null
+        Object.assign(this.client, newClient(this.client.id, this.client.target.caller, this.#shared))
+        return { reply: { status: 'RESET' } }
+      case 'multi':
+        if (transaction !== null) throw new ReplyError('ERR MULTI calls can not be nested')
+        this.#transaction = new Transaction(this.client, this.#shared)
+        return { reply: OK }
+      case 'watch':
+        if (transaction !== null) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
+        return { job: exclusiveJob((execution) => (this.#watch ??= new Watch()).add(words, execution)), bytes: 0 }
+      case 'unwatch':
+        if (transaction !== null) return { reply: transaction.add(UNWATCH, words, 0) }
+        this.#watch = null
+        return { reply: OK }
     }
     if (transaction === null) throw new ReplyError(`ERR ${name.toUpperCase()} without MULTI`)
-    this.#transaction = null
-    return name === 'exec' ? { job: transaction.exec(), bytes: transaction.heldBytes } : { reply: OK }
+    this.#transaction = this.#watch = null
+    if (name === 'discard') return { reply: OK }
+    const started = transaction.exec(watch)
+    return 'run' in started ? { job: started, bytes: transaction.heldBytes } : started
   }
+}
+
+/** EXEC ends the watch anyway. */
+const UNWATCH: LocalCommand = { kind: 'local', arity: 1, run: () => OK }
+
+function newClient(id: number, caller: Caller, { databases }: Shared): ClientState {
+  const target = { principal: ANONYMOUS, bucket: databases.buckets.get(0) as string, caller }
+  return { id, target, database: 0, protocol: 2, name: null }
 }
 
 function unknownCommand([name, ...words]: Words): ReplyError {

@@ -1,33 +1,45 @@
-// The commands between MULTI and EXEC. On one key of an atomic bucket they run as one command of the engine. Anything
-// else is refused while it is queued, which aborts the transaction, unless `--resp-loose-multi` makes it a plain batch.
+// The commands between MULTI and EXEC. On one key of an atomic bucket or a cache they run as one command of the engine.
+// Anything else is refused, unless it may run as a plain batch.
 //
-// MULTI itself always succeeds. Clients send the whole transaction without waiting, so after a refused MULTI its
-// commands would run one by one.
+// Clients send the whole transaction without waiting, and some hang unless each command is queued and EXEC answers an
+// array. So a refusal shows only there, as the reply to every command.
 
 import { STEPS_MAX } from '../service/limits.ts'
-import type { ClientState, Execution, KeyCommand, LocalCommand, Plan, ScanCommand, Shared } from './commands/command.ts'
+import { keyOf } from './commands/arguments.ts'
+import type { ClientState, Command, ControlCommand, Execution, Plan, Shared } from './commands/command.ts'
+import { keysOf, programPlan } from './commands/plans.ts'
+import { declaredKeyOf, runScript } from './commands/scripts.ts'
 import { needsAtomic } from './databases.ts'
 import { exclusiveJob, groupSizeOf, type Job, jobOf, runOperations, type Task } from './execution.ts'
 import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
 import type { Words } from './parser.ts'
-import { asReply, type Reply, ReplyError } from './reply.ts'
+import { asReply, NULL_ARRAY, type Reply, ReplyError } from './reply.ts'
+import type { Watch } from './watch.ts'
 
 const QUEUED: Reply = { status: 'QUEUED' }
 const ABORTED = new ReplyError('EXECABORT Transaction discarded because of previous errors.')
+const TOO_LARGE = new ReplyError(
+  `ERR a transaction has at most ${TRANSACTION_COMMANDS_MAX} commands and ${COMMAND_BYTES_MAX} bytes`,
+)
+const SEVERAL_KEYS = new ReplyError(
+  'ERR MULTI is atomic on one key only, and this transaction uses several; use a pipeline or a cache database, or start the nodes with --resp-loose-multi to run it as a plain batch',
+)
+const UNWATCHED_KEY = new ReplyError('ERR a transaction can use only the one key that it watches')
 /** A command has at most two steps for each key. */
 const ATOMIC_KEYS_MAX = STEPS_MAX / 2
+/** With more commands, the refusal is a single error. */
+const REFUSALS_MAX = 10 * TRANSACTION_COMMANDS_MAX
 
-type Queueable = KeyCommand | ScanCommand | LocalCommand
+type Queueable = Exclude<Command, ControlCommand>
 
 export class Transaction {
   readonly #client: ClientState
   readonly #shared: Shared
   #queued: { readonly command: Queueable; readonly words: Words }[] = []
+  #count = 0
   #bytes = 0
-  #key: Buffer | null = null
-  #keyCount = 0
-  #isBatch = false
-  #abort: ReplyError | null = null
+  #isAborted = false
+  #refusal: ReplyError | null = null
 
   constructor(client: ClientState, shared: Shared) {
     this.#client = client
@@ -38,68 +50,86 @@ export class Transaction {
     return this.#bytes
   }
 
-  /** Makes EXEC fail with `reply`, unless there is an earlier reason. */
-  abort(reply: ReplyError = ABORTED): void {
-    this.#abort ??= reply
+  /** For a command that Redis does not queue either. */
+  abort(): void {
+    this.#isAborted = true
+    this.refuse(ABORTED)
+  }
+
+  /** Queues a command that cannot run, so that none does. */
+  refuse(refusal: ReplyError): Reply {
+    this.#refusal ??= refusal
     this.#queued = []
     this.#bytes = 0
+    this.#count++
+    return QUEUED
   }
 
   add(command: Queueable, words: Words, bytes: number): Reply {
-    const refusal = this.#refusalOf(command, words, bytes)
-    // Many clients show only the reply to EXEC, so it repeats the reason.
-    if (refusal !== null)
-      this.abort(new ReplyError(`EXECABORT Transaction discarded because of: ${refusal.message.slice('ERR '.length)}`))
-    if (this.#abort === null) {
-      this.#queued.push({ command, words })
-      this.#bytes += bytes
-    }
-    return refusal ?? QUEUED
+    if (this.#refusal !== null || this.#count >= TRANSACTION_COMMANDS_MAX || this.#bytes + bytes > COMMAND_BYTES_MAX)
+      return this.refuse(TOO_LARGE)
+    if (command.kind === 'local' && command.changesTarget)
+      return this.refuse(new ReplyError('ERR Command not allowed inside a transaction'))
+    this.#queued.push({ command, words })
+    this.#count++
+    this.#bytes += bytes
+    return QUEUED
   }
 
-  #refusalOf(command: Queueable, words: Words, bytes: number): ReplyError | null {
-    if (this.#queued.length >= TRANSACTION_COMMANDS_MAX || this.#bytes + bytes > COMMAND_BYTES_MAX)
-      return new ReplyError(
-        `ERR a transaction has at most ${TRANSACTION_COMMANDS_MAX} commands and ${COMMAND_BYTES_MAX} bytes`,
-      )
-    if (command.kind === 'local')
-      return command.changesTarget ? new ReplyError('ERR Command not allowed inside a transaction') : null
+  exec(watch: Watch | null): Job | { readonly reply: Reply } {
+    if (this.#isAborted) return { reply: ABORTED }
+    const refusal = this.#refusal ?? watch?.refusal
+    if (refusal) return { reply: this.#refused(refusal) }
+    if (watch?.guard === null) return { reply: NULL_ARRAY }
     const { databases, isMultiLoose } = this.#shared
     const { bucket } = this.#client.target
-    let isOneKey = command.kind === 'key'
-    for (let at = 1; command.kind === 'key' && at < words.length; at += command.keyStep ?? Infinity) {
-      const key = words[at] as Buffer
-      isOneKey &&= (this.#key ??= key).equals(key)
-      this.#keyCount++
-    }
-    const isLww = databases.conflictOf(bucket) === 'lww'
-    if (isLww || !isOneKey) this.#isBatch = true
-    if (isLww && !isMultiLoose) return needsAtomic('MULTI', bucket)
-    if (!isOneKey && !isMultiLoose)
-      return new ReplyError(
-        'ERR MULTI is atomic on one key only, and this transaction uses several; use a pipeline, or start the nodes with --resp-loose-multi to run it as a plain batch',
-      )
-    if (this.#isBatch || this.#keyCount <= ATOMIC_KEYS_MAX) return null
-    return new ReplyError(`ERR an atomic transaction uses its key at most ${ATOMIC_KEYS_MAX} times`)
-  }
-
-  /** Throws a `ReplyError` if the transaction was aborted. */
-  exec(): Job {
-    if (this.#abort !== null) throw this.#abort
+    const whyNot = this.#whyNotAtomic(watch)
+    if (whyNot !== null && (watch !== null || !(isMultiLoose || databases.isCache(bucket))))
+      return { reply: this.#refused(whyNot) }
     const parts = this.#queued.map(({ command, words }) => this.#partOf(command, words))
-    if (this.#isBatch) return exclusiveJob((execution) => runBatch(parts, execution))
+    if (whyNot !== null) return exclusiveJob((execution) => runBatch(parts, execution))
     const plans = parts as readonly Plan[]
-    const operations = plans.flatMap((plan) => plan.operations)
+    const operations = [...(watch?.guard ? [watch.guard] : []), ...plans.flatMap((plan) => plan.operations)]
     const steps = operations.flatMap((operation) => operation.steps)
+    const atomicFeature = operations.find((operation) => operation.atomicFeature)?.atomicFeature
     const reply: Plan['reply'] = (results) => {
-      let at = 0
+      if (watch && results[0]?.status === 'unmet') return NULL_ARRAY
+      let at = watch ? 1 : 0
       return plans.map((plan) => {
         const count = plan.operations.reduce((sum, operation) => sum + operation.steps.length, 0)
         return plan.reply(results.slice(at, (at += count)))
       })
     }
-    const whole = operations.slice(0, 1).map(({ key }) => ({ key, steps, atomicFeature: 'MULTI' }))
-    return jobOf({ operations: whole, reply }, this.#shared)
+    const whole = operations.slice(0, 1).map(({ key }) => ({ key, steps, atomicFeature }))
+    const job = jobOf({ operations: whole, reply }, this.#shared)
+    const run: Job['run'] = (execution, receiver) =>
+      job.run(execution, {
+        resolve: (replies) => receiver.resolve(replies),
+        reject: (error) => (isRefusal(error) ? receiver.resolve(this.#refused(error)) : receiver.reject(error)),
+      })
+    return { operations: job.operations, reservedBytes: job.reservedBytes, isExclusive: job.isExclusive, run }
+  }
+
+  #refused(refusal: ReplyError): Reply {
+    if (this.#count > 0 && this.#count <= REFUSALS_MAX) return Array.from({ length: this.#count }, () => refusal)
+    return new ReplyError(`EXECABORT Transaction discarded because of: ${refusal.message.replace(/^ERR /, '')}`)
+  }
+
+  #whyNotAtomic(watch: Watch | null): ReplyError | null {
+    const { databases } = this.#shared
+    const { bucket } = this.#client.target
+    // Null stands for keys that a command does not name.
+    const keys = this.#queued.flatMap(({ command, words }): readonly (Buffer | null)[] => {
+      if (command.kind === 'key') return keysOf(command, words)
+      return command.kind === 'local' ? [] : [command.kind === 'script' ? declaredKeyOf(words) : null]
+    })
+    if (keys.length > 0 && databases.conflictOf(bucket) === 'lww' && !databases.isCache(bucket))
+      return needsAtomic('MULTI', bucket)
+    const first = watch?.key ?? keys[0]
+    if (watch && watch.bucket !== bucket) return UNWATCHED_KEY
+    if (!keys.every((key) => key && first?.equals(key))) return watch ? UNWATCHED_KEY : SEVERAL_KEYS
+    if (keys.length <= ATOMIC_KEYS_MAX) return null
+    return new ReplyError(`ERR an atomic transaction uses its key at most ${ATOMIC_KEYS_MAX} times`)
   }
 
   /** As in Redis, a command with bad arguments fails alone. */
@@ -108,12 +138,21 @@ export class Transaction {
     let reply: Reply
     try {
       if (command.kind === 'key') return command.plan(words, this.#shared)
+      if (command.kind === 'script') {
+        const key = declaredKeyOf(words)
+        return key ? programPlan(keyOf(key), words) : (execution) => runScript(command, words, execution)
+      }
       reply = command.run(words, this.#client, this.#shared)
     } catch (error) {
       reply = asReply(error)
     }
     return { operations: [], reply: () => reply }
   }
+}
+
+/** Whether nothing was applied, and a retry would fail too. */
+function isRefusal(error: unknown): error is ReplyError {
+  return error instanceof ReplyError && /^(?:ERR|NOPERM) /.test(error.message)
 }
 
 type Part = Plan | Task

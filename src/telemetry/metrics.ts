@@ -1,6 +1,7 @@
 // Builds the Prometheus text of a node, reading the node only at scrape time. Invariant: label values come from bounded
 // sets (members, partitions, route patterns, status classes), never from bucket names or keys.
 
+import type { RedisCounters } from './traffic.ts'
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { QuorateError } from '../errors.ts'
 import type { HintStatus, ProcessMetrics, RepairStatus, RingStatus } from '../schemas/status.ts'
@@ -58,6 +59,7 @@ export function createMetrics(
   readProcess: (() => ProcessMetrics) | null = null,
   readAdmission: (() => AdmissionMetrics) | null = null,
   readCertificate: () => { readonly expiresAtMs: number } | null = () => null,
+  readRedis: () => RedisCounters | null = () => null,
 ): Metrics {
   const runtime = new Registry()
   collectDefaultMetrics({ register: runtime })
@@ -96,6 +98,7 @@ export function createMetrics(
         certificate && certificate.expiresAtMs / 1000,
       )
       addHttp(set, routes, overloaded)
+      addRedis(set, readRedis())
       if (readAdmission !== null) addAdmission(set, readAdmission())
       set.counter(
         'quorate_batch_operations_total',
@@ -129,6 +132,37 @@ function addHttp(set: MetricSet, routes: readonly RouteLatency[], overloaded: nu
     routes.flatMap(({ method, route, byClass }) =>
       [...byClass].map(([statusClass, histogram]) => ({ labels: { method, route, class: statusClass }, histogram })),
     ),
+  )
+}
+
+function addRedis(set: MetricSet, redis: RedisCounters | null): void {
+  if (redis === null) return
+  set.gauge('quorate_redis_connections', 'Open connections of Redis clients.', redis.connections)
+  set.counter('quorate_redis_connections_total', 'Connections to the Redis port.', [
+    [{ result: 'accepted' }, redis.accepted],
+    [{ result: 'rejected' }, redis.rejected],
+  ])
+  set.counter(
+    'quorate_redis_commands_total',
+    'Redis commands received.',
+    [...redis.commands].map(([command, count]) => [{ command }, count]),
+  )
+  set.counter(
+    'quorate_redis_errors_total',
+    'Error replies to Redis clients.',
+    [...redis.errors].map(([code, count]) => [{ code }, count]),
+  )
+  set.counter('quorate_redis_reads_total', 'Keys that Redis commands have read.', [
+    [{ result: 'hit' }, redis.hits],
+    [{ result: 'miss' }, redis.misses],
+  ])
+  set.histogram(
+    'quorate_redis_command_duration_seconds',
+    'Time from the start of a Redis command on keys to its reply.',
+    [...redis.latency.byClass].map(([status, histogram]) => ({
+      labels: { result: status === '5xx' ? 'failed' : 'ok' },
+      histogram,
+    })),
   )
 }
 

@@ -2,14 +2,47 @@
 // histograms when it is read, so a request costs nothing more here.
 
 import type { Vitals } from '../schemas/status.ts'
-import { LatencyRecorder, type RouteLatency } from './latency.ts'
+import { LatencyRecorder, RouteLatency } from './latency.ts'
 
 export type TrafficKind = 'reads' | 'writes' | 'batches' | 'redis'
 
 /** In seconds. Members exchange counts without their bounds, so a change needs a new feature level. */
 export const TRAFFIC_BOUNDS: readonly number[] = new LatencyRecorder().bounds
 
+/** A script can answer with any code. */
+const ERROR_CODE = /^(?:ERR|WRONGTYPE|TRYAGAIN|UNKNOWN|OOM|NOAUTH|WRONGPASS|NOPERM|NOSCRIPT|EXECABORT)\b/
+
+/** What the Redis port has served. */
+export class RedisCounters {
+  connections = 0
+  accepted = 0
+  rejected = 0
+  hits = 0
+  misses = 0
+  /** By the name of a supported command. */
+  readonly commands: Map<string, number> = new Map()
+  readonly errors: Map<string, number> = new Map()
+  /** Of the commands that use the cluster. One that fails by the cluster's fault counts as a 500. */
+  readonly latency: RouteLatency = new RouteLatency('RESP', '*', [2, 5])
+
+  countCommand(name: string): void {
+    this.commands.set(name, (this.commands.get(name) ?? 0) + 1)
+  }
+
+  countRead(isHit: boolean): void {
+    if (isHit) this.hits++
+    else this.misses++
+  }
+
+  countError(message: string): void {
+    const code = ERROR_CODE.exec(message)?.[0] ?? 'other'
+    this.errors.set(code, (this.errors.get(code) ?? 0) + 1)
+  }
+}
+
 export class TrafficMeter {
+  /** Null while the Redis port is off. */
+  redis: RedisCounters | null = null
   readonly #sources: (readonly [TrafficKind, RouteLatency, isTimed: boolean])[] = []
   #failedOperations = 0
   #shed = 0

@@ -56,6 +56,7 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
         ['APPEND', 'large', half],
         ['APPEND', 'large', half],
         'EXPIRE large 99999999999',
+        'TTL large',
         'LPUSH list x',
         'MGET \uFFFD first',
       ),
@@ -68,7 +69,8 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
       matching(/^-ERR .*at most 1048576 bytes/),
       ':600000',
       matching(/^-ERR string exceeds/),
-      matching(/^-ERR .*100 years/),
+      ':1',
+      matching(/^:315\d{7}$/),
       matching(/^-ERR unknown command 'LPUSH'/),
       ['*2', '$kept', '$-1'],
     ])
@@ -81,12 +83,7 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
     await client.pipeline('SELECT 1', 'SET k 1')
     const lww = matching(/^-ERR .*conflict=lww/)
     expect(await client.pipeline(...atomic)).toEqual(atomic.map(() => lww))
-    expect(await client.pipeline('MULTI', 'SET k 2', 'EXEC', 'GET k')).toEqual([
-      '+OK',
-      lww,
-      matching(/^-EXECABORT .*lww/),
-      '$1',
-    ])
+    expect(await client.pipeline('MULTI', 'SET k 2', 'EXEC', 'GET k')).toEqual(['+OK', '+QUEUED', ['*1', lww], '$1'])
     expect(await client.pipeline('SELECT 2', 'SET k 3')).toEqual(Array(2).fill(matching(/^-ERR .*conflict=siblings/)))
   })
 
@@ -95,9 +92,15 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
     const transactions = Array.from({ length: 20 }, () => ['MULTI', 'INCR pair', 'DECR pair', 'EXEC']).flat()
     const replies = (await Promise.all(clients.map((client) => client.pipeline(...transactions)))).flat()
     expect(replies.filter((reply) => Array.isArray(reply))).toEqual(Array(60).fill(['*2', ':1', ':0']))
-    expect(await clients[0]?.pipeline('MULTI', 'SET m1 x', 'SET m2 x', 'EXEC', 'EXISTS m1 m2')).toEqual([
-      ...['+OK', '+QUEUED', matching(/^-ERR .*--resp-loose-multi/), matching(/^-EXECABORT .*one key/), ':0'],
-    ])
+    const refusals = [
+      ['SET m2 x', /^-ERR .*one key.*--resp-loose-multi/],
+      ['LPUSH m1 x', /^-ERR unknown command 'LPUSH'/],
+      ['SELECT 1', /^-ERR Command not allowed/],
+    ] as const
+    for (const [second, why] of refusals)
+      expect(await clients[0]?.pipeline('MULTI', 'SET m1 x', second, 'EXEC', 'EXISTS m1 m2')).toEqual([
+        ...['+OK', '+QUEUED', '+QUEUED', ['*2', matching(why), matching(why)], ':0'],
+      ])
     for (const client of clients) client.socket.destroy()
   })
 

@@ -10,6 +10,7 @@ import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
 import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
 import { STARTS_MAX } from '../../src/service/turn-budget.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { RedisCounters } from '../../src/telemetry/traffic.ts'
 import { FakeNode } from '../http/fake-node.ts'
 import { CLOSED, RawClient } from './raw-client.ts'
 
@@ -20,6 +21,7 @@ async function serve(limits: Partial<RespLimits> = {}, loop = NODE_EVENT_LOOP) {
   const server = await createRespServer({
     ...{ node, admission, limits, hosts: ['127.0.0.1'], port: 0, logger: SILENT_LOGGER },
     ...{ access: new AccessControl(null), databases: [], isMultiLoose: false, tls: null },
+    counters: new RedisCounters(),
   })
   onTestFinished(() => server.close(0))
   return { node, admission, server, connect: () => RawClient.connect(server.port) }

@@ -9,10 +9,15 @@ import { TTL_SECONDS_MAX } from '../../service/limits.ts'
 import { errorOfRejected } from '../failures.ts'
 import type { Words } from '../parser.ts'
 import { ReplyError } from '../reply.ts'
-import type { Shared } from './command.ts'
+import type { Context } from './command.ts'
 
 export const SYNTAX: ReplyError = new ReplyError('ERR syntax error')
 export const NOT_AN_INTEGER: ReplyError = new ReplyError('ERR value is not an integer or out of range')
+
+export const OVERFLOW: ReplyError = new ReplyError('ERR increment or decrement would overflow')
+export const WRONG_TYPE: ReplyError = new ReplyError(
+  'WRONGTYPE Operation against a key holding the wrong kind of value',
+)
 
 const NOTHING: Buffer = Buffer.alloc(0)
 /** How much of a word an error repeats. No name of a command or option is longer. */
@@ -37,6 +42,12 @@ export function integerOf(word: Buffer = NOTHING): bigint {
   return value
 }
 
+export function cursorOf(word: Buffer | undefined): number {
+  const cursor = wordOf(word)
+  if (!/^\d{1,20}$/.test(cursor) || BigInt(cursor) >= 2n ** 64n) throw new ReplyError('ERR invalid cursor')
+  return Number(cursor)
+}
+
 export function keyOf(word: Buffer = NOTHING): string {
   // Decoding would replace each invalid byte with U+FFFD, so different keys would become one.
   if (!isUtf8(word)) throw new ReplyError('ERR the key is not valid UTF-8; encode binary keys, for example in base64')
@@ -46,7 +57,7 @@ export function keyOf(word: Buffer = NOTHING): string {
   return key
 }
 
-export function contentOf(bytes: Buffer | undefined, { limits }: Shared): Content {
+export function contentOf(bytes: Buffer | undefined, { limits }: Context): Content {
   const content = { contentType: 'application/octet-stream', meta: NO_META, bytes: bytes ?? NOTHING }
   const rejection = checkContent(content, { valueBytesMax: limits.valueBytesMax, metaBytesMax: 0 })
   if (rejection !== null) throw errorOfRejected(rejection)
@@ -72,14 +83,14 @@ export function invalidExpiry([name]: Words): ReplyError {
   return new ReplyError(`ERR invalid expire time in '${wordOf(name)}' command`)
 }
 
-export function expiryOf(amount: bigint, unit: TimeUnit, words: Words, { node }: Shared): Expiry {
+export function expiryOf(amount: bigint, unit: TimeUnit, words: Words, { node }: Context): Expiry {
   const nowMs = BigInt(Math.floor(node.nowMs()))
   const ms = unit === 'ex' || unit === 'exat' ? amount * 1000n : amount
   const isRelative = unit === 'ex' || unit === 'px'
   if (!isInt64(ms) || (isRelative && !isInt64(ms + nowMs))) throw invalidExpiry(words)
   const ttlMs = Number(isRelative ? ms : ms - nowMs)
   if (ttlMs > TTL_SECONDS_MAX * 1000)
-    throw new ReplyError(`${invalidExpiry(words).message}: an expiry is at most 100 years away`)
+    return { fields: { ttlMs: TTL_SECONDS_MAX * 1000, expiresAtMs: null }, isPast: false }
   // For a condition, every time in the past is before the expiry of a live value.
   if (ttlMs <= 0) return { fields: { ttlMs: null, expiresAtMs: 1 }, isPast: true }
   return { fields: isRelative ? { ttlMs, expiresAtMs: null } : { ttlMs: null, expiresAtMs: Number(ms) }, isPast: false }

@@ -3,22 +3,35 @@
 
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
+import type { RedisCounters } from '../../telemetry/traffic.ts'
 import type { Databases } from '../databases.ts'
-import type { Result, Target } from '../key-operation.ts'
-import type { KeyOperation, KeyQueues } from '../key-queues.ts'
+import type { Draft } from '../draft.ts'
+import type { KeyOperation, Result, Target } from '../key-operation.ts'
+import type { KeyQueues } from '../key-queues.ts'
 import type { RespLimits } from '../limits.ts'
 import type { Words } from '../parser.ts'
+import type { RedisPrograms } from '../programs.ts'
 import type { Protocol, Reply } from '../reply.ts'
 
+/** What a command on keys may depend on, since it may run on another node. */
+export interface Context {
+  readonly node: Pick<NodeApi, 'nowMs'>
+  readonly limits: Pick<RespLimits, 'valueBytesMax'>
+}
+
 /** What all connections of a node share. */
-export interface Shared {
-  readonly node: Pick<NodeApi, 'name' | 'version' | 'nowMs' | 'largestValueBytes'>
+export interface Shared extends Context {
+  readonly node: Pick<
+    NodeApi,
+    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket'
+  >
+  readonly programs: RedisPrograms
+  readonly counters: RedisCounters
   readonly service: KvService
   readonly databases: Databases
   readonly limits: RespLimits
   readonly isMultiLoose: boolean
   readonly port: number
-  readonly connections: () => number
 }
 
 /** What commands change about their connection. */
@@ -55,7 +68,15 @@ export interface KeyCommand extends Described {
   readonly access: 'readonly' | 'write'
   /** If it takes several keys: the distance between them. The first key is always the first argument. */
   readonly keyStep?: 1 | 2
-  readonly plan: (words: Words, shared: Shared) => Plan
+  readonly plan: (words: Words, context: Context) => Plan
+  /** If its change depends on the value: runs it on a copy of the key. Its plan sends it there as a program. */
+  readonly change?: (words: Words, draft: Draft) => Reply
+}
+
+/** EVAL and its variants. */
+export interface ScriptCommand extends Described {
+  readonly kind: 'script'
+  readonly access: 'readonly' | 'write'
 }
 
 /** Runs after all earlier commands of its connection have ended, and before any later one starts. */
@@ -81,4 +102,4 @@ export interface ControlCommand extends Described {
   readonly isOpen?: true
 }
 
-export type Command = KeyCommand | ScanCommand | LocalCommand | ControlCommand
+export type Command = KeyCommand | ScriptCommand | ScanCommand | LocalCommand | ControlCommand

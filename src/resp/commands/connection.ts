@@ -60,9 +60,8 @@ function hello(words: Words, client: ClientState, shared: Shared): Reply {
   client.name = name
   client.protocol = version === 3n ? 3 : 2
   const { protocol: proto, id } = client
-  return {
-    map: { server: 'redis', version: REDIS_VERSION, proto, id, mode: 'standalone', role: 'master', modules: [] },
-  }
+  const fields = { server: 'redis', version: REDIS_VERSION, proto, id, mode: 'standalone', role: 'master', modules: [] }
+  return { map: Object.entries(fields) }
 }
 
 function select(words: Words, client: ClientState, { databases, service }: Shared): Reply {
@@ -94,9 +93,13 @@ function clientCommand(words: Words, client: ClientState): Reply {
   }
 }
 
-function ping(words: Words): Reply {
+export function ping(words: Words): Reply {
   if (words.length > 2) throw wrongArity('ping')
   return words[1] ?? PONG
+}
+
+export function timeOf(nowMs: number): Reply {
+  return [String(Math.floor(nowMs / 1000)), String(Math.floor((nowMs % 1000) * 1000))]
 }
 
 export const CONNECTION_COMMANDS: Readonly<Record<string, LocalCommand>> = {
@@ -105,5 +108,6 @@ export const CONNECTION_COMMANDS: Readonly<Record<string, LocalCommand>> = {
   select: { kind: 'local', arity: 2, changesTarget: true, run: select },
   ping: { kind: 'local', arity: -1, run: ping },
   echo: { kind: 'local', arity: 2, run: (words) => words[1] as Buffer },
+  time: { kind: 'local', arity: 1, run: (_words, _client, { node }) => timeOf(node.nowMs()) },
   client: { kind: 'local', arity: -2, run: clientCommand },
 }

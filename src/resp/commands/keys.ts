@@ -5,7 +5,7 @@ import type { Result } from '../key-operation.ts'
 import { ReplyError } from '../reply.ts'
 import { expiryOf, integerOf, keyOf, quoted, type TimeUnit, wordOf } from './arguments.ts'
 import type { KeyCommand } from './command.ts'
-import { DELETE, MEASURE, onKey, PERSIST, reading, writing } from './plans.ts'
+import { DELETE, MEASURE, MEASURE_STRING, onKey, PERSIST, reading, writing } from './plans.ts'
 
 /** Runs `step` on every key, and counts those that existed. */
 function countingKeys(step: Step): KeyCommand['plan'] {
@@ -42,22 +42,32 @@ function expiring(unit: TimeUnit): KeyCommand {
   })
 }
 
-function timeToLive(unitMs: number): KeyCommand {
+/** For the result of `MEASURE_STRING`. */
+export function typeOf({ status, existed }: Result): string {
+  return status === 'wrong-type' ? 'hash' : existed ? 'string' : 'none'
+}
+
+function timeToLive(unitMs: number, isAbsolute: boolean = false): KeyCommand {
   return reading(2, (words, { node }) =>
     onKey(words, [MEASURE], ({ existed, expiresAtMs }) => {
       if (!existed) return -2
-      return expiresAtMs === null ? -1 : Math.round(Math.max(0, expiresAtMs - node.nowMs()) / unitMs)
+      return expiresAtMs === null ? -1 : Math.round(Math.max(0, expiresAtMs - (isAbsolute ? 0 : node.nowMs())) / unitMs)
     }),
   )
 }
 
 const del: KeyCommand = { ...writing(-2, countingKeys(DELETE)), keyStep: 1 }
+const exists: KeyCommand = { ...reading(-2, countingKeys(MEASURE)), keyStep: 1 }
 
 export const KEY_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   del,
   unlink: del,
-  exists: { ...reading(-2, countingKeys(MEASURE)), keyStep: 1 },
-  type: reading(2, (words) => onKey(words, [MEASURE], ({ existed }) => ({ status: existed ? 'string' : 'none' }))),
+  exists,
+  touch: exists,
+  type: reading(2, (words) => ({
+    operations: [{ key: keyOf(words[1]), steps: [MEASURE_STRING] }],
+    reply: ([result]) => ({ status: typeOf(result as Result) }),
+  })),
   expire: expiring('ex'),
   pexpire: expiring('px'),
   expireat: expiring('exat'),
@@ -65,4 +75,6 @@ export const KEY_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   persist: writing(2, (words) => onKey(words, [PERSIST], changedKeys)),
   ttl: timeToLive(1000),
   pttl: timeToLive(1),
+  expiretime: timeToLive(1000, true),
+  pexpiretime: timeToLive(1, true),
 }

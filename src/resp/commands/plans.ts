@@ -3,11 +3,14 @@
 import { GET, type Step } from '../../core/atomic/steps.ts'
 import type { Result } from '../key-operation.ts'
 import type { Words } from '../parser.ts'
-import type { Reply } from '../reply.ts'
-import { keyOf } from './arguments.ts'
+import { decodeReply, programStep } from '../program-codec.ts'
+import { attempt, type Reply } from '../reply.ts'
+import { keyOf, WRONG_TYPE, wordOf } from './arguments.ts'
 import type { KeyCommand, Plan } from './command.ts'
 
 export const MEASURE: Step = { ...GET, op: 'measure' }
+export const GET_STRING: Step = { ...GET, needsString: true }
+export const MEASURE_STRING: Step = { ...MEASURE, needsString: true }
 export const DELETE: Step = { ...GET, op: 'delete' }
 export const PERSIST: Step = { ...GET, op: 'touch', condition: 'expiring' }
 
@@ -28,6 +31,25 @@ export function onKey(
 ): Plan {
   return {
     operations: [{ key: keyOf(words[1]), steps, atomicFeature }],
-    reply: (results) => reply(results[0] as Result),
+    reply: ([first]) => (first?.status === 'wrong-type' ? WRONG_TYPE : attempt(() => reply(first as Result))),
   }
+}
+
+/** A plan that runs the command at a primary replica of `key` (`programs.ts`). */
+export function programPlan(key: string, words: Words): Plan {
+  const atomicFeature = wordOf(words[0]).toUpperCase()
+  return {
+    operations: [{ key, steps: [programStep({ key, words, mayWrite: true })], atomicFeature }],
+    reply: ([result]) => decodeReply(result?.content?.bytes),
+  }
+}
+
+/** A command whose change depends on the key's value. */
+export function changing(arity: number, change: NonNullable<KeyCommand['change']>): KeyCommand {
+  return { ...writing(arity, (words) => programPlan(keyOf(words[1]), words)), change }
+}
+
+/** The words of a key command that are keys. */
+export function keysOf({ keyStep }: KeyCommand, words: Words): readonly Buffer[] {
+  return words.filter((_, at) => at > 0 && (at - 1) % (keyStep ?? Infinity) === 0)
 }

@@ -12,9 +12,10 @@ import { Glob } from '../glob.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
-import { integerOf, SYNTAX, wordOf } from './arguments.ts'
+import { cursorOf, integerOf, SYNTAX, wordOf } from './arguments.ts'
 import type { Execution, ScanCommand } from './command.ts'
-import { DELETE } from './plans.ts'
+import { typeOf } from './keys.ts'
+import { DELETE, MEASURE_STRING } from './plans.ts'
 
 const EVERY_KEY = new Glob(Buffer.from('*'))
 const COUNT_DEFAULT = 10
@@ -43,25 +44,31 @@ async function* pagesOf(execution: Execution, glob: Glob): AsyncGenerator<readon
   }
 }
 
-async function scan(words: Words, execution: Execution): Promise<Reply> {
-  const cursor = wordOf(words[1])
-  if (!/^\d{1,20}$/.test(cursor) || BigInt(cursor) >= 2n ** 64n) throw new ReplyError('ERR invalid cursor')
-  let [glob, count, type] = [EVERY_KEY, COUNT_DEFAULT, 'string']
-  for (let at = 2; at < words.length; at += 2) {
+export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: number; type: string | null } {
+  const options = { glob: EVERY_KEY, count: COUNT_DEFAULT, type: null as string | null }
+  for (let at = 0; at < words.length; at += 2) {
     const [option, value] = [wordOf(words[at]), words[at + 1]]
     if (value === undefined) throw SYNTAX
-    if (option === 'match') glob = new Glob(value)
-    else if (option === 'type') type = wordOf(value)
-    else if (option === 'count' && integerOf(value) > 0n) count = Number(integerOf(value))
+    if (option === 'match') options.glob = new Glob(value)
+    else if (option === 'type') options.type = wordOf(value)
+    else if (option === 'count' && integerOf(value) > 0n) options.count = Number(integerOf(value))
     else throw SYNTAX
   }
-  const fromOffset = Math.min(Number(cursor), LIST_OFFSETS - 1)
+  return options
+}
+
+async function scan(words: Words, execution: Execution): Promise<Reply> {
+  const fromOffset = Math.min(cursorOf(words[1]), LIST_OFFSETS - 1)
+  const { glob, count, type } = scanOptionsOf(words.slice(2))
   // A page ends before its last key, which gives the next cursor. If all its keys share one offset, a larger page follows.
   for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
     const { keys, next } = await pageOf(execution, glob, { fromOffset, limit })
-    if (type !== 'string') return ['0', []]
-    if (next === undefined || next.offset > fromOffset)
-      return [String(next?.offset ?? 0), keys.slice(0, next?.keysBefore).filter((key) => glob.matches(key))]
+    if (type !== null && type !== 'string' && type !== 'hash') return ['0', []]
+    if (next !== undefined && next.offset <= fromOffset) continue
+    const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(key))
+    const reads = type === null ? [] : found.map((key) => ({ key, steps: [MEASURE_STRING] }))
+    const types = (await runOperations(reads, execution)).map(typeOf)
+    return [String(next?.offset ?? 0), found.filter((_, at) => type === null || types[at] === type)]
   }
   throw new ReplyError(`ERR SCAN cannot pass ${LIST_LIMIT_MAX} keys with the same hash; use KEYS`)
 }

@@ -1,10 +1,9 @@
-// The commands with which clients and tools ask about the server.
+// Arities and subcommands, and COMMAND, which describes them to clients.
 
-import { Glob } from '../glob.ts'
 import type { Words } from '../parser.ts'
 import { type Reply, ReplyError } from '../reply.ts'
 import { quoted, wordOf, wrongArity } from './arguments.ts'
-import type { ClientState, Command, LocalCommand, Shared } from './command.ts'
+import type { Command, LocalCommand } from './command.ts'
 
 /** The version of Redis whose commands and replies are followed. Clients choose their commands by it. */
 export const REDIS_VERSION = '7.0.0'
@@ -30,52 +29,6 @@ export function subcommandOf<Name extends string>(words: Words, arities: Readonl
   return name
 }
 
-function info([, ...names]: Words, _client: ClientState, { node, service, port, connections, limits }: Shared): Reply {
-  const sections = {
-    Server: {
-      redis_version: REDIS_VERSION,
-      redis_mode: 'standalone',
-      quorate_version: node.version,
-      quorate_node: node.name,
-      tcp_port: port,
-      uptime_in_seconds: Math.floor(process.uptime()),
-    },
-    Clients: { connected_clients: connections(), maxclients: limits.connectionsMax },
-    // ioredis holds its commands back until this is 0.
-    Persistence: { loading: Number(service.checkReady(true) !== null) },
-    Replication: { role: 'master' },
-    Cluster: { cluster_enabled: 0 },
-  }
-  const wanted = new Set(names.map((name) => wordOf(name)))
-  const isAll = wanted.size === 0 || ['all', 'default', 'everything'].some((name) => wanted.has(name))
-  const texts = Object.entries(sections)
-    .filter(([title]) => isAll || wanted.has(title.toLowerCase()))
-    .map(
-      ([title, fields]) =>
-        `# ${title}\r\n${Object.entries(fields)
-          .map(([name, value]) => `${name}:${value}\r\n`)
-          .join('')}`,
-    )
-  return { verbatim: texts.join('\r\n') }
-}
-
-function config(words: Words, _client: ClientState, { databases, limits }: Shared): Reply {
-  subcommandOf(words, { get: -3 })
-  const settings = {
-    // A node has a log and no snapshot schedule. redis-benchmark asks for these two.
-    save: '',
-    appendonly: 'yes',
-    databases: String(databases.buckets.size),
-    maxclients: String(limits.connectionsMax),
-    'proto-max-bulk-len': String(limits.valueBytesMax),
-    timeout: '0',
-  }
-  const globs = words.slice(2).map((word) => new Glob(Buffer.from(wordOf(word), 'latin1')))
-  return {
-    map: Object.fromEntries(Object.entries(settings).filter(([name]) => globs.some((glob) => glob.matches(name)))),
-  }
-}
-
 /** COMMAND, which describes the commands in `table`. */
 export function commandOver(table: ReadonlyMap<string, Command>): LocalCommand {
   const describe = (name: string): Reply => {
@@ -98,9 +51,4 @@ export function commandOver(table: ReadonlyMap<string, Command>): LocalCommand {
     }
   }
   return { kind: 'local', arity: -1, run }
-}
-
-export const SERVER_COMMANDS: Readonly<Record<string, LocalCommand>> = {
-  info: { kind: 'local', arity: -1, run: info },
-  config: { kind: 'local', arity: -2, run: config },
 }

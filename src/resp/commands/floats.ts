@@ -1,0 +1,62 @@
+// The arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints 17 decimals, so 0.1 + 0.2 is 0.3 there, and not with
+// JavaScript's numbers.
+
+import { ReplyError } from '../reply.ts'
+
+export const NOT_A_FLOAT: ReplyError = new ReplyError('ERR value is not a valid float')
+
+/** The exact value of a float, as a fraction. */
+export type Float = readonly [numerator: bigint, denominator: bigint] | 'infinite'
+
+const MANTISSA_BITS = 64
+const EXPONENT = { min: -16_445, max: 16_384 }
+const DECIMALS = 17
+const CHARS_MAX = 5 * 1024 - 1
+
+/** Null if it is no decimal number within the range of such a float. */
+export function floatOf(bytes: Uint8Array): Float | null {
+  const text = bytes.length > CHARS_MAX ? '' : Buffer.from(bytes).toString('latin1')
+  if (/^[+-]?inf(?:inity)?$/i.test(text)) return 'infinite'
+  const [, sign, whole = '', fraction = '', exponent = '0'] =
+    /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(text) ?? []
+  const power = Number(exponent) - fraction.length
+  if (whole + fraction === '' || Math.abs(power) > 2 * CHARS_MAX) return null
+  const [digits, scale] = [BigInt(`${sign}${whole}${fraction}`), 10n ** BigInt(Math.abs(power))]
+  return power < 0 ? nearest(digits, scale) : nearest(digits * scale, 1n)
+}
+
+/** Returns the sum as Redis prints it. */
+export function addFloats(a: Float, b: Float): string {
+  const sum = a === 'infinite' || b === 'infinite' ? null : nearest(a[0] * b[1] + b[0] * a[1], a[1] * b[1])
+  if (sum === null) throw new ReplyError('ERR increment would produce NaN or Infinity')
+  const scaled = divided(magnitude(sum[0]) * 10n ** BigInt(DECIMALS), sum[1])
+  const digits = String(scaled).padStart(DECIMALS + 1, '0')
+  const fraction = `.${digits.slice(-DECIMALS)}`.replace(/\.?0*$/, '')
+  return `${sum[0] < 0n && scaled > 0n ? '-' : ''}${digits.slice(0, -DECIMALS)}${fraction}`
+}
+
+/** Rounds a fraction to a float. Null if it is out of range. */
+function nearest(numerator: bigint, denominator: bigint): readonly [bigint, bigint] | null {
+  if (numerator === 0n) return [0n, 1n]
+  const size = magnitude(numerator)
+  const scaledBy = (shift: number): [bigint, bigint] =>
+    shift < 0 ? [size, denominator << BigInt(-shift)] : [size << BigInt(shift), denominator]
+  // The value is below 2^exponent, and at least half of that.
+  let exponent = size.toString(2).length - denominator.toString(2).length
+  const [top, bottom] = scaledBy(-exponent)
+  if (top >= bottom) exponent++
+  if (exponent < EXPONENT.min || exponent > EXPONENT.max) return null
+  const shift = MANTISSA_BITS - exponent
+  const mantissa = divided(...scaledBy(shift)) * (numerator < 0n ? -1n : 1n)
+  return shift < 0 ? [mantissa << BigInt(-shift), 1n] : [mantissa, 1n << BigInt(shift)]
+}
+
+/** Rounds half to even. */
+function divided(dividend: bigint, divisor: bigint): bigint {
+  const [quotient, twiceRest] = [dividend / divisor, 2n * (dividend % divisor)]
+  return twiceRest > divisor || (twiceRest === divisor && quotient % 2n === 1n) ? quotient + 1n : quotient
+}
+
+function magnitude(value: bigint): bigint {
+  return value < 0n ? -value : value
+}

@@ -1,0 +1,63 @@
+// `cjson.encode` and `cjson.decode` with the default settings of Lua CJSON. Strings are bytes, and need not be UTF-8.
+
+import { JSON_NULL, LuaError, type LuaTable, type LuaValue, type Opaque } from './vm.ts'
+
+/** A table with more gaps than elements is no array, unless it is this short. */
+const SPARSE_SAFE = 10
+
+/** As C's `%.{digits}g`. */
+export function formatNumber(value: number, digits: number): string {
+  if (!Number.isFinite(value)) return Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf'
+  const [mantissa = '', power] = value.toExponential(digits - 1).split('e')
+  const exponent = Number(power)
+  const trimmed = (text: string): string => (text.includes('.') ? text.replace(/\.?0*$/, '') : text)
+  if (exponent >= -4 && exponent < digits) return trimmed(value.toFixed(digits - 1 - exponent))
+  return `${trimmed(mantissa)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`
+}
+
+export function encodeJson(value: LuaValue): string {
+  if (value === null || value === JSON_NULL) return 'null'
+  if (typeof value === 'boolean') return String(value)
+  if (typeof value === 'string') return JSON.stringify(value).replaceAll('/', '\\/').replaceAll('\x7f', '\\u007f')
+  if (value instanceof Map) return encodeTable(value)
+  if (typeof value !== 'number') throw new LuaError(`Cannot serialise ${(value as Opaque).type}: type not supported`)
+  if (!Number.isFinite(value)) throw new LuaError('Cannot serialise number: must not be NaN or Inf')
+  return formatNumber(value, 14)
+}
+
+function encodeTable(table: LuaTable): string {
+  const keys = [...table.keys()]
+  if (keys.length > 0 && keys.every((key) => Number.isInteger(key) && (key as number) >= 1)) {
+    const length = (keys as number[]).reduce((a, b) => Math.max(a, b))
+    if (length > 2 * keys.length && length > SPARSE_SAFE)
+      throw new LuaError('Cannot serialise table: excessively sparse array')
+    return `[${Array.from({ length }, (_, at) => encodeJson(table.get(at + 1) ?? null)).join()}]`
+  }
+  const members = [...table].map(([key, value]) => {
+    if (typeof key === 'number') return `"${encodeJson(key)}":${encodeJson(value)}`
+    if (typeof key === 'string') return `${encodeJson(key)}:${encodeJson(value)}`
+    throw new LuaError(
+      `Cannot serialise ${typeof key === 'boolean' ? 'boolean' : 'table'}: table key must be a number or string`,
+    )
+  })
+  return `{${members.join()}}`
+}
+
+export function decodeJson(text: string): LuaValue {
+  // An escaped character becomes the bytes of its UTF-8, escaped again.
+  const bytes = text.replaceAll(/\\\\|(?:\\u[0-9a-fA-F]{4})+/g, (escape) =>
+    escape === '\\\\'
+      ? escape
+      : Buffer.from(JSON.parse(`"${escape}"`) as string)
+          .toString('hex')
+          .replaceAll(/../g, '\\u00$&'),
+  )
+  try {
+    return JSON.parse(bytes, (_name, value: LuaValue) => {
+      if (value === null) return JSON_NULL
+      return typeof value === 'object' && !Array.isArray(value) ? new Map(Object.entries(value)) : value
+    }) as LuaValue
+  } catch (error) {
+    throw new LuaError(`Invalid JSON: ${(error as Error).message}`)
+  }
+}

@@ -1,0 +1,180 @@
+// Runs a script on a copy of one key, with Redis's conversions between replies and Lua values.
+//
+// Invariant: as in Redis, a script keeps what it wrote before an error. One that is refused or reaches a limit writes nothing.
+
+import { hash } from 'node:crypto'
+import { isInt64 } from '../../core/atomic/steps.ts'
+import { quoted, wordOf } from '../commands/arguments.ts'
+import { ping, timeOf } from '../commands/connection.ts'
+import { keysOf } from '../commands/plans.ts'
+import { keyCountOf } from '../commands/scripts.ts'
+import { hasArity } from '../commands/server.ts'
+import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
+import type { Draft } from '../draft.ts'
+import type { Words } from '../parser.ts'
+import type { Program } from '../program-codec.ts'
+import { attempt, isArray, NULL_ARRAY, type Reply, ReplyError } from '../reply.ts'
+import type { ScriptCache } from '../script-cache.ts'
+import { decodeJson, encodeJson, formatNumber } from './cjson.ts'
+import { SANDBOX } from './sandbox.ts'
+import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './vm.ts'
+
+const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
+const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
+
+interface Run {
+  readonly key: Buffer | null
+  readonly draft: Draft
+  /** The reply to a command that writes, if none may. */
+  readonly readOnly: ReplyError | null
+  /** Replaces the script's result, even if the script has caught the error. */
+  refusal: Reply | undefined
+}
+
+export class ScriptRunner {
+  readonly #vm: LuaVm
+  readonly #scripts: ScriptCache
+  #run!: Run
+
+  static async load(scripts: ScriptCache): Promise<ScriptRunner> {
+    return new ScriptRunner(await LuaVm.load(), scripts)
+  }
+
+  private constructor(vm: LuaVm, scripts: ScriptCache) {
+    this.#vm = vm
+    this.#scripts = scripts
+    vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
+    vm.define('host_call', (...values) => {
+      const reply = this.#command(values)
+      if (reply instanceof ReplyError) throw new LuaError(luaOf(reply) as LuaTable)
+      return luaOf(reply)
+    })
+    vm.define('host_sha1hex', (...values) => {
+      if (values.length !== 1) throw new LuaError(new Map([['err', 'ERR wrong number of arguments']]))
+      return hash('sha1', Buffer.from(textOf(values[0], 14) ?? '', 'latin1'))
+    })
+    vm.define('host_encode', (...values) => encodeJson(onlyOf('encode', values)))
+    vm.define('host_decode', (...values) => decodeJson(textOf(onlyOf('decode', values), 14) ?? ''))
+    vm.start(SANDBOX)
+  }
+
+  get isUsable(): boolean {
+    return !this.#vm.isOutOfMemory
+  }
+
+  /** Runs EVAL, one of its variants, or SCRIPT LOAD. Without a key, the reply may be `{ wanted }`: the key that it needs. */
+  run(program: Program, draft: Draft): Reply {
+    const { cell } = draft
+    try {
+      return this.#evaluate(program, draft)
+    } catch (error) {
+      draft.cell = cell
+      if (error instanceof LuaError) return new ReplyError(`ERR ${error.message}; nothing was written`)
+      if (error instanceof ReplyError) return error
+      throw error
+    }
+  }
+
+  #evaluate({ key, words, mayWrite }: Program, draft: Draft): Reply {
+    const name = wordOf(words[0])
+    const keyCount = name === 'script' ? null : keyCountOf(words)
+    const source = name.startsWith('evalsha') ? this.#scripts.get(wordOf(words[1])) : words[keyCount === null ? 2 : 1]
+    if (source === undefined) throw NO_SCRIPT
+    const sha = name.startsWith('evalsha') ? wordOf(words[1]) : hash('sha1', source)
+    const shebang = source[0] === 0x23 ? (/^#!lua\b.*/.exec(source.toString('latin1'))?.[0] ?? '') : ''
+    const readOnly = name.endsWith('_ro') || shebang.includes('no-writes') ? READ_ONLY : mayWrite ? null : NO_PERMISSION
+    const run: Run = (this.#run = { key: key === null ? null : Buffer.from(key), draft, readOnly, refusal: undefined })
+    const texts = words.slice(3).map((word) => word.toString('latin1'))
+    const lists = keyCount === null ? [] : [texts.slice(0, keyCount), texts.slice(keyCount)]
+    let result = this.#vm.call(sha, null, ...lists) as LuaTable
+    if (result.has('uncompiled'))
+      result = this.#vm.call(sha, source.toString('latin1', shebang.length), ...lists) as LuaTable
+    if (this.#vm.isOutOfMemory) throw OUT_OF_MEMORY
+    if (result.has('invalid'))
+      throw errorOf(`ERR Error compiling script (new function): ${textOf(result.get('invalid'))}`)
+    this.#scripts.add(source, sha)
+    if (run.refusal instanceof ReplyError) throw run.refusal
+    if (keyCount === null || run.refusal !== undefined) return run.refusal ?? sha
+    const [text, line] = [textOf(result.get('error')), textOf(result.get('line'))]
+    if (text === null) return replyOf(result.get('value') ?? null)
+    const error = errorOf(`${text} script: ${sha}${line === null ? '' : `, on @user_script:${line}`}.`)
+    if (/(?:stack overflow|error in error handling)$/.test(text)) throw error
+    return error
+  }
+
+  #command(values: readonly LuaValue[]): Reply {
+    const run = this.#run
+    const texts = values.map((value) => textOf(value))
+    if (texts.length === 0) return new ReplyError('ERR Please specify at least one argument for this redis lib call')
+    if (texts.includes(null)) return new ReplyError('ERR Lua redis lib command arguments must be strings or integers')
+    const words = texts.map((text) => Buffer.from(text as string, 'latin1')) as unknown as Words
+    const name = wordOf(words[0])
+    const command = COMMANDS.get(name)
+    const refuse = (why: string): Reply => (run.refusal ??= new ReplyError(`ERR ${why}; nothing was written`))
+    if (UNSUPPORTED.has(name) || (command?.kind === 'scan' && name !== 'script'))
+      return refuse(`Quorate does not support '${name}' in a script`)
+    if (command === undefined) return new ReplyError('ERR Unknown Redis command called from script')
+    if (!hasArity(words, command.arity))
+      return new ReplyError('ERR Wrong number of args calling Redis command from script')
+    if (name === 'time') return timeOf(run.draft.node.nowMs())
+    if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
+    if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
+    if (command.access === 'write' && run.readOnly) return run.readOnly
+    const other = keysOf(command, words).find((key) => !run.key?.equals(key))
+    if (other === undefined) return run.draft.run(command, words)
+    if (run.key !== null)
+      return refuse(`a script can use only one key, and this one uses '${quoted(run.key)}' and '${quoted(other)}'`)
+    run.refusal ??= { wanted: other }
+    return new ReplyError('ERR the key is not on this node')
+  }
+}
+
+const READ_ONLY = new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+const NO_PERMISSION = new ReplyError('NOPERM the token may not write to this database')
+
+function onlyOf(name: string, values: readonly LuaValue[]): LuaValue {
+  if (values.length !== 1) throw new LuaError(`bad argument #1 to '${name}' (expected 1 argument)`)
+  return values[0] as LuaValue
+}
+
+/** Null unless it is a string or a number. */
+function textOf(value: LuaValue | undefined, digits: number = 17): string | null {
+  if (typeof value !== 'number') return typeof value === 'string' ? value : null
+  return Number.isInteger(value) && Math.abs(value) < 1e14 ? String(value) : formatNumber(value, digits)
+}
+
+function unicodeOf(text: string): string {
+  return Buffer.from(text, 'latin1').toString()
+}
+
+function errorOf(text: string): ReplyError {
+  return new ReplyError(unicodeOf(text))
+}
+
+function luaOf(reply: Reply): LuaValue {
+  if (reply === null || reply === NULL_ARRAY) return false
+  if (typeof reply === 'number' || typeof reply === 'bigint') return Number(reply)
+  if (typeof reply === 'string' || reply instanceof Uint8Array) return Buffer.from(reply).toString('latin1')
+  if (reply instanceof ReplyError) return new Map([['err', luaOf(reply.message)]])
+  if (isArray(reply)) return reply.map(luaOf)
+  if ('map' in reply) return reply.map.flat().map(luaOf)
+  return 'status' in reply ? new Map([['ok', reply.status]]) : false
+}
+
+function replyOf(value: LuaValue): Reply {
+  if (typeof value === 'string') return Buffer.from(value, 'latin1')
+  if (typeof value === 'number') {
+    const integer = Number.isFinite(value) ? BigInt(Math.trunc(value)) : null
+    // That is what Redis's cast gives on x86.
+    return integer !== null && isInt64(integer) ? integer : -(2n ** 63n)
+  }
+  if (!(value instanceof Map)) return value === true ? 1 : null
+  const [error, status] = [value.get('err'), value.get('ok')]
+  if (typeof error === 'string') return errorOf(error)
+  if (typeof status === 'string') return { status: unicodeOf(status) }
+  const field = RESP3_FIELDS.find((name) => value.has(name))
+  if (field) throw new ReplyError(`ERR Quorate does not support a reply of the form {${field}=…}; nothing was written`)
+  const items: Reply[] = []
+  while (value.has(items.length + 1)) items.push(replyOf(value.get(items.length + 1) as LuaValue))
+  return items
+}

@@ -1,0 +1,47 @@
+// A program is a command that runs at a primary replica of its key. It travels there as a step, and its reply comes back as
+// that step's result, both in MessagePack.
+
+import { Packr } from 'msgpackr'
+import { GET, type Step } from '../core/atomic/steps.ts'
+import { NO_META } from '../core/causality/version.ts'
+import type { Words } from './parser.ts'
+import { isArray, type Reply, ReplyError } from './reply.ts'
+
+export interface Program {
+  /** Null while it is not known which key a script uses. */
+  readonly key: string | null
+  readonly words: Words
+  /** Whether the client's token may write. */
+  readonly mayWrite: boolean
+}
+
+const packr = new Packr({ useRecords: false, mapsAsObjects: true })
+
+export function programStep({ key, words, mayWrite }: Program): Step {
+  return {
+    ...GET,
+    op: 'program',
+    content: { contentType: '', meta: NO_META, bytes: packr.pack([key, words, mayWrite]) },
+  }
+}
+
+export function decodeProgram(bytes: Uint8Array): Program {
+  const [key, words, mayWrite] = packr.unpack(bytes) as [string | null, Words, boolean]
+  return { key, words, mayWrite }
+}
+
+export function packReply(reply: Reply): Uint8Array {
+  const plain = (item: Reply): unknown =>
+    item instanceof ReplyError ? { error: item.message } : isArray(item) ? item.map(plain) : item
+  return packr.pack(plain(reply))
+}
+
+export function decodeReply(bytes: Uint8Array | undefined): Reply {
+  const revived = (item: unknown): Reply => {
+    if (Array.isArray(item)) return item.map(revived)
+    return typeof item === 'object' && item !== null && 'error' in item
+      ? new ReplyError(String(item.error))
+      : (item as Reply)
+  }
+  return bytes ? revived(packr.unpack(bytes)) : new ReplyError('ERR the node that has this key cannot run the command')
+}

@@ -1,0 +1,120 @@
+// Runs programs (`program-codec.ts`) for the engine, one at a time and in slices, so that the node keeps serving.
+//
+// A hook in Lua cannot interrupt a library function such as a pattern match, and `pcall` would catch its error. So V8's
+// watchdog ends a slice that takes too long, wherever it is. The interpreter is then in an unknown state, and is replaced.
+
+import { setImmediate } from 'node:timers/promises'
+import { createContext, Script } from 'node:vm'
+import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
+import type { ScriptRequest } from '../node/api.ts'
+import { wordOf } from './commands/arguments.ts'
+import { COMMANDS } from './commands/table.ts'
+import { Draft } from './draft.ts'
+import { SCRIPT_MS_MAX } from './limits.ts'
+import { ScriptRunner } from './lua/script-runner.ts'
+import { decodeProgram, packReply } from './program-codec.ts'
+import { ReplyError } from './reply.ts'
+import { type AskMembers, ScriptCache } from './script-cache.ts'
+
+const SLICE_MS = 5
+/** A program that was stopped before it had half of its time on a processor gets this many more tries. */
+const RETRIES_MAX = 2
+const TOO_SLOW = new ReplyError(`ERR the command was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
+const TOO_DEEP = new ReplyError('ERR the script was stopped by a stack overflow; nothing was written')
+const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was written')
+
+interface Task extends Omit<PromiseWithResolvers<void>, 'promise'> {
+  readonly work: (interpret: Interpreter) => void
+  retries: number
+}
+
+export class RedisPrograms implements Programs {
+  readonly scripts: ScriptCache
+  readonly #valueBytesMax: number
+  readonly #tasks: Task[] = []
+  #watched: ((slice: () => void) => void) | null = null
+  #needsLua = false
+  #runner: ScriptRunner | null = null
+
+  constructor(valueBytesMax: number, ask: AskMembers) {
+    this.#valueBytesMax = valueBytesMax
+    this.scripts = new ScriptCache(ask)
+  }
+
+  answer(request: ScriptRequest): Uint8Array | null {
+    return this.scripts.answer(request)
+  }
+
+  prepare(program: Uint8Array): Promise<unknown> | null {
+    const { words } = decodeProgram(program)
+    const name = wordOf(words[0])
+    this.#needsLua ||= COMMANDS.get(name)?.kind !== 'key'
+    const sha = name.startsWith('evalsha') ? wordOf(words[1]) : null
+    return sha === null || this.scripts.get(sha) ? null : this.scripts.find(sha)
+  }
+
+  schedule(work: Task['work']): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.#tasks.push({ work, resolve, reject, retries: 0 }) === 1) void this.#drain()
+    })
+  }
+
+  async #drain(): Promise<void> {
+    const tasks = this.#tasks
+    while (tasks.length > 0) {
+      await setImmediate()
+      try {
+        if (this.#needsLua && this.#runner?.isUsable !== true) this.#runner = await ScriptRunner.load(this.scripts)
+        const done = this.#runSlice()
+        for (const { resolve } of tasks.splice(0, done)) resolve()
+      } catch (error) {
+        for (const { reject } of tasks.splice(0)) reject(error)
+      }
+    }
+  }
+
+  /** Returns the number of tasks that have ended. */
+  #runSlice(): number {
+    const tasks = this.#tasks
+    const [endsAt, usage] = [performance.now() + SLICE_MS, process.threadCpuUsage()]
+    let done = 0
+    try {
+      ;(this.#watched ??= watchdog())(() => {
+        do (tasks[done] as Task).work(this.#interpret)
+        while (++done < tasks.length && performance.now() < endsAt && this.#runner?.isUsable !== false)
+      })
+      return done
+    } catch (error) {
+      this.#runner = null
+      const task = tasks[done]
+      const isTimeout = (error as NodeJS.ErrnoException | null)?.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT'
+      const isOverflow = error instanceof RangeError || (error as Error | null)?.name === 'RuntimeError'
+      if (!isTimeout && !isOverflow && !(error instanceof ReplyError)) throw error
+      const { user, system } = process.threadCpuUsage(usage)
+      const wasStarved = isTimeout && (user + system) / 1000 < SCRIPT_MS_MAX / 2
+      if (task === undefined || (wasStarved && task.retries++ < RETRIES_MAX)) return done
+      const reply = packReply(error instanceof ReplyError ? error : isTimeout ? TOO_SLOW : TOO_DEEP)
+      task.work((_program, cell) => ({ cell, reply }))
+      return done + 1
+    }
+  }
+
+  readonly #interpret: Interpreter = (bytes, cell, nowMs, replyBytesMax) => {
+    const program = decodeProgram(bytes)
+    const draft = new Draft(cell, nowMs, this.#valueBytesMax)
+    const command = COMMANDS.get(wordOf(program.words[0]))
+    const reply = packReply(
+      command?.kind === 'key' ? draft.run(command, program.words) : (this.#runner as ScriptRunner).run(program, draft),
+    )
+    return reply.length <= replyBytesMax ? { cell: draft.cell, reply } : { cell, reply: packReply(TOO_LARGE) }
+  }
+}
+
+/** Returns a function that calls `slice`, and throws if that takes too long. */
+function watchdog(): (slice: () => void) => void {
+  const [script, context] = [new Script('slice()'), createContext()]
+  return (slice) => {
+    context['slice'] = slice
+    script.runInContext(context, { timeout: SLICE_MS + SCRIPT_MS_MAX })
+  }
+}
