@@ -20,10 +20,11 @@ const SLICE_MS = 5
 /** A program that was stopped before it had half of its time on a processor gets this many more tries. */
 const RETRIES_MAX = 2
 const TOO_SLOW = new ReplyError(`ERR the command was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
-const TOO_DEEP = new ReplyError('ERR the script was stopped by a stack overflow; nothing was written')
+const NO_LUA = new ReplyError('ERR a node could not load Lua; check its installation')
 const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was written')
 
-interface Task extends Omit<PromiseWithResolvers<void>, 'promise'> {
+interface Task {
+  readonly resolve: () => void
   readonly work: (interpret: Interpreter) => void
   retries: number
 }
@@ -54,8 +55,8 @@ export class RedisPrograms implements Programs {
   }
 
   schedule(work: Task['work']): Promise<void> {
-    return new Promise((resolve, reject) => {
-      if (this.#tasks.push({ work, resolve, reject, retries: 0 }) === 1) void this.#drain()
+    return new Promise((resolve) => {
+      if (this.#tasks.push({ work, resolve, retries: 0 }) === 1) void this.#drain()
     })
   }
 
@@ -63,13 +64,10 @@ export class RedisPrograms implements Programs {
     const tasks = this.#tasks
     while (tasks.length > 0) {
       await setImmediate()
-      try {
-        if (this.#needsLua && this.#runner?.isUsable !== true) this.#runner = await ScriptRunner.load(this.scripts)
-        const done = this.#runSlice()
-        for (const { resolve } of tasks.splice(0, done)) resolve()
-      } catch (error) {
-        for (const { reject } of tasks.splice(0)) reject(error)
-      }
+      // If Lua cannot be loaded, scripts fail and other commands still run.
+      if (this.#needsLua && this.#runner?.isUsable !== true)
+        this.#runner = await ScriptRunner.load(this.scripts).catch(() => null)
+      for (const { resolve } of tasks.splice(0, this.#runSlice())) resolve()
     }
   }
 
@@ -88,12 +86,10 @@ export class RedisPrograms implements Programs {
       this.#runner = null
       const task = tasks[done]
       const isTimeout = (error as NodeJS.ErrnoException | null)?.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT'
-      const isOverflow = error instanceof RangeError || (error as Error | null)?.name === 'RuntimeError'
-      if (!isTimeout && !isOverflow && !(error instanceof ReplyError)) throw error
       const { user, system } = process.threadCpuUsage(usage)
       const wasStarved = isTimeout && (user + system) / 1000 < SCRIPT_MS_MAX / 2
       if (task === undefined || (wasStarved && task.retries++ < RETRIES_MAX)) return done
-      const reply = packReply(error instanceof ReplyError ? error : isTimeout ? TOO_SLOW : TOO_DEEP)
+      const reply = packReply(isTimeout ? TOO_SLOW : errorOf(error))
       task.work((_program, cell) => ({ cell, reply }))
       return done + 1
     }
@@ -104,10 +100,21 @@ export class RedisPrograms implements Programs {
     const draft = new Draft(cell, nowMs, this.#valueBytesMax)
     const command = COMMANDS.get(wordOf(program.words[0]))
     const reply = packReply(
-      command?.kind === 'key' ? draft.run(command, program.words) : (this.#runner as ScriptRunner).run(program, draft),
+      command?.kind === 'key'
+        ? draft.run(command, program.words)
+        : this.#runner
+          ? this.#runner.run(program, draft)
+          : NO_LUA,
     )
     return reply.length <= replyBytesMax ? { cell: draft.cell, reply } : { cell, reply: packReply(TOO_LARGE) }
   }
+}
+
+function errorOf(error: unknown): ReplyError {
+  const why = error instanceof RangeError ? 'a stack overflow' : `an internal error (${String(error)})`
+  return error instanceof ReplyError
+    ? error
+    : new ReplyError(`ERR the command was stopped by ${why}; nothing was written`)
 }
 
 /** Returns a function that calls `slice`, and throws if that takes too long. */
