@@ -5,12 +5,14 @@
 // of seeds.
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { type PortBlock, reservePorts } from '../../src/testing/port-blocks.ts'
 import { configure, startRespCluster } from './cluster.ts'
+import { SCRIPTS } from './lua-scripts.ts'
 import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 import { probe, TOOLS_ENV } from './tools.ts'
 
@@ -22,6 +24,8 @@ const KEYS = ['a', 'b', 'ab', 'user:1', 'é', 'a*', '[a]', 'with space']
 const INTEGERS = ['0', '1', '-1', '41', '9223372036854775807', '-9223372036854775808', '9223372036854775806']
 const NON_INTEGERS = ['', 'x', '1.5', '+1', ' 1', '01', '-0', '9223372036854775808']
 const VALUES = [...INTEGERS, ...NON_INTEGERS, 'line\r\nbreak', Buffer.of(0, 255, 254)]
+const FLOATS = ['0.1', '0.2', '-10.5', '5.0e3', '1e30', '.5', '3.', '1e-20', 'inf', 'nan', '1e5000', '1', 'x', ' 1']
+const FIELDS = ['f', 'n', '2', '1', '', '__proto__', 'é', Buffer.of(0, 255)]
 const PATTERNS = [
   '*',
   'a*',
@@ -42,13 +46,16 @@ const PATTERNS = [
 
 class Generator {
   readonly #random: SeededRandom
+  /** Whether the database takes every command. */
   readonly #isAtomic: boolean
+  readonly #isCache: boolean
   readonly #startS = Math.floor(Date.now() / 1000)
   readonly #usedSteps = new Set<number>()
 
-  constructor(seed: number, isAtomic: boolean) {
+  constructor(seed: number, mode: string) {
     this.#random = new SeededRandom(seed)
-    this.#isAtomic = isAtomic
+    this.#isAtomic = mode !== 'lww'
+    this.#isCache = mode === 'cache'
   }
 
   pick<T>(items: readonly T[]): T {
@@ -82,17 +89,20 @@ class Generator {
 
   keyCommand(key: () => string): Word[] {
     const value = (): Word => this.pick(VALUES)
+    const field = (): Word => this.pick(FIELDS)
+    const offset = (): Word => this.pick([0, 1, 3, 30, -1, -2, -30, 'x'])
     const flags = (): string[] =>
       this.#isAtomic ? this.#some(2, () => this.pick(['NX', 'xx', 'GT', 'LT', 'XX', 'no'])) : []
     const everywhere: (() => Word[])[] = [
-      () => [this.pick(['GET', 'get', 'STRLEN', 'TYPE', 'TTL', 'PTTL', 'PERSIST']), key()],
+      () => [this.pick(['GET', 'get', 'STRLEN', 'TYPE', 'TTL', 'PTTL', 'PERSIST', 'EXPIRETIME', 'PEXPIRETIME']), key()],
+      () => ['GETRANGE', key(), offset(), offset()],
       () => [this.pick(['GET', 'TTL']), key()],
       () => ['SET', key(), value()],
       () => ['SET', key(), value(), ...this.#options(this.#isAtomic ? ['NX', 'XX', 'get', 'GET', 'KEEPTTL'] : [])],
       () => ['SETEX', key(), this.#time('EX'), value()],
       () => ['PSETEX', key(), this.#time('PX'), value()],
       () => ['GETEX', key(), ...this.#options(['PERSIST', 'NX'])],
-      () => [this.pick(['MGET', 'DEL', 'UNLINK', 'EXISTS']), ...this.#some(3, key)],
+      () => [this.pick(['MGET', 'DEL', 'UNLINK', 'EXISTS', 'TOUCH']), ...this.#some(3, key)],
       () => ['MSET', ...this.#some(3, () => [key(), value()]).flat(), ...this.pick([[], [], [key()]])],
       () => ['EXPIRE', key(), this.#time('EX'), ...flags()],
       () => ['PEXPIRE', key(), this.#time('PX'), ...flags()],
@@ -104,6 +114,24 @@ class Generator {
       () => [this.pick(['INCRBY', 'DECRBY', 'APPEND']), key(), value()],
       () => [this.pick(['SETNX', 'GETSET', 'APPEND']), key(), value()],
       () => ['SET', key(), value(), ...this.#some(3, () => this.pick(['NX', 'XX', 'GET', 'KEEPTTL']))],
+      () => ['INCRBYFLOAT', key(), this.pick(FLOATS)],
+      () => ['SETRANGE', key(), offset(), value()],
+      () => ['DEL', key()],
+      () => [this.pick(['HSET', 'HMSET']), key(), field(), value(), ...this.#some(2, () => [field(), value()]).flat()],
+      () => [this.pick(['HSET', 'HSETNX', 'HINCRBY']), key(), field(), value()],
+      () => ['HINCRBYFLOAT', key(), field(), this.pick(FLOATS)],
+      () => [this.pick(['HGET', 'HEXISTS', 'HSTRLEN']), key(), field()],
+      () => [this.pick(['HMGET', 'HDEL']), key(), ...this.#some(4, field)],
+      () => [this.pick(['HGETALL', 'HLEN', 'HKEYS', 'HVALS']), key()],
+      () => ['HSCAN', key(), this.pick([0, 0, 'x']), ...this.pick([[], ['MATCH', '?'], ['COUNT', 1], ['TYPE', 'a']])],
+      () => [this.pick(['EVAL', 'EVAL', 'EVAL_RO']), this.pick(SCRIPTS), 1, key(), value()],
+      () => [
+        this.pick(['EVALSHA', 'EVALSHA_RO']),
+        hash('sha1', this.pick([...SCRIPTS.slice(0, 9), 'never loaded'])),
+        1,
+        key(),
+        value(),
+      ],
     ]
     const words = this.pick(this.#isAtomic ? [...everywhere, ...atomic] : everywhere)()
     return this.#random.next() < 0.04 ? words.slice(0, Math.max(1, words.length - 1)) : words
@@ -124,7 +152,12 @@ class Generator {
       ],
       ...['HELLO 4', 'HELLO x', 'HELLO 3 bogus', 'AUTH x', 'AUTH default x', 'AUTH bob x', 'AUTH a b c'],
       ...['SCAN x', 'SCAN 0 COUNT 0', 'SCAN 0 COUNT x', 'SCAN 0 MATCH', 'SCAN 0 a b', 'SCAN 18446744073709551616'],
-      ...(this.#isAtomic ? ['SELECT 0', 'SELECT 1', 'SELECT 0', 'FLUSHALL'] : []),
+      ...['UNWATCH', 'WATCH', 'TIME 1', 'EVAL return(1) 0', 'EVAL x x', 'EVAL x -1', 'EVAL x 2 a', 'EVALSHA abc 0'],
+      ...['SCRIPT LOAD return(2)', 'SCRIPT LOAD 1+', 'SCRIPT FLUSH x', `SCRIPT EXISTS a ${hash('sha1', 'return(2)')}`],
+      ...["return(redis.call('exists','a')) 0", "return(redis.call('exists',KEYS[2])) 2 a b"].map(
+        (rest) => `${this.#isAtomic ? 'EVAL' : 'EVAL_RO'} ${rest}`,
+      ),
+      ...(this.#isAtomic && !this.#isCache ? ['SELECT 0', 'SELECT 1', 'SELECT 0', 'FLUSHALL'] : []),
     ]
     return this.#random.next() < 0.1 ? ['KEYS', this.pick(PATTERNS)] : this.pick(texts).split(' ')
   }
@@ -133,7 +166,22 @@ class Generator {
     const key = this.pick(KEYS)
     const command = (): Word[] =>
       this.#random.next() < 0.1 ? this.pick([['PING'], ['MULTI'], ['NOSUCH']]) : this.keyCommand(() => key)
-    return [['MULTI'], ...this.#some(6, command), [this.pick(['EXEC', 'EXEC', 'EXEC', 'DISCARD'])]]
+    // Redis counts some commands that change nothing as a change.
+    const between = this.pick([
+      [],
+      [],
+      [['GET', key]],
+      [['SET', key, 'v']],
+      // In a cache, deleting a missing key counts as a change.
+      this.#isCache ? [] : [['DEL', key]],
+      [['UNWATCH']],
+      [
+        ['SET', key, 'v'],
+        ['DEL', key],
+      ],
+    ])
+    const watch = this.#random.next() < 0.5 ? [['WATCH', key], ...between] : []
+    return [...watch, ['MULTI'], ...this.#some(6, command), [this.pick(['EXEC', 'EXEC', 'EXEC', 'DISCARD'])]]
   }
 
   /** One pipeline. */
@@ -150,8 +198,9 @@ class Generator {
 function normalized(commands: readonly Word[][], replies: readonly Wire[]): Wire[] {
   const one = ([name]: readonly Word[], reply: Wire): Wire => {
     if (name === 'KEYS' && Array.isArray(reply)) return (reply as string[]).toSorted()
-    if ((name !== 'TTL' && name !== 'PTTL') || typeof reply !== 'string' || !/^:\d/.test(reply)) return reply
-    return `about ${Math.round(Number(reply.slice(1)) / STEP_S / (name === 'TTL' ? 1 : 1000))} steps`
+    if (!/^P?(?:TTL|EXPIRETIME)$/.test(String(name)) || typeof reply !== 'string' || !/^:\d/.test(reply)) return reply
+    const seconds = Number(reply.slice(1)) / (String(name).startsWith('P') ? 1000 : 1)
+    return `about ${Math.round((seconds - (String(name).endsWith('TTL') ? 0 : Date.now() / 1000)) / STEP_S)} steps`
   }
   let queued: Word[][] = []
   return commands.map((words, index) => {
@@ -178,6 +227,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
     redis = spawn('redis-server', args, { env: TOOLS_ENV, stdio: 'ignore' })
     cluster = await startRespCluster(3)
     await configure(cluster, 'redis-2', { conflict: 'lww' })
+    await configure(cluster, 'redis-3', { preset: 'cache' })
   }, 120_000)
 
   afterAll(async () => {
@@ -185,11 +235,29 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
     ports?.release()
   })
 
-  for (const mode of ['atomic', 'lww'])
+  it('for every script, on a missing key, a string and a hash', async ({ skip }) => {
+    if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
+    const { port } = ports
+    using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+    using ours = await RawClient.connect(cluster.node(1).sparePort)
+    const commands = SCRIPTS.flatMap((script) =>
+      [
+        ['TIME', 'x'],
+        ['SET', 'k', '7'],
+        ['HSET', 'k', 'a', 'b'],
+      ].flatMap((first) => [['DEL', 'k'], first, ['EVAL', script, 1, 'k', '7']]),
+    )
+    commands.push(['HELLO', 4], ['SELECT', 5], ['MULTI'], ['WATCH', 'k'], ['RESET'], ['EXEC'], ['TYPE', 'k'])
+    expect(normalized(commands, await ours.pipeline(...commands))).toEqual(
+      normalized(commands, await theirs.pipeline(...commands)),
+    )
+  })
+
+  for (const mode of ['atomic', 'lww', 'cache'])
     for (const protocol of [2, 3])
       for (let index = 0; index < SEEDS; index++) {
         const seed = 2 * index + protocol
-        it(`in an ${mode} bucket, RESP${protocol}, seed ${seed}`, async ({ skip }) => {
+        it(`in a bucket of the kind ${mode}, RESP${protocol}, seed ${seed}`, async ({ skip }) => {
           if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
           const { port } = ports
           using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
@@ -198,17 +266,25 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
             const [, ...replies] = await client.pipeline(
               `HELLO ${protocol}`,
               'FLUSHALL',
-              `SELECT ${mode === 'lww' ? 2 : 0}`,
+              'SCRIPT FLUSH',
+              `SELECT ${{ lww: 2, cache: 3 }[mode] ?? 0}`,
             )
-            expect(replies).toEqual(['+OK', '+OK'])
+            expect(replies).toEqual(['+OK', '+OK', '+OK'])
+            await client.pipeline(...SCRIPTS.slice(0, 9).map((script) => ['SCRIPT', 'LOAD', script]))
           }
-          const generator = new Generator(seed, mode === 'atomic')
+          const generator = new Generator(seed, mode)
           for (let round = 0; round < ROUNDS; round++) {
             const commands = generator.round()
             const [expected, actual] = await Promise.all([theirs.pipeline(...commands), ours.pipeline(...commands)])
             expect(normalized(commands, actual)).toEqual(normalized(commands, expected))
             if (round % 5 > 0) continue
-            const options = ['MATCH', generator.pick(PATTERNS), 'COUNT', generator.pick([1, 3, 100])]
+            const options = [
+              'MATCH',
+              generator.pick(PATTERNS),
+              'COUNT',
+              generator.pick([1, 3, 100]),
+              ...generator.pick([[], ['TYPE', 'hash'], ['TYPE', 'string']]),
+            ]
             expect(await scanAll([ours], ...options)).toEqual([...new Set(await scanAll([theirs], ...options))])
           }
         })

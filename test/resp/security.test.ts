@@ -88,6 +88,32 @@ describe('with tokens and TLS', { timeout: 120_000 }, () => {
     ])
   })
 
+  it('holds a script to the scopes of its token', async () => {
+    using client = secureClient()
+    const [read, write] = ["return redis.call('get', 'k')", "return redis.call('del', 'k')"]
+    const denied = matching(/^-NOPERM /)
+    await client.pipeline(`AUTH ${tokens.writer}`, 'SET k v', `AUTH ${tokens.reader}`)
+    const scripts = [
+      ['EVAL', read, 1, 'k'],
+      ['EVAL_RO', read, 0],
+      ['EVAL', write, 1, 'k'],
+      ['EVAL', write, 0],
+    ]
+    expect(await client.pipeline(...scripts, 'SCRIPT FLUSH', 'HSET k a b')).toEqual([
+      '$v',
+      '$v',
+      denied,
+      denied,
+      denied,
+      denied,
+    ])
+    expect((await client.pipeline('MULTI', ['EVAL', write, 1, 'k'], 'EXEC'))[2]).toEqual(['*1', denied])
+    await client.pipeline(`AUTH ${tokens.admin}`, 'SELECT 2', 'SET k secret', `AUTH ${tokens.writer}`)
+    expect(await client.pipeline(...scripts)).toEqual(scripts.map(() => denied))
+    expect(await client.send('INFO', 'keyspace')).not.toContain('db2')
+    expect(await client.pipeline('RESET', 'GET k')).toEqual(['+RESET', matching(/^-NOAUTH /)])
+  })
+
   it('stops serving an open connection whose token is revoked, and logs no token', async () => {
     using client = secureClient()
     expect(await client.send('AUTH', tokens.reader)).toBe('+OK')

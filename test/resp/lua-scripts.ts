@@ -1,0 +1,49 @@
+// Scripts whose replies must equal those of redis-server. Each gets one key and one argument.
+
+export const SCRIPTS: readonly string[] = String.raw`
+if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end
+return redis.call('exists', KEYS[1]) < 1 and redis.call('set', KEYS[1], ARGV[1])
+redis.call('set', KEYS[1], 0, 'NX') return { redis.call('incrby', KEYS[1], ARGV[1]), redis.call('get', KEYS[1]) }
+redis.call('set', KEYS[1], 'kept') error('after a write')
+redis.call('set', KEYS[1], 'gone') return redis.call('del', KEYS[1], KEYS[1])
+redis.call('hset', KEYS[1], 'n', ARGV[1]) return { redis.pcall('hincrby', KEYS[1], 'n', 2), redis.call('hgetall', KEYS[1]) }
+return { redis.call('type', KEYS[1]), redis.pcall('strlen', KEYS[1]), redis.call('mget', KEYS[1]), redis.call('persist', KEYS[1]) }
+redis.call('set', KEYS[1], cjson.encode({ ARGV[1], 1.5, { a = true } })) return cjson.decode(redis.call('get', KEYS[1]))
+for _, n in ipairs { 0.1, 1e17, -3, 2 ^ 53, 1e-5, 123456789012345 } do redis.call('append', KEYS[1], n) end return redis.call('get', KEYS[1])
+return { pcall(redis.call, 'hget', KEYS[1], 'a') }
+return { pcall(error, { err = 'a b' }) }
+return coroutine.wrap(function() coroutine.yield(redis.call('exists', KEYS[1])) end)()
+return { #KEYS, #ARGV, #ARGV[1], ARGV[1]:upper(), tonumber(ARGV[1]), unpack(KEYS) }
+return { 1, 2.9, -2.9, true, false, 'a', {}, nil, 3 }
+return { 2 ^ 53, tostring(1e15), string.format('%5.2f', 1 / 3), #redis.call('time'), redis.call('ping'), redis.call('echo', 'a') }
+return false
+return cjson.null
+return { ok = 'a', err = 'b' }
+return { err = 'x\ny' }
+return { err = 1, 2 }
+return { redis.error_reply('foo'), redis.error_reply('-My error'), redis.error_reply(''), redis.error_reply(1) }
+return { redis.status_reply('a\r\nb'), redis.status_reply() }
+return { redis.sha1hex(ARGV[1]), redis.sha1hex(12) }
+return redis.sha1hex()
+error({ err = 'MY custom' })
+error()
+return redis.call('incr', KEYS[1], 'x')
+return redis.pcall('nosuch')
+return redis.call()
+return redis.call('get', {})
+return redis.call('multi')
+return redis.call('eval', 'return 1', 0)
+return missing
+global = 1
+redis.field = 1
+return 1 +
+return cjson.encode({ 1, { a = '/\1\127\255"' }, 1e20, 0.1, cjson.null, {}, { [1] = 1, [3] = 2 }, { [0] = 1 } })
+return cjson.encode({ [1] = 1, [30] = 2 })
+return cjson.encode({ [true] = 1 })
+return cjson.encode(0 / 0)
+return cjson.encode(type)
+local t = {} t[1] = t return cjson.encode(t)
+return { cjson.decode('[1, "\\u00e9\\ud83d\\ude00\\\\u0041\\n", null, {"a": 2}]'), cjson.decode('{"__proto__": 7}').__proto__ }
+`
+  .trim()
+  .split('\n')

@@ -1,0 +1,196 @@
+// Scripts, WATCH and cache databases on three real nodes: races between nodes, the sandbox and its limits.
+
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { SCRIPTS_MAX } from '../../src/resp/limits.ts'
+import { ScriptCache } from '../../src/resp/script-cache.ts'
+import type { TestCluster } from '../../src/testing/index.ts'
+import { configure, startRespCluster } from './cluster.ts'
+import { RawClient, type Wire } from './raw-client.ts'
+
+vi.setConfig({ testTimeout: 120_000 })
+
+const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
+const [CACHE, ATOMIC] = [0, 1]
+
+let cluster: TestCluster
+
+async function clientOf(node: number, database = ATOMIC): Promise<RawClient> {
+  const client = await RawClient.connect(cluster.node(node).sparePort)
+  onTestFinished(() => void client.socket.destroy())
+  await client.send('SELECT', database)
+  return client
+}
+
+beforeAll(async () => {
+  cluster = await startRespCluster(3, ['--resp-cache'])
+  await configure(cluster, 'redis-1', { conflict: 'atomic' })
+}, 180_000)
+afterAll(() => cluster.stop())
+
+describe.each([
+  ['a cache', CACHE],
+  ['an atomic database', ATOMIC],
+])('in %s', (_name, database) => {
+  const everywhere = (): Promise<RawClient[]> => Promise.all([0, 1, 2, 0, 1, 2].map((node) => clientOf(node, database)))
+
+  it('scripts, hash commands and increments through all nodes each count once', async () => {
+    const script = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
+    const rounds = async (client: RawClient): Promise<Wire[][]> => {
+      const replies = []
+      for (let round = 0; round < 20; round++)
+        replies.push(await client.pipeline(['EVAL', script, 1, 'n'], 'INCR n', 'HINCRBY h n 1'))
+      return replies
+    }
+    const replies = (await Promise.all((await everywhere()).map(rounds))).flat()
+    const upTo = (count: number): Set<Wire> => new Set(Array.from({ length: count }, (_, at) => `:${at + 1}`))
+    expect(new Set(replies.flatMap((round) => round.slice(0, 2)))).toEqual(upTo(240))
+    expect(new Set(replies.map((round) => round[2]))).toEqual(upTo(120))
+  })
+
+  it('of the transactions that watch one revision, one succeeds', async () => {
+    const clients = await everywhere()
+    for (let round = 0; round < 5; round++) {
+      await Promise.all(clients.map((client) => client.send('WATCH', 'seat')))
+      const replies = await Promise.all(
+        clients.map((client) => client.pipeline('MULTI', 'HINCRBY seat taken 1', 'EXEC')),
+      )
+      expect(replies.map((reply) => String(reply[2])).sort()).toEqual([...Array(5).fill('*-1'), `*1,:${round + 1}`])
+    }
+  })
+
+  it.each([
+    ['a new expiry', ['SET w 1'], ['EXPIRE w 100']],
+    ['the same value', ['SET w 1'], ['SET w 1']],
+    ['a key that was set and deleted', ['DEL w'], ['SET w 1', 'DEL w']],
+    [
+      'a script that set and deleted it',
+      ['DEL w'],
+      [['EVAL', "redis.call('set', 'w', 1) redis.call('del', 'w')", 1, 'w']],
+    ],
+  ])('WATCH notices %s', async (_change, before, between) => {
+    const [watcher, other] = [await clientOf(0, database), await clientOf(1, database)]
+    await watcher.pipeline(...before, 'WATCH w')
+    await other.pipeline(...between)
+    expect(await watcher.pipeline('MULTI', 'SET w lost', 'EXEC')).toEqual(['+OK', '+QUEUED', ['*-1']])
+    expect(await watcher.send('GET', 'w')).not.toBe('$lost')
+  })
+
+  it('a watched transaction uses one key, whatever the client does with the error', async () => {
+    const client = await clientOf(2, database)
+    const refusal = matching(/^-ERR .*one key/)
+    expect((await client.pipeline('WATCH a', 'MULTI', 'SET b 1', 'EXEC')).at(-1)).toEqual(['*1', refusal])
+    expect(await client.pipeline('WATCH a b', 'MULTI', 'SET a 1', 'EXEC', 'EXISTS a b')).toEqual([
+      refusal,
+      '+OK',
+      '+QUEUED',
+      ['*1', refusal],
+      ':0',
+    ])
+  })
+})
+
+it('--resp-cache creates a cache, which runs a MULTI of several keys as a batch and says that it evicts', async () => {
+  const client = await clientOf(1, 5)
+  expect((await client.pipeline('MULTI', 'SETEX x 60 1', 'INCR y', 'EXEC')).at(-1)).toEqual(['*2', '+OK', ':1'])
+  expect(await (await fetch(`${cluster.urls[0]}/v1/buckets/redis-5`)).json()).toMatchObject({ eviction: true })
+  expect(await client.send('CONFIG', 'GET', 'maxmemory-policy')).toEqual(['*2', '$maxmemory-policy', '$allkeys-lfu'])
+  await expect.poll(() => client.send('INFO')).toMatch(/used_memory:[1-9].*maxmemory_policy:allkeys-lfu.*db5:keys=2,/s)
+  const metrics = await (await fetch(`${cluster.urls[1]}/metrics`)).text()
+  expect(metrics).toMatch(/^quorate_redis_commands_total\{command="setex"\} 1$/m)
+})
+
+it('a hash is JSON over HTTP, and a value of its type that does not parse is a string', async () => {
+  const client = await clientOf(0)
+  const url = `${cluster.urls[1]}/v1/kv/redis-1/user`
+  await client.send('HSET', 'user', 'name', 'Zoë', Buffer.of(255), '')
+  const response = await fetch(url)
+  expect(await response.json()).toEqual([
+    ['name', 'Zoë'],
+    [{ base64: '/w==' }, ''],
+  ])
+  await fetch(url, { method: 'PUT', headers: { 'content-type': response.headers.get('content-type')! }, body: '[1]' })
+  expect(await client.pipeline('TYPE user', 'GET user', 'HLEN user')).toEqual([
+    '+string',
+    '$[1]',
+    matching(/^-WRONGTYPE/),
+  ])
+})
+
+it('a node finds a script that another has run, until SCRIPT FLUSH', async () => {
+  const clients = await Promise.all([0, 1, 2].map((node) => clientOf(node)))
+  const sha = String(await clients[0]!.send('EVAL', 'return redis.sha1hex(ARGV[1])', 0, 'return 5')).slice(1)
+  await clients[0]!.send('EVAL', 'return 5', 0)
+  for (const client of clients)
+    expect(await client.pipeline(`EVALSHA ${sha} 0`, `EVALSHA ${sha} 1 k`)).toEqual([':5', ':5'])
+  await clients[1]!.send('SCRIPT', 'FLUSH')
+  for (const client of clients) expect(await client.send('EVALSHA', sha, 1, 'k')).toMatch(/^-NOSCRIPT/)
+})
+
+it('the cache of scripts drops the least recently used', () => {
+  const cache = new ScriptCache(() => Promise.resolve(null))
+  for (let at = 0; at <= SCRIPTS_MAX; at++) {
+    cache.add(Buffer.from('return 1'), `${at}`)
+    cache.get('0')
+  }
+  expect([cache.size, Boolean(cache.get('0')), cache.get('1')]).toEqual([SCRIPTS_MAX, true, undefined])
+  for (let at = 0; at < 40; at++) cache.add(Buffer.alloc(1 << 20), `large ${at}`)
+  expect(cache.size).toBe(32)
+})
+
+describe('the sandbox', () => {
+  it.each([
+    ['a second key', "pcall(redis.call, 'get', 'other')", /only one key/],
+    ['an unsupported command', "redis.pcall('lpush', KEYS[1], 1)", /does not support 'lpush'/],
+    ['an endless loop', 'while true do pcall(function() while true do end end) end', /stopped after 250 ms/],
+    ['a pattern that backtracks', "return (('a'):rep(5000)):find(('.-'):rep(12) .. 'x')", /stopped after 250 ms/],
+    ['a memory bomb', "pcall(function() local s = 'x' while true do s = s .. s end end)", /memory limit|stopped after/],
+    ['deep recursion', 'local function f() return 1 + f() end return f()', /stack overflow/],
+    [
+      'recursion through the library',
+      "local function f() return (('a'):gsub('a', f)) end return f()",
+      /stack overflow/,
+    ],
+    ['a deep pattern', "return (('a'):rep(300000)):find(('a?'):rep(300000))", /stack overflow/],
+    [
+      'a reply that doubles',
+      "local t = { 'x' } for _ = 1, 60 do t = { t, t } end return t",
+      /at most \d+ bytes|stopped after/,
+    ],
+  ])('ends %s with an error, and writes nothing', async (_name, body, why) => {
+    const client = await clientOf(0)
+    const script = `redis.call('set', KEYS[1], 'written') ${body}`
+    const replies = await client.pipeline(
+      ['EVAL', script, 1, 'safe'],
+      ['EVAL', "return redis.call('get', KEYS[1])", 1, 'safe'],
+    )
+    expect(replies).toEqual([matching(why), '$-1'])
+  })
+
+  it('keeps heartbeats on time during many endless loops', async () => {
+    const clients = await Promise.all(Array.from({ length: 12 }, () => clientOf(0)))
+    const replies = await Promise.all(clients.map((client) => client.send('EVAL', 'while true do end', 0)))
+    expect(replies).toEqual(clients.map(() => matching(/stopped after/)))
+    for (const node of [0, 1, 2]) expect(cluster.node(node).log()).not.toContain('peer link lost')
+  })
+
+  it('has no way to files, the process, the host or other code', async () => {
+    const client = await clientOf(1)
+    const names =
+      'io os package require dofile loadfile load loadstring debug getfenv setfenv newproxy print module host_call'
+    for (const name of names.split(' '))
+      expect(await client.send('EVAL', `return ${name}`, 0)).toMatch(/nonexistent global/)
+    expect(await client.send('EVAL', 'return string.dump or ("").dump', 0)).toBe('$-1')
+    expect(await client.send('EVAL', '\u001BLuaQ', 0)).toMatch(/^-ERR Error compiling/)
+  })
+
+  it('leaves nothing for the next script', async () => {
+    const client = await clientOf(1)
+    const targets =
+      "{ _G, KEYS, string, table, math, redis, cjson, getmetatable(''), getmetatable(_G), getmetatable(redis) }"
+    const write = 'pcall(rawset, t, "left", 1) pcall(function() t.left = 1 end) pcall(table.insert, t, "left")'
+    const read =
+      'if t and (select(2, pcall(function() return t.left end)) == 1 or type(t) == "table" and rawget(t, 1)) then return at end'
+    for (const body of [write, read])
+      expect(await client.send('EVAL', `for at, t in pairs(${targets}) do ${body} end return 0`, 0)).toBe(':0')
+  })
+})
