@@ -26,6 +26,7 @@ services:
       # Redis clients use the same tokens and certificate as HTTP clients.
       QUORATE_RESP_PORT: 7482
       QUORATE_RESP_DATABASES: ${QUORATE_RESP_DATABASES:-}
+      QUORATE_RESP_CACHE: ${QUORATE_RESP_CACHE:-}
       QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-4GiB}
     secrets: [quorate, auth, tls-cert, tls-key]
