@@ -4,7 +4,7 @@
 // watchdog ends a slice that takes too long, wherever it is. The interpreter is then in an unknown state, and is replaced.
 
 import { setImmediate } from 'node:timers/promises'
-import { createContext, Script } from 'node:vm'
+import { type Context, createContext, Script } from 'node:vm'
 import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
 import type { ScriptRequest } from '../node/api.ts'
 import { wordOf } from './commands/arguments.ts'
@@ -12,11 +12,11 @@ import { COMMANDS } from './commands/table.ts'
 import { Draft } from './draft.ts'
 import { SCRIPT_MS_MAX } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
-import { decodeProgram, packReply } from './program-codec.ts'
-import { ReplyError } from './reply.ts'
+import { decodeProgram, packReply, type Program } from './program-codec.ts'
+import { type Reply, ReplyError } from './reply.ts'
 import { type AskMembers, ScriptCache } from './script-cache.ts'
 
-const SLICE_MS = 5
+const SLICE_MS = 10
 /** A program that was stopped before it had half of its time on a processor gets this many more tries. */
 const RETRIES_MAX = 2
 const TOO_SLOW = new ReplyError(`ERR the command was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
@@ -33,8 +33,11 @@ export class RedisPrograms implements Programs {
   readonly scripts: ScriptCache
   readonly #valueBytesMax: number
   readonly #tasks: Task[] = []
-  #watched: ((slice: () => void) => void) | null = null
+  #watchdog: { readonly script: Script; readonly context: Context } | null = null
   #needsLua = false
+  /** The watchdog starts a thread, so a slice has one only if the last slice ran a script. Other scripts get their own. */
+  #hasRunScript = false
+  #isWatched = false
   #runner: ScriptRunner | null = null
 
   constructor(valueBytesMax: number, ask: AskMembers) {
@@ -76,11 +79,15 @@ export class RedisPrograms implements Programs {
     const tasks = this.#tasks
     const [endsAt, usage] = [performance.now() + SLICE_MS, process.threadCpuUsage()]
     let done = 0
+    const slice = (): void => {
+      do (tasks[done] as Task).work(this.#interpret)
+      while (++done < tasks.length && performance.now() < endsAt && this.#runner?.isUsable !== false)
+    }
+    const hasScripts = this.#hasRunScript
+    this.#hasRunScript = false
     try {
-      ;(this.#watched ??= watchdog())(() => {
-        do (tasks[done] as Task).work(this.#interpret)
-        while (++done < tasks.length && performance.now() < endsAt && this.#runner?.isUsable !== false)
-      })
+      if (hasScripts) this.#watched(slice)
+      else slice()
       return done
     } catch (error) {
       this.#runner = null
@@ -95,16 +102,30 @@ export class RedisPrograms implements Programs {
     }
   }
 
+  /** Throws if `work` takes too long. */
+  #watched<Result>(work: () => Result): Result {
+    if (this.#isWatched) return work()
+    const { script, context } = (this.#watchdog ??= { script: new Script('work()'), context: createContext() })
+    context['work'] = work
+    this.#isWatched = true
+    try {
+      return script.runInContext(context, { timeout: SLICE_MS + SCRIPT_MS_MAX }) as Result
+    } finally {
+      this.#isWatched = false
+    }
+  }
+
+  #runScript(program: Program, draft: Draft): Reply {
+    this.#hasRunScript = true
+    return this.#watched(() => (this.#runner ? this.#runner.run(program, draft) : NO_LUA))
+  }
+
   readonly #interpret: Interpreter = (bytes, cell, nowMs, replyBytesMax) => {
     const program = decodeProgram(bytes)
     const draft = new Draft(cell, nowMs, this.#valueBytesMax)
     const command = COMMANDS.get(wordOf(program.words[0]))
     const reply = packReply(
-      command?.kind === 'key'
-        ? draft.run(command, program.words)
-        : this.#runner
-          ? this.#runner.run(program, draft)
-          : NO_LUA,
+      command?.kind === 'key' ? draft.run(command, program.words) : this.#runScript(program, draft),
     )
     return reply.length <= replyBytesMax ? { cell: draft.cell, reply } : { cell, reply: packReply(TOO_LARGE) }
   }
@@ -115,13 +136,4 @@ function errorOf(error: unknown): ReplyError {
   return error instanceof ReplyError
     ? error
     : new ReplyError(`ERR the command was stopped by ${why}; nothing was written`)
-}
-
-/** Returns a function that calls `slice`, and throws if that takes too long. */
-function watchdog(): (slice: () => void) => void {
-  const [script, context] = [new Script('slice()'), createContext()]
-  return (slice) => {
-    context['slice'] = slice
-    script.runInContext(context, { timeout: SLICE_MS + SCRIPT_MS_MAX })
-  }
 }

@@ -37,16 +37,32 @@ const ELEMENT_BYTES = 16
 /** Lua does not collect when an allocation fails, so garbage must not pile up between scripts. */
 const GARBAGE_BYTES_MAX = LUA_BYTES_MAX / 4
 
-/** The part of Emscripten's interface that is used here. */
-interface Wasm {
+/** A string of up to this length is copied in through memory that stays allocated. */
+const SCRATCH_BYTES = 4096
+
+// prettier-ignore
+const FUNCTIONS = [
+  'malloc', 'realloc', 'free', 'luaL_openlibs', 'luaL_where', 'lua_atpanic', 'lua_call', 'lua_checkstack', 'lua_concat',
+  'lua_createtable', 'lua_error', 'lua_gc', 'lua_gettop', 'lua_newstate', 'lua_next', 'lua_objlen', 'lua_pushboolean',
+  'lua_pushcclosure', 'lua_pushlightuserdata', 'lua_pushlstring', 'lua_pushnil', 'lua_pushnumber', 'lua_rawgeti', 'lua_rawset',
+  'lua_rawseti', 'lua_settop', 'lua_toboolean', 'lua_tolstring', 'lua_tonumber', 'lua_type',
+] as const
+
+type CFunction = (...numbers: number[]) => number
+type CApi = Readonly<Record<(typeof FUNCTIONS)[number], CFunction>>
+
+/** Emscripten's module, which exports each C function with a leading underscore. */
+interface Wasm extends Readonly<Record<`_${string}`, CFunction>> {
   readonly HEAPU8: Uint8Array
-  addFunction(callback: (...numbers: number[]) => number, signature: string): number
-  ccall(name: string, returns: 'number', types: readonly 'number'[], values: readonly number[]): number
+  addFunction(callback: CFunction, signature: string): number
 }
 
 export class LuaVm {
   isOutOfMemory = false
-  readonly #api: LuaApi
+  readonly #library: LuaApi
+  /** The library's own wrappers cost several times as much as these calls. */
+  readonly #api: CApi
+  readonly #scratch: number
   readonly #wasm: Wasm
   readonly #state: number
   #bytes = 0
@@ -59,18 +75,22 @@ export class LuaVm {
     return new LuaVm(await library.LuaApi.initialize())
   }
 
-  private constructor(api: LuaApi) {
-    this.#api = api
-    this.#wasm = api.module as Wasm
+  private constructor(library: LuaApi) {
+    this.#library = library
+    this.#wasm = library.module as Wasm
+    const api = (this.#api = Object.fromEntries(FUNCTIONS.map((name) => [name, this.#wasm[`_${name}`]])) as CApi)
+    this.#scratch = api.malloc(SCRATCH_BYTES)
     const allocate = (_data: number, pointer: number, before: number, after: number): number => {
       if (after >>> 0 > before && this.#bytes + (after >>> 0) - before > LUA_BYTES_MAX) {
         this.isOutOfMemory = true
         return 0
       }
       this.#bytes += after - before
-      return after === 0 ? this.#c('free', pointer) && 0 : this.#c('realloc', pointer, after)
+      if (after > 0) return api.realloc(pointer, after)
+      api.free(pointer)
+      return 0
     }
-    this.#state = api.lua_newstate(this.#wasm.addFunction(allocate, 'iiiii'), 0) as number
+    this.#state = api.lua_newstate(this.#wasm.addFunction(allocate, 'iiiii'), 0)
     // By default Lua would exit the process.
     const panic = (): number => {
       throw OUT_OF_MEMORY
@@ -98,12 +118,12 @@ export class LuaVm {
       }
     }
     api.lua_pushcclosure(this.#state, this.#wasm.addFunction(callback, 'ii'), 0)
-    api.lua_setglobal(this.#state, name)
+    this.#library.lua_setglobal(this.#state, name)
   }
 
   /** Runs trusted source, and keeps the function that it returns for `call`. */
   start(source: string): void {
-    this.#api.luaL_loadstring(this.#state, source)
+    this.#library.luaL_loadstring(this.#state, source)
     this.#api.lua_call(this.#state, 0, 1)
     this.#api.lua_rawseti(this.#state, REGISTRY, 1)
   }
@@ -120,10 +140,6 @@ export class LuaVm {
     return this.#read(state, 1, 0)
   }
 
-  #c(name: string, ...values: readonly number[]): number {
-    return this.#wasm.ccall(name, 'number', [], values)
-  }
-
   /** Memory is replaced when it grows. */
   get #memory(): Buffer {
     if (this.#heap.length === 0) this.#heap = Buffer.from(this.#wasm.HEAPU8.buffer)
@@ -131,7 +147,7 @@ export class LuaVm {
   }
 
   #enter(state: number, depth: number): void {
-    if (depth >= LUA_DEPTH_MAX || !this.#api.lua_checkstack(state, 4))
+    if (depth >= LUA_DEPTH_MAX || this.#api.lua_checkstack(state, 4) === 0)
       throw new LuaError(`Cannot serialise, excessive nesting (${depth + 1})`)
   }
 
@@ -142,18 +158,19 @@ export class LuaVm {
     else if (typeof value === 'boolean') api.lua_pushboolean(state, Number(value))
     else if (typeof value === 'number') api.lua_pushnumber(state, value)
     else if (typeof value === 'string') {
-      const pointer = this.#c('malloc', value.length + 1)
+      const pointer = value.length > SCRATCH_BYTES ? api.malloc(value.length) : this.#scratch
       this.#memory.write(value, pointer, 'latin1')
-      this.#c('lua_pushlstring', state, pointer, value.length)
-      this.#c('free', pointer)
+      api.lua_pushlstring(state, pointer, value.length)
+      if (pointer !== this.#scratch) api.free(pointer)
     } else {
       this.#enter(state, depth)
       const isList = Array.isArray(value)
       api.lua_createtable(state, isList ? value.length : 0, 0)
       for (const [key, item] of (value as LuaTable).entries()) {
-        this.#push(state, isList ? (key as number) + 1 : key, depth + 1)
+        if (!isList) this.#push(state, key, depth + 1)
         this.#push(state, item, depth + 1)
-        api.lua_rawset(state, -3)
+        if (isList) api.lua_rawseti(state, -2, (key as number) + 1)
+        else api.lua_rawset(state, -3)
       }
     }
   }
@@ -161,7 +178,7 @@ export class LuaVm {
   /** `at` is a positive index. */
   #read(state: number, at: number, depth: number): LuaValue {
     const api = this.#api
-    const type = TYPES[api.lua_type(state, at) as number] ?? 'nil'
+    const type = TYPES[api.lua_type(state, at)] ?? 'nil'
     const length = type === 'string' ? api.lua_objlen(state, at) : 0
     if ((this.#bytesLeft -= length + ELEMENT_BYTES) < 0)
       throw new LuaError(`a value that leaves a script has at most ${LUA_VALUE_BYTES_MAX} bytes`)
@@ -175,7 +192,7 @@ export class LuaVm {
       case 'number':
         return api.lua_tonumber(state, at)
       case 'string': {
-        const pointer = this.#c('lua_tolstring', state, at, 0)
+        const pointer = api.lua_tolstring(state, at, 0)
         return this.#memory.toString('latin1', pointer, pointer + length)
       }
       case 'table': {
