@@ -8,7 +8,7 @@ import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { startRespCluster } from './cluster.ts'
-import { probe, run } from './tools.ts'
+import { findPython, NO_REDIS_PY, probe, run } from './tools.ts'
 
 let cluster: TestCluster
 let port: string
@@ -92,8 +92,8 @@ describe('clients', { timeout: 120_000 }, () => {
   })
 
   it('redis-py', async ({ skip }) => {
-    const python = ['python3', '/usr/bin/python3'].find((program) => probe(program, '-c', 'import redis') !== null)
-    if (python === undefined) return skip('redis-py is not installed (Debian, Ubuntu: package python3-redis)')
+    const python = findPython()
+    if (python === undefined) return skip(NO_REDIS_PY)
     const script = [
       'import redis',
       `r = redis.Redis(host='127.0.0.1', port=${port}, db=4)`,

@@ -28,3 +28,10 @@ export function probe(program: string, ...args: string[]): string | null {
 export function run(program: string, ...args: string[]): Promise<{ stdout: string; stderr: string }> {
   return promisify(execFile)(program, args, { env: TOOLS_ENV })
 }
+
+export const NO_REDIS_PY = 'redis-py is not installed (Debian, Ubuntu: package python3-redis)'
+
+/** A Python that can import redis-py. */
+export function findPython(): string | undefined {
+  return ['python3', '/usr/bin/python3'].find((program) => probe(program, '-c', 'import redis') !== null)
+}
