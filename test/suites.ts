@@ -7,7 +7,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
   'test/bench/requests.test.ts',
   'test/examples.test.ts',
-  'test/resp/{clients,cluster,differential,first-use,security}.test.ts',
+  'test/resp/{clients,cluster,differential,first-use,libraries,scripts,security}.test.ts',
   'test/deploy/image.test.ts',
   'test/console/{cluster,editor}.test.ts',
   'test/client/{atomic,buckets,calls,failover,routing}.test.ts',

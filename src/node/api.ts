@@ -61,6 +61,13 @@ export type AllBuckets =
 
 export type RevisionFloorOutcome = { readonly type: 'ok'; readonly floor: number } | NotAgreed
 
+export interface KeyEstimate {
+  readonly keys: number
+  /** How many of them have an expiry, and the mean time until then. */
+  readonly expiring: number
+  readonly meanTtlMs: number
+}
+
 export interface DevLinks {
   readonly cut: readonly (readonly [string, string])[]
   readonly delayMs: number
@@ -124,7 +131,7 @@ export interface NodeApi {
   /** Sends a request about scripts to the other members in reach. Resolves with the first source that one of them has. */
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
   /** Estimates a bucket's keys in the whole cluster from the records on this node. */
-  estimateKeys(bucket: string): number
+  estimateKeys(bucket: string): KeyEstimate
   /** Asks every reachable member for its vital signs. */
   overview(): Promise<MembersOverview>
   repairStatus(): RepairStatus

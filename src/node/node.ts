@@ -29,6 +29,7 @@ import type {
   BucketState,
   DeleteBucketOutcome,
   DevLinks,
+  KeyEstimate,
   ListedBucket,
   MembersOutcome,
   MembersOverview,
@@ -38,6 +39,7 @@ import type {
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
 import { hotKeyReport } from './hot-key-report.ts'
+import { estimateKeys } from './key-estimate.ts'
 import { NodeLifecycle } from './lifecycle.ts'
 import { planOf, unknownIn, memberThatMustStay } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
@@ -47,8 +49,6 @@ import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
 import { askAboutScript, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
-import { storedNameOf } from '../core/bucket-generation.ts'
-import { partitionId } from '../core/ring/partition.ts'
 import type { ScriptRequest } from '../protocol/messages.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
@@ -266,13 +266,8 @@ export class QuorateNode implements NodeApi {
     return components ? askAboutScript(components, request, this.#options.timings.heartbeatMs) : Promise.resolve(null)
   }
 
-  estimateKeys(bucket: string): number {
-    const { storage, buckets, clusterView } = this.#joined()
-    const { keys } = storage.memtable.usageOf(storedNameOf(bucket, buckets.generationOf(bucket)))
-    const { ring, self } = clusterView()
-    const { n } = buckets.stateOf(bucket).settings
-    const all = Array.from({ length: ring.partitions }, (_, partition) => partitionId(partition, n))
-    return Math.round((keys * all.length) / Math.max(1, all.filter((id) => ring.isPrimary(id, self)).length))
+  estimateKeys(bucket: string): KeyEstimate {
+    return estimateKeys(this.#joined(), bucket, this.nowMs())
   }
 
   repairStatus(): RepairStatus {

@@ -19,7 +19,7 @@ import { type AskMembers, ScriptCache } from './script-cache.ts'
 const SLICE_MS = 10
 /** A program that was stopped before it had half of its time on a processor gets this many more tries. */
 const RETRIES_MAX = 2
-const TOO_SLOW = new ReplyError(`ERR the command was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
+const TOO_SLOW = new ReplyError(`ERR the script was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
 const NO_LUA = new ReplyError('ERR a node could not load Lua; check its installation')
 const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was written')
 

@@ -10,7 +10,7 @@ export type TrafficKind = 'reads' | 'writes' | 'batches' | 'redis'
 export const TRAFFIC_BOUNDS: readonly number[] = new LatencyRecorder().bounds
 
 /** A script can answer with any code. */
-const ERROR_CODE = /^(?:ERR|WRONGTYPE|TRYAGAIN|UNKNOWN|OOM|NOAUTH|WRONGPASS|NOPERM|NOSCRIPT|EXECABORT)\b/
+const ERROR_CODE = /^(?:ERR|WRONGTYPE|TRYAGAIN|UNKNOWN|OOM|NOAUTH|WRONGPASS|NOPERM|NOSCRIPT|EXECABORT|CROSSSLOT)\b/
 
 /** What the Redis port has served. */
 export class RedisCounters {

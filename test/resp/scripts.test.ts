@@ -94,7 +94,9 @@ it('--resp-cache creates a cache, which runs a MULTI of several keys as a batch 
   expect((await client.pipeline('MULTI', 'SETEX x 60 1', 'INCR y', 'EXEC')).at(-1)).toEqual(['*2', '+OK', ':1'])
   expect(await (await fetch(`${cluster.urls[0]}/v1/buckets/redis-5`)).json()).toMatchObject({ eviction: true })
   expect(await client.send('CONFIG', 'GET', 'maxmemory-policy')).toEqual(['*2', '$maxmemory-policy', '$allkeys-lfu'])
-  await expect.poll(() => client.send('INFO')).toMatch(/used_memory:[1-9].*maxmemory_policy:allkeys-lfu.*db5:keys=2,/s)
+  await expect
+    .poll(() => client.send('INFO'))
+    .toMatch(/used_memory:[1-9].*maxmemory_policy:allkeys-lfu.*db5:keys=2,expires=1,avg_ttl=[1-9]/s)
   const metrics = await (await fetch(`${cluster.urls[1]}/metrics`)).text()
   expect(metrics).toMatch(/^quorate_redis_commands_total\{command="setex"\} 1$/m)
 })
@@ -139,7 +141,7 @@ it('the cache of scripts drops the least recently used', () => {
 
 describe('the sandbox', () => {
   it.each([
-    ['a second key', "pcall(redis.call, 'get', 'other')", /only one key/],
+    ['a second key', "pcall(redis.call, 'get', 'other')", /^-CROSSSLOT .*only one key/],
     ['an unsupported command', "redis.pcall('lpush', KEYS[1], 1)", /does not support 'lpush'/],
     ['an endless loop', 'while true do pcall(function() while true do end end) end', /stopped after 250 ms/],
     ['a pattern that backtracks', "return (('a'):rep(5000)):find(('.-'):rep(12) .. 'x')", /stopped after 250 ms/],

@@ -110,9 +110,9 @@ export class ScriptRunner {
     const words = texts.map((text) => Buffer.from(text as string, 'latin1')) as unknown as Words
     const name = wordOf(words[0])
     const command = COMMANDS.get(name)
-    const refuse = (why: string): Reply => (run.refusal ??= new ReplyError(`ERR ${why}; nothing was written`))
+    const refuse = (why: string): Reply => (run.refusal ??= new ReplyError(`${why}; nothing was written`))
     if (UNSUPPORTED.has(name) || (command?.kind === 'scan' && name !== 'script'))
-      return refuse(`Quorate does not support '${name}' in a script`)
+      return refuse(`ERR Quorate does not support '${name}' in a script`)
     if (command === undefined) return new ReplyError('ERR Unknown Redis command called from script')
     if (!hasArity(words, command.arity))
       return new ReplyError('ERR Wrong number of args calling Redis command from script')
@@ -123,7 +123,9 @@ export class ScriptRunner {
     const other = keysOf(command, words).find((key) => !run.key?.equals(key))
     if (other === undefined) return run.draft.run(command, words)
     if (run.key !== null)
-      return refuse(`a script can use only one key, and this one uses '${quoted(run.key)}' and '${quoted(other)}'`)
+      return refuse(
+        `CROSSSLOT a script can use only one key, and this one uses '${quoted(run.key)}' and '${quoted(other)}'`,
+      )
     run.refusal ??= { wanted: other }
     return new ReplyError('ERR the key is not on this node')
   }
