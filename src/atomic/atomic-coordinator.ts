@@ -159,16 +159,14 @@ export class AtomicCoordinator {
   }
 
   /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single step can have an idempotency key. */
-  async execute(options: KeyOptions & RetryOptions, given: readonly Step[]): Promise<Executed | Failure> {
+  async execute(options: KeyOptions & RetryOptions, steps: readonly Step[]): Promise<Executed | Failure> {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
     const isNew =
-      plan.settings.eviction || given.some(({ op, condition }) => op === 'program' || condition === 'revision')
-    const members = isNew || given.some(({ needsString }) => needsString) ? this.#deps.membersBelow(PROGRAM_LEVEL) : []
-    if (isNew && members.length > 0)
+      plan.settings.eviction || steps.some(({ op, condition }) => op === 'program' || condition === 'revision')
+    const members = isNew ? this.#deps.membersBelow(PROGRAM_LEVEL) : []
+    if (members.length > 0)
       return { type: 'upgrade-required', feature: 'this command', members, ...emptyResult(plan, majorityOf(plan.n)) }
-    // No Redis client can have written a hash yet.
-    const steps = members.length === 0 ? given : given.map((step) => ({ ...step, needsString: undefined }))
     const token = steps.length === 1 ? tokenOf(options, steps[0] as Step) : null
     const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
     const operation = isReadOnly(command) ? 'read' : 'write'

@@ -11,6 +11,7 @@ import { contentBytesOf } from '../coordinator/batch-requests.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
+import { PROGRAM_LEVEL } from '../core/atomic/steps.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
 import type { Plan } from '../coordinator/plan.ts'
@@ -21,6 +22,7 @@ import { Round } from './round.ts'
 export interface RouterDeps extends ProposerDeps {
   /** How long to keep trying while links come up or member tables are synced. */
   readonly reachGraceMs: number
+  readonly levelOf: (member: string) => number
 }
 
 /**
@@ -85,7 +87,7 @@ export class Router {
     command: Command,
     heldSince: () => number | null,
   ): Promise<CommandReply> {
-    const { clock, clusterView, canAsk, reachGraceMs, clockBoundMs } = this.#deps
+    const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs } = this.#deps
     const isRead = isReadOnly(command)
     const startedAt = clock.monotonic()
     let view = clusterView()
@@ -113,7 +115,9 @@ export class Router {
       canAsk,
       ask: (member, budgetMs, mayHaveApplied) => {
         const { bucket, key, partition, membersDigest, settingsVersion } = round.address
-        const { steps, token, ageMs } = current(mayHaveApplied)
+        const { steps: all, token, ageMs } = current(mayHaveApplied)
+        // An older proposer cannot read the field, and takes a hash for a string.
+        const steps = levelOf(member) >= PROGRAM_LEVEL ? all : all.map((step) => ({ ...step, needsString: undefined }))
         const request: CommandRequest = {
           type: 'command',
           bucket,

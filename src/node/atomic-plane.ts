@@ -39,12 +39,13 @@ export function buildAtomicPlane(
   const { clock, random, replicas, hybrid } = shared
   const ballots = new Ballots(storage)
   const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots })
+  const levelOf = (member: string): number => featureLevels.of(member)
   const floors = new GenerationFloors({
     storage,
     ballots,
     replicas,
     others: () => clusterViewCache.table?.names.filter((name) => name !== clusterView().self) ?? [],
-    levelOf: (member) => featureLevels.of(member),
+    levelOf,
     budgetMs: FLOOR_BUDGET_MS,
   })
   let run: number | undefined
@@ -55,6 +56,7 @@ export function buildAtomicPlane(
     floors,
     takeover: { at: -Infinity },
     clusterView,
+    levelOf,
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
     run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),
