@@ -5,6 +5,7 @@ import type { DeleteOutcome, GetOutcome, PutOutcome } from '../coordinator/opera
 import { type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { hashOfFields } from '../core/hash64.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
@@ -44,8 +45,8 @@ export function registerStore(
 }
 
 /**
- * A key of a cache. Its revision is the timestamp of its latest version. Nothing keeps other writers out, so commands are
- * exact only among those that this node runs.
+ * A key of a cache. Its revision is a hash that includes the expiry, because a value keeps its timestamp when it expires
+ * or is touched. Nothing keeps other writers out, so commands are exact only among those that this node runs.
  */
 export function cacheStore(keys: KeyCoordinator, clock: Clock, name: KeyName, settings: BucketSettings): CellStore {
   const w = settings.w === 'all' ? 'all' : 'quorum'
@@ -59,15 +60,15 @@ export function cacheStore(keys: KeyCoordinator, clock: Clock, name: KeyName, se
       if (outcome.type !== 'found' && outcome.type !== 'not-found') return replyOf(outcome)
       read = outcome.context ?? EMPTY_CONTEXT
       const { content = null, expiresAtMs = null } = (outcome.type === 'found' && outcome.versions[0]) || {}
-      const revision = read.timestamp
+      const { hi, lo } = hashOfFields([String(read.timestamp), content ? String(expiresAtMs) : 'absent'])
+      const revision = hi * 2 ** 16 + (lo >>> 16)
       return {
         revision,
-        value: content && { content, version: revision, writtenAtMs: msFromHybrid(revision), expiresAtMs },
+        value: content && { content, version: revision, writtenAtMs: msFromHybrid(read.timestamp), expiresAtMs },
       }
     },
-    async write(_base, { revision, value }, _isExact, deadlineAt) {
-      // The timestamp is then above every revision that a command of this batch has reported.
-      const options = { ...optionsUntil(deadlineAt), context: { ...read, timestamp: revision } }
+    async write(_base, { value }, _isExact, deadlineAt) {
+      const options = { ...optionsUntil(deadlineAt), context: read }
       if (value === null) return replyOf(await keys.delete(options))
       const { content, expiresAtMs } = value
       return replyOf(
