@@ -13,6 +13,7 @@ import {
   type NodeOptions,
 } from '../node/options.ts'
 import { SILENT_LOGGER, type Logger } from '../telemetry/log.ts'
+import { SimulatedPrograms } from './atomic/programs.ts'
 import { SimulatedNetwork } from './network.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { SimulatedDisk } from './simulated-disk.ts'
@@ -45,7 +46,8 @@ export interface Host {
   /** The node's name, which differs from the host's name only for a clone. */
   readonly runsAs: string
   /** The options for the node's next start. */
-  attributes: Pick<NodeOptions, 'weight' | 'zone'> & Partial<Pick<NodeOptions, 'partitions' | 'expect'>>
+  attributes: Pick<NodeOptions, 'weight' | 'zone'> &
+    Partial<Pick<NodeOptions, 'partitions' | 'expect' | 'featureLevel'>>
   readonly disk: SimulatedDisk
   process: SimulatedProcess | null
   node: QuorateNode | null
@@ -219,6 +221,7 @@ export class SimulatedCluster {
       clientAddress: `${host.name}:7480`,
       ...host.attributes,
       dev: false,
+      programs: new SimulatedPrograms(process.clock, this.random.fork(`programs ${label}`)),
       clock: process.clock,
       transport: this.network.transport(host.name, process),
       disk: memory ? null : host.disk.attach(process),

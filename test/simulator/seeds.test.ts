@@ -43,6 +43,8 @@ describe('seeds', () => {
       kinds.push(...Object.keys(operations))
     }
     expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))
+    for (const kind of ['guarded steps executed', 'guarded program executed', 'program unknown'])
+      expect(kinds).toContain(`atomic ${kind}`)
   })
 
   test(

@@ -20,6 +20,7 @@ const OPERATIONS_PER_KEY = 40
 const ATTEMPTS_MAX = 3
 const PACE_MS = 20
 const OPS = ['get', 'get', 'get', 'put', 'put', 'increment', 'increment', 'delete', 'touch'] as const
+type Op = (typeof OPS)[number]
 const METHODS = { get: 'GET', put: 'PUT', delete: 'DELETE', touch: 'POST', increment: 'POST' } as const
 
 interface Key {
@@ -125,14 +126,14 @@ function conditionOn({ seen }: Key, random: SeededRandom): Conditional {
   return kind === 'always' || seen === null ? ALWAYS : [{ value: seen.value }, { 'if-match': seen.etag }]
 }
 
-function callOf(op: Call['op'], condition: Condition, amount: number): Call {
+function callOf(op: Op, condition: Condition, amount: number): Call {
   if (op === 'put') return { op, condition, value: amount, expiry: null }
   if (op === 'increment') return { op, condition, by: amount, expiry: null }
   if (op === 'touch') return { op, condition, expiry: null }
   return op === 'delete' ? { op, condition } : { op }
 }
 
-function answerOf(op: Call['op'], { status, headers, body }: Response): Answer {
+function answerOf(op: Op, { status, headers, body }: Response): Answer {
   if (status === 412) return { isMet: false }
   const receipt = headers['quorate-receipt'] ?? ''
   if ((status >= 300 && status !== 404) || !receipt.includes('"linearizable"'))

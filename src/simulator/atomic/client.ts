@@ -4,10 +4,12 @@
 import type {
   Operations,
   DeleteOutcome,
+  ExecuteOutcome,
   GetOutcome,
   IncrementOutcome,
   Precondition,
   PutOutcome,
+  RetryOptions,
   TouchOutcome,
 } from '../../coordinator/operations.ts'
 import { QuorateError } from '../../errors.ts'
@@ -15,8 +17,11 @@ import type { Answer, Call, Condition, Expiry, Operation } from '../checkers/lin
 import { Pipeline } from '../clients/pipelined.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
-import { ATOMIC_BUCKET } from './plan.ts'
+import { answerOfCommand, type Generated, guardOf, MEASURE, randomCommand } from './commands.ts'
+import { ATOMIC_BUCKET, TTLS_MS } from './plan.ts'
+import { contentOf, valueOf } from './values.ts'
 
 export interface AtomicKey {
   readonly name: string
@@ -25,11 +30,12 @@ export interface AtomicKey {
   readonly operations: Operation[]
   /** The value that some client saw last, for conditional writes. */
   seen: { readonly etag: string; readonly value: number } | null
+  appends: number
 }
 
 /** An operation without a condition. */
 export interface Plain {
-  readonly op: Call['op']
+  readonly op: Op
   readonly timeoutMs: number
   readonly ttlMs?: number | null
   /** Lets the operation become an item of a call. */
@@ -37,6 +43,21 @@ export interface Plain {
 }
 
 type Outcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | IncrementOutcome
+type Op = (typeof OPS)[number]
+type Options = RetryOptions & { readonly bucket: string; readonly key: string; readonly timeoutMs: number }
+
+interface Request<Sent> {
+  /** For the report. */
+  readonly kind: string
+  /** For the trace. */
+  readonly detail: string
+  /** Each attempt gets a random one by default. */
+  readonly timeoutMs: number | undefined
+  readonly isIdempotent: boolean
+  send(coordinator: Operations, options: Options): Promise<Sent>
+  answerOf(outcome: Sent): Answer | 'unknown' | 'not-applied'
+  callOf(expiryOf: (ttlMs: number | null) => Expiry | null): Call
+}
 
 const OPS = [
   'get',
@@ -53,7 +74,6 @@ const OPS = [
   'touch',
 ] as const
 const TIMEOUTS_MS = [15, 100, 400, 400]
-const TTLS_MS = [null, null, null, 30, 150, 600]
 const ATTEMPTS_MAX = 4
 /** How much later than its timeout a node may answer before the client gives up on it. */
 const LATE_MS = 50
@@ -76,55 +96,97 @@ export class AtomicClient {
     return this.#random
   }
 
-  /**
-   * Runs a random operation through one of `hosts`, or else `plain`. Resolves with whether it
-   * was answered.
-   */
+  /** Runs a random operation through one of `hosts`, or else `plain`. Resolves with whether it was answered. */
   async operate(key: AtomicKey, hosts: () => readonly Host[], plain?: Plain): Promise<boolean> {
-    const { cluster, operations, trace } = this.#world
     const random = this.#random
     const op = plain?.op ?? random.pick(OPS)
     const ttlMs = plain ? (plain.ttlMs ?? null) : random.pick(TTLS_MS)
     const amount = random.integer(1, 2 ** 31)
     const { condition, precondition } = plain || op === 'get' ? ALWAYS : this.#conditionOn(key)
     const mayRetry = key.remembers && op !== 'get' && !plain?.ignoresContext
-    const idempotencyKey = mayRetry && random.chance(0.6) ? `${this.#name}-${this.#count++}` : null
+    const own = { ttlMs, ...(precondition && { precondition }), ...(plain?.ignoresContext && { ignoresContext: true }) }
+    const answer = await this.#run(key, hosts, {
+      kind: op,
+      detail: String(amount),
+      timeoutMs: plain?.timeoutMs,
+      isIdempotent: mayRetry && random.chance(0.6),
+      send: (coordinator, options) => send(coordinator, op, { ...options, ...own }, amount),
+      answerOf: (outcome) => this.#answerOf(outcome, key, amount),
+      callOf: (expiryOf) => {
+        const expiry = expiryOf(ttlMs)
+        if (op === 'put') return { op, condition, value: amount, expiry }
+        if (op === 'increment') return { op, condition, by: amount, expiry }
+        return op === 'touch' ? { op, condition, expiry } : { op, condition }
+      },
+    })
+    return answer !== null
+  }
+
+  /** Runs a random command of the Redis port, sometimes after a WATCH. */
+  async command(key: AtomicKey, writesHashes: boolean): Promise<void> {
+    const random = this.#random
+    const guard = random.chance(0.3) ? await this.#watch(key) : []
+    await this.#execute(key, [...guard, ...randomCommand(random, key, writesHashes)])
+  }
+
+  /** Gets a guard as `resp/watch.ts` does: an absent key keeps its revision only while it remembers a result. */
+  async #watch(key: AtomicKey): Promise<readonly Generated[]> {
+    let answer = await this.#execute(key, [MEASURE])
+    if (answer && answer.revision === undefined && key.remembers) answer = await this.#execute(key, [MEASURE], true)
+    if (answer?.revision === undefined) return []
+    await wait(this.#world.cluster.time, this.#random.exponential(10))
+    return [guardOf(answer.revision)]
+  }
+
+  #execute(key: AtomicKey, command: readonly Generated[], isIdempotent: boolean = false): Promise<Answer | null> {
+    const steps = command.map(({ step }) => step)
+    const guarded = steps[0]?.condition === 'revision' ? 'guarded ' : ''
+    return this.#run(key, () => this.#world.cluster.serving, {
+      kind: guarded + (steps.some(({ op }) => op === 'program') ? 'program' : 'steps'),
+      detail: JSON.stringify(command.map(({ meaning }) => meaning(() => null))),
+      timeoutMs: undefined,
+      isIdempotent,
+      send: (coordinator, options) => coordinator.execute({ ...options, steps }),
+      answerOf: (outcome) =>
+        outcome.type === 'executed' ? answerOfCommand(steps, outcome.results, isIdempotent) : answerOf(outcome),
+      callOf: (expiryOf) => ({ op: 'execute', steps: command.map(({ meaning }) => meaning(expiryOf)) }),
+    })
+  }
+
+  /** Sends the request and records it in the key's history. Resolves with null if it was not answered. */
+  async #run<Sent extends Outcome | ExecuteOutcome>(
+    key: AtomicKey,
+    hosts: () => readonly Host[],
+    request: Request<Sent>,
+  ): Promise<Answer | null> {
+    const { cluster, operations, trace } = this.#world
+    const random = this.#random
+    const { kind, detail } = request
+    const idempotencyKey = request.isIdempotent ? `${this.#name}-${this.#count++}` : null
     const start = cluster.time.now
     let answer: Answer | 'unknown' | 'not-applied' = 'not-applied'
     for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
       const host = hosts().length > 0 ? random.pick(hosts()) : null
       if (!host?.node) break
-      const timeoutMs = plain?.timeoutMs ?? random.pick(TIMEOUTS_MS)
-      const options = {
-        ...{ bucket: ATOMIC_BUCKET, key: key.name, timeoutMs, ttlMs },
-        ...(precondition && { precondition }),
-        ...(plain?.ignoresContext && { ignoresContext: true }),
+      const timeoutMs = request.timeoutMs ?? random.pick(TIMEOUTS_MS)
+      const sent = request.send(this.#pipeline.to(host.node.coordinator), {
+        ...{ bucket: ATOMIC_BUCKET, key: key.name, timeoutMs },
         ...(idempotencyKey !== null && { idempotencyKey, retryAgeMs: Math.ceil(cluster.time.now - start) }),
-      }
-      const sent = send(this.#pipeline.to(host.node.coordinator), op, options, amount)
+      })
       const outcome = await this.#within(timeoutMs + LATE_MS, sent)
-      const found = outcome === null ? 'unknown' : this.#answerOf(outcome, key, amount)
-      tally(operations, `atomic ${op} ${typeof found === 'string' ? found : outcome?.type}`)
+      const found = outcome === null ? 'unknown' : request.answerOf(outcome)
+      const isNamed = typeof found !== 'string' || outcome?.type === 'upgrade-required'
+      tally(operations, `atomic ${kind} ${isNamed ? outcome?.type : found}`)
       trace(
-        `${this.#name} ${op} ${key.name} ${amount} since ${start.toFixed(2)} through ${host.name}: ${JSON.stringify(found)}`,
+        `${this.#name} ${kind} ${key.name} ${detail} since ${start.toFixed(2)} through ${host.name}: ${JSON.stringify(found)}`,
       )
       if (found !== 'not-applied') answer = found
     }
-    if (answer === 'not-applied') return false
-    const end = answer === 'unknown' ? Infinity : cluster.time.now
-    const expiry = ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs)
-    const call: Call =
-      op === 'put'
-        ? { op, condition, value: amount, expiry }
-        : op === 'increment'
-          ? { op, condition, by: amount, expiry }
-          : op === 'touch'
-            ? { op, condition, expiry }
-            : op === 'delete'
-              ? { op, condition }
-              : { op }
-    key.operations.push({ call, start, end, answer: answer === 'unknown' ? null : answer })
-    return answer !== 'unknown'
+    if (answer === 'not-applied') return null
+    const [end, known] = answer === 'unknown' ? [Infinity, null] : [cluster.time.now, answer]
+    const call = request.callOf((ttlMs) => (ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs)))
+    key.operations.push({ call, start, end, answer: known })
+    return known
   }
 
   /** Sends GETs and PUTs of several keys through one node at once, as a Redis client does. */
@@ -153,7 +215,7 @@ export class AtomicClient {
   }
 
   /** Resolves with null if the node does not answer, as after a crash. */
-  #within(limitMs: number, sent: Promise<Outcome>): Promise<Outcome | null> {
+  #within<Sent>(limitMs: number, sent: Promise<Sent>): Promise<Sent | null> {
     return new Promise((resolve, reject) => {
       const timer = this.#world.cluster.time.after(limitMs, () => resolve(null))
       sent
@@ -183,22 +245,21 @@ const ALWAYS: Conditional = { condition: 'always' }
 
 function send(
   coordinator: Operations,
-  op: Call['op'],
-  options: { readonly bucket: string; readonly key: string; readonly timeoutMs: number; readonly ttlMs: number | null },
+  op: Op,
+  options: Options & { readonly ttlMs: number | null },
   amount: number,
 ): Promise<Outcome> {
   if (op === 'increment') return coordinator.increment({ ...options, by: BigInt(amount) })
   if (op !== 'put') return coordinator[op](options)
-  return coordinator.put({
-    ...options,
-    content: { contentType: 'text/plain', meta: [], bytes: Buffer.from(String(amount)) },
-  })
+  return coordinator.put({ ...options, content: contentOf(amount) })
 }
 
-function answerOf(outcome: Outcome): Answer | 'unknown' | 'not-applied' {
+function answerOf(outcome: Outcome | ExecuteOutcome): Answer | 'unknown' | 'not-applied' {
   switch (outcome.type) {
-    case 'found':
-      return { isMet: true, value: Number(Buffer.from(outcome.versions[0]?.content?.bytes ?? []).toString()) }
+    case 'found': {
+      const content = outcome.versions[0]?.content
+      return { isMet: true, value: content ? valueOf(content) : NaN }
+    }
     case 'not-found':
       return { isMet: true, existed: false }
     case 'stored':
@@ -209,6 +270,8 @@ function answerOf(outcome: Outcome): Answer | 'unknown' | 'not-applied' {
       return { isMet: true, existed: true }
     case 'incremented':
       return { isMet: true, value: Number(outcome.value) }
+    case 'not-an-integer':
+      return { isMet: true, refusal: outcome.type }
     case 'precondition-failed':
       return { isMet: false, existed: outcome.etag !== null }
     case 'quorum-not-met':
@@ -217,6 +280,7 @@ function answerOf(outcome: Outcome): Answer | 'unknown' | 'not-applied' {
     case 'retry-too-old':
       return 'unknown'
     case 'not-serving':
+    case 'upgrade-required':
     case 'increment-unsupported':
     case 'touch-unsupported':
       return 'not-applied'

@@ -9,6 +9,7 @@ import { SeededRandom } from '../seeded-random.ts'
 export const ATOMIC_BUCKET = 'atomic'
 /** The workload creates this one itself, again and again. */
 export const RECREATED_BUCKET = 'atomic-recreated'
+export const TTLS_MS: readonly (number | null)[] = [null, null, null, 30, 150, 600]
 
 /** A seed takes the network faults and some of the other groups. */
 const NETWORK: readonly FaultKind[] = ['isolate', 'split', 'bridge', 'ring', 'one-way', 'flapping', 'slow-link']
@@ -25,6 +26,18 @@ const DISKS: readonly FaultKind[] = [
 const LOSSES: readonly FaultKind[] = ['wipe', 'wipe', 'wipe', 'bit-rot']
 const CLOCKS: readonly FaultKind[] = ['clock-jump', 'clock-step', 'all-clocks-step']
 const MEMBERS: readonly FaultKind[] = ['join', 'leave', 'leave', 'replace', 'reweigh', 'split-minds', 'split-minds']
+
+export interface CommandPlan {
+  /** The share of the clients' operations that are commands of the Redis port. */
+  readonly rate: number
+  /** Whether one node runs at the feature level below that of programs. No client then writes a hash. */
+  readonly hasOlderNode: boolean
+}
+
+export function commandPlanOf(seed: number): CommandPlan {
+  const random = new SeededRandom(`atomic commands ${seed}`)
+  return { rate: random.pick([0, 0.4, 0.8]), hasOlderNode: random.chance(0.1) }
+}
 
 export function atomicPlanOf(seed: number): SeedPlan {
   const random = new SeededRandom(`atomic plan ${seed}`)

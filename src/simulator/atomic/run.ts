@@ -2,6 +2,7 @@
 // sends pipelines on these and further keys. Afterwards every key is read and deleted through the recovered cluster, its
 // history must be linearizable, and its memory must come back.
 
+import { PROGRAM_LEVEL } from '../../core/atomic/steps.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import { whyNotLinearizable } from '../checkers/linearizability.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
@@ -12,7 +13,7 @@ import { tally, type World } from '../world.ts'
 import { Ambushes } from './ambushes.ts'
 import { AtomicClient, type AtomicKey } from './client.ts'
 import { Generations } from './generations.ts'
-import { ATOMIC_BUCKET, atomicPlanOf } from './plan.ts'
+import { ATOMIC_BUCKET, atomicPlanOf, type CommandPlan, commandPlanOf } from './plan.ts'
 
 const CLIENTS = 5
 const CONTENDED_KEYS = 2
@@ -26,10 +27,16 @@ const OPERATIONS_MAX = 80
 const UNKNOWN_MAX = 6
 
 export async function runAtomicSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
-  const workload = new Workload()
+  const commands = commandPlanOf(seed)
+  const workload = new Workload(commands)
   const result = await runSeed(seed, {
     ...options,
     plan: atomicPlanOf(seed),
+    onWorld: (world) => {
+      const older = commands.hasOlderNode ? world.cluster.hosts.at(-1) : undefined
+      if (older) older.attributes = { ...older.attributes, featureLevel: PROGRAM_LEVEL - 1 }
+      options.onWorld?.(world)
+    },
     work: (stage) => workload.work(stage),
     afterwards: ({ world }) => workload.finish(world),
   })
@@ -38,10 +45,15 @@ export async function runAtomicSeed(seed: number, options: RunOptions = {}): Pro
 
 class Workload {
   operationCount = 0
+  readonly #commands: CommandPlan
   #generations: Generations | null = null
   readonly #keys = new Map<string, AtomicKey>()
   /** The keys in use, the contended ones first. Only the second gets idempotency keys. */
   readonly #current = [this.#named('a', false), this.#named('b', true)]
+
+  constructor(commands: CommandPlan) {
+    this.#commands = commands
+  }
 
   async work({ world, faults }: Stage): Promise<void> {
     const { time } = world.cluster
@@ -66,13 +78,16 @@ class Workload {
 
   async #runClient(world: World, client: AtomicClient, isOver: () => boolean): Promise<void> {
     const { cluster, plan } = world
+    const { rate, hasOlderNode } = this.#commands
     const { random } = client
     while (!isOver()) {
       await wait(cluster.time, random.exponential(plan.meanThinkMs))
       const { hot, sides } = world.load ?? {}
       this.operationCount++
       if (hot === undefined || sides === undefined) {
-        await client.operate(this.#keyAt(random.integer(0, CONTENDED_KEYS)), () => cluster.serving)
+        const key = this.#keyAt(random.integer(0, CONTENDED_KEYS))
+        if (rate > 0 && random.chance(rate)) await client.command(key, !hasOlderNode)
+        else await client.operate(key, () => cluster.serving)
         continue
       }
       // The network is split between nodes that disagree on this key's primary replicas.
@@ -104,7 +119,7 @@ class Workload {
   }
 
   #named(name: string, remembers: boolean): AtomicKey {
-    const key = this.#keys.get(name) ?? { name, remembers, operations: [], seen: null }
+    const key = this.#keys.get(name) ?? { name, remembers, operations: [], seen: null, appends: 0 }
     this.#keys.set(name, key)
     return key
   }

@@ -2,10 +2,17 @@
 // respects real time and in which a plain register gives every recorded answer (Wing and Gong, 1993, with Lowe's cache of
 // visited states). It shares no code with the nodes, and takes any clock, so it also serves for real processes.
 //
-// Values stand in for ETags, so a workload must not write the same value twice. An operation that was certainly not
-// applied is left out of the history, and its value then explains nothing.
+// Values stand in for ETags, so a workload must not write the same value twice. A negative value stands for a hash. An
+// operation that was certainly not applied is left out of the history, and its value then explains nothing.
 
-export type Condition = 'always' | 'exists' | 'absent' | { readonly value: number }
+export type Condition =
+  | ('always' | 'exists' | 'absent')
+  | ('expiring' | 'lasting' | 'extends' | 'shortens' | 'shortens-expiring')
+  | { readonly value: number }
+  /** An absent key counts as 0. */
+  | { readonly below: number }
+  /** The key has not changed since an answer showed this revision. Otherwise the rest of the command is skipped. */
+  | { readonly revision: number }
 
 /** When a value with a TTL may expire at the earliest, and must have expired at the latest. */
 export interface Expiry {
@@ -13,20 +20,31 @@ export interface Expiry {
   readonly latest: number
 }
 
-export type Call =
-  | { readonly op: 'get' }
-  | { readonly op: 'put'; readonly condition: Condition; readonly value: number; readonly expiry: Expiry | null }
-  | { readonly op: 'delete'; readonly condition: Condition }
-  | { readonly op: 'touch'; readonly condition: Condition; readonly expiry: Expiry | null }
-  | { readonly op: 'increment'; readonly condition: Condition; readonly by: number; readonly expiry: Expiry | null }
+export type Step = { readonly condition?: Condition; readonly needsString?: boolean } & (
+  | { readonly op: 'get' | 'delete' | 'put-and-delete' }
+  | { readonly op: 'put'; readonly value: number; readonly expiry: Expiry | null }
+  | { readonly op: 'replace'; readonly value: number }
+  | { readonly op: 'touch'; readonly expiry: Expiry | null }
+  | { readonly op: 'increment'; readonly by: number; readonly expiry: Expiry | null }
+  | { readonly op: 'append'; readonly value: number; readonly lengthMax: number }
+)
+
+export type Call = Step | { readonly op: 'execute'; readonly steps: readonly Step[] }
+
+export type Refusal = 'wrong-type' | 'not-an-integer' | 'overflow'
 
 export interface Answer {
   readonly isMet: boolean
+  readonly refusal?: Refusal
   /** Whether the key had a value before, if the answer says so. */
   readonly existed?: boolean
-  /** What a read found or an increment made. */
+  /** What a read found or an increment made. Like the next three, it describes the key afterwards. */
   readonly value?: number
+  readonly length?: number
+  readonly hasTtl?: boolean
   readonly revision?: number
+  /** For `execute`, the answer to each step. Beside these, only `revision` counts. */
+  readonly results?: readonly Answer[]
 }
 
 /** All attempts under one idempotency key are one operation. */
@@ -70,10 +88,8 @@ export function whyNotLinearizable(history: readonly Operation[]): string | null
       best = { left: answered.length, why: `no order explains ${JSON.stringify(next)} after ${JSON.stringify(state)}` }
     for (const [i, operation] of pending) {
       if (operation.start > next.end || (operation.answer?.revision ?? 0) > revisionMax) continue
-      for (const before of withExpiry(state, operation)) {
-        const after = step(before, operation)
-        if (after !== null && search(done | (1n << BigInt(i)), after)) return true
-      }
+      for (const before of withExpiry(state, operation))
+        for (const after of statesAfter(before, operation)) if (search(done | (1n << BigInt(i)), after)) return true
     }
     return false
   }
@@ -90,36 +106,107 @@ function withExpiry(state: State, { start, end, answer }: Operation): readonly S
   return answer === null || end >= state.expiry.earliest ? [state, expired] : [state]
 }
 
-/** Returns null if the operation cannot come next. An unknown operation that would change nothing need not come at all. */
-function step(state: State, { call, answer }: Operation): State | null {
-  const existed = state.value !== null
-  const isMet = call.op === 'get' || holds(call.condition, state.value)
-  const after = isMet ? changed(state, call) : state
-  if (answer === null) return after === state ? null : after
-  if (answer.isMet !== isMet || (answer.existed ?? existed) !== existed) return null
-  if (answer.value !== undefined && answer.value !== after.value) return null
-  if (answer.revision === undefined) return after
-  const isInOrder = after.isChanged ? answer.revision > state.revision : answer.revision === state.revision
-  return isInOrder ? { ...after, revision: answer.revision, isChanged: false } : null
+/** The states that the operation can leave. An unknown operation that would change nothing need not come at all. */
+function statesAfter(state: State, { call, answer }: Operation): readonly State[] {
+  const steps = call.op === 'execute' ? call.steps : [call]
+  const states = run(state, steps, answer && (answer.results ?? [answer]))
+  if (answer === null) return states.filter((after) => after !== state)
+  const { revision } = answer
+  if (revision === undefined) return states
+  return states.filter((after) => mayShow(after, revision)).map((after) => ({ ...after, revision, isChanged: false }))
 }
 
-function holds(condition: Condition, value: number | null): boolean {
-  if (typeof condition === 'object') return condition.value === value
-  return condition === 'always' || (condition === 'exists') === (value !== null)
+function mayShow({ value, revision, isChanged }: State, shown: number): boolean {
+  if (isChanged) return shown > revision
+  // The register of an absent key may have been removed, and a new one starts at a higher revision.
+  return value === null ? shown >= revision : shown === revision
 }
 
-function changed(state: State, call: Call): State {
+/** The states in which the steps can end if they give these answers. Null allows any answers. */
+function run(state: State, [step, ...rest]: readonly Step[], answers: readonly Answer[] | null): readonly State[] {
+  if (step === undefined) return [state]
+  const { condition = 'always' } = step
+  const isWrongType = step.needsString === true && isHash(state.value)
+  return (isWrongType ? [true] : verdictsOf(condition, step, state)).flatMap((isMet) => {
+    const outcome = isWrongType ? 'wrong-type' : isMet ? changed(state, step) : state
+    const [after, refusal] = typeof outcome === 'string' ? [state, outcome] : [outcome, undefined]
+    const { value, expiry } = after
+    const facts = { existed: state.value !== null, value, length: lengthOf(value), hasTtl: expiry !== null }
+    const fits = (answer: Answer | undefined): boolean =>
+      answer?.isMet === isMet &&
+      answer.refusal === refusal &&
+      FACTS.every((name) => answer[name] === undefined || answer[name] === facts[name])
+    if (answers && !fits(answers[0])) return []
+    const isAborted = !isMet && typeof condition === 'object' && 'revision' in condition
+    if (isAborted) return !answers || answers.every(fits) ? [state] : []
+    return run(after, rest, answers && answers.slice(1))
+  })
+}
+
+const FACTS = ['existed', 'value', 'length', 'hasTtl'] as const
+
+/** Whether the condition holds. Both verdicts are possible if it compares expiries whose bounds overlap. */
+function verdictsOf(condition: Condition, step: Step, state: State): readonly boolean[] {
+  const { value, expiry } = state
+  if (typeof condition === 'object') {
+    if ('revision' in condition) return [state.revision === condition.revision && !state.isChanged]
+    return ['below' in condition ? (value ?? 0) < condition.below : condition.value === value]
+  }
+  if (condition === 'always') return [true]
+  if (value === null) return [condition === 'absent']
+  const proposed = 'expiry' in step ? step.expiry : null
+  switch (condition) {
+    case 'exists':
+    case 'absent':
+      return [condition === 'exists']
+    case 'expiring':
+    case 'lasting':
+      return [(condition === 'expiring') === (expiry !== null)]
+    case 'extends':
+      return isBefore(expiry, proposed)
+    case 'shortens':
+      return isBefore(proposed, expiry)
+    case 'shortens-expiring':
+      return expiry === null ? [false] : isBefore(proposed, expiry)
+  }
+}
+
+/** Null is never. */
+function isBefore(a: Expiry | null, b: Expiry | null): readonly boolean[] {
+  if (a === null || b === null) return [a !== null]
+  return a.latest < b.earliest ? [true] : a.earliest >= b.latest ? [false] : [true, false]
+}
+
+function isHash(value: number | null): boolean {
+  return value !== null && value < 0
+}
+
+function lengthOf(value: number | null): number {
+  return String(value ?? '').length
+}
+
+function changed(state: State, step: Step): State | Refusal {
   const to = (value: number | null, expiry: Expiry | null): State => ({ ...state, value, expiry, isChanged: true })
-  switch (call.op) {
+  const { value, expiry } = state
+  switch (step.op) {
     case 'get':
       return state
     case 'put':
-      return to(call.value, call.expiry)
+      return to(step.value, step.expiry)
+    case 'replace':
+      return to(step.value, expiry)
     case 'delete':
-      return state.value === null ? state : to(null, null)
+      return value === null ? state : to(null, null)
+    case 'put-and-delete':
+      return to(null, null)
     case 'touch':
-      return state.value === null ? state : to(state.value, call.expiry)
+      return value === null ? state : to(value, step.expiry)
     case 'increment':
-      return state.value === null ? to(call.by, call.expiry) : to(state.value + call.by, state.expiry)
+      if (isHash(value)) return 'not-an-integer'
+      return value === null ? to(step.by, step.expiry) : to(value + step.by, expiry)
+    case 'append': {
+      const digits = `${value ?? ''}${step.value}`
+      return digits.length > step.lengthMax ? 'overflow' : to(Number(digits), expiry)
+    }
   }
 }

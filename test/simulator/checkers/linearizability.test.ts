@@ -8,6 +8,7 @@ import {
   type Condition,
   type Expiry,
   type Operation,
+  type Step,
   whyNotLinearizable,
 } from '../../../src/simulator/checkers/linearizability.ts'
 
@@ -29,6 +30,23 @@ const add = (start: number, end: number, value: number): Operation => at(start, 
 const remove = (start: number, end: number): Operation => at(start, end, { op: 'delete', condition: 'always' }, OK)
 const brief = at(0, 1, putOf(1, 'always', { earliest: 10, latest: 20 }), OK)
 const revised = (revision: number): Answer => ({ isMet: true, revision })
+const UNMET = { isMet: false }
+const command = (start: number, steps: Step[], ...results: Answer[]): Operation =>
+  at(start, start + 1, { op: 'execute', steps }, { isMet: true, results })
+const watched = put(0, 1, 1, revised(5))
+const guarded = (start: number, ...results: Answer[]): Operation =>
+  command(
+    start,
+    [
+      { op: 'get', condition: { revision: 5 } },
+      { op: 'replace', value: 2 },
+    ],
+    ...results,
+  )
+const extend = (earliest: number, answer: Answer): Operation =>
+  at(2, 3, { op: 'touch', condition: 'extends', expiry: { earliest, latest: earliest + 5 } }, answer)
+const APPEND: Step = { op: 'append', value: 23, lengthMax: 4, needsString: true }
+const LIMIT: Step = { op: 'increment', condition: { below: 1 }, by: 1, expiry: null }
 
 test.each<[string, Operation[]]>([
   ['nothing', []],
@@ -43,6 +61,15 @@ test.each<[string, Operation[]]>([
     'a touch that removes the expiry',
     [brief, at(2, 3, { op: 'touch', condition: 'always', expiry: null }, OK), get(30, 31, 1)],
   ],
+  ['a guard on an unchanged key', [watched, guarded(2, OK, OK), get(4, 5, 2)]],
+  ['a guard that skips its command', [watched, put(2, 3, 3), guarded(4, UNMET, UNMET), get(6, 7, 3)]],
+  ['an extension between overlapping bounds', [brief, extend(12, OK)]],
+  ['no extension between overlapping bounds', [brief, extend(12, UNMET)]],
+  [
+    'appends up to the limit',
+    [put(0, 1, 1), command(2, [APPEND, APPEND], { ...OK, length: 3 }, { ...OK, refusal: 'overflow' }), get(4, 5, 123)],
+  ],
+  ['a hash that refuses an append', [put(0, 1, -1), command(2, [APPEND], { ...OK, refusal: 'wrong-type' })]],
 ])('accepts %s', (_name, history) => {
   expect(whyNotLinearizable(history)).toBeNull()
 })
@@ -68,6 +95,14 @@ test.each<[string, Operation[]]>([
   ['a late expiry', [brief, get(21, 22, 1)]],
   ['a revision that repeats after a delete', [put(0, 1, 1, revised(5)), remove(2, 3), put(4, 5, 2, revised(5))]],
   ['a revision that changes without a write', [put(0, 1, 1, revised(5)), at(2, 3, { op: 'get' }, revised(6))]],
+  ['a guard that misses a write', [watched, put(2, 3, 3), guarded(4, OK, OK)]],
+  ['a guard that fails without a write', [watched, guarded(2, UNMET, UNMET)]],
+  ['a step that runs after its guard has failed', [watched, put(2, 3, 3), guarded(4, UNMET, OK)]],
+  ['a read between the steps of a command', [command(0, [{ op: 'replace', value: 1 }, APPEND], OK, OK), get(0, 1, 1)]],
+  ['a limiter that admits too many', [command(0, [LIMIT], OK), command(0, [LIMIT], OK)]],
+  ['a replacement that drops the expiry', [brief, command(2, [{ op: 'replace', value: 2 }], { ...OK, hasTtl: false })]],
+  ['an extension that shortens', [brief, extend(4, OK)]],
+  ['an append to a hash', [put(0, 1, -1), command(2, [APPEND], OK)]],
 ])('rejects %s', (_name, history) => {
   expect(whyNotLinearizable(history)).toMatch(/^no order explains/)
 })

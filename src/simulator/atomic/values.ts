@@ -1,0 +1,30 @@
+// Converts between what nodes store and answer, and the numbers and answers of the linearizability checker.
+
+import { decodeHash, encodeHash } from '../../core/atomic/hash.ts'
+import type { Step, StepResult } from '../../core/atomic/steps.ts'
+import type { Content } from '../../core/causality/version.ts'
+import type { Answer } from '../checkers/linearizability.ts'
+
+/** A negative number becomes a hash. */
+export function contentOf(value: number): Content {
+  if (value < 0) return encodeHash(new Map([['value', String(value)]]))
+  return { contentType: 'text/plain', meta: [], bytes: Buffer.from(String(value)) }
+}
+
+export function valueOf(content: Content): number {
+  return Number(decodeHash(content)?.get('value') ?? Buffer.from(content.bytes).toString())
+}
+
+export function answerOfStep({ op, needsString }: Step, result: StepResult): Answer {
+  const { status, existed, content, sum, expiresAtMs } = result
+  if (op === 'program' && content) return JSON.parse(Buffer.from(content.bytes).toString()) as Answer
+  return {
+    isMet: status !== 'unmet',
+    existed,
+    hasTtl: expiresAtMs !== null,
+    ...(status !== 'done' && status !== 'unmet' && status !== 'absent' && { refusal: status }),
+    ...(content && { value: valueOf(content) }),
+    // The checker does not know the length of a hash.
+    ...(sum !== null && (op === 'increment' ? { value: Number(sum) } : needsString && { length: Number(sum) })),
+  }
+}
