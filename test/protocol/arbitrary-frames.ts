@@ -51,15 +51,19 @@ const atomicRequest: Arbitrary<AtomicRequest> = fc.oneof(
     type: fc.constant('command' as const),
     ...atomicAddress,
     steps: fc.array(
-      fc.record({
-        op: fc.constantFrom(...OPS),
-        condition: fc.constantFrom(...CONDITIONS),
-        versions: fc.array(whole, { maxLength: 3 }),
-        content: orNull(content),
-        ttlMs: orNull(whole),
-        expiresAtMs: orNull(whole),
-        by: orNull(int64),
-      }),
+      fc.record(
+        {
+          op: fc.constantFrom(...OPS),
+          condition: fc.constantFrom(...CONDITIONS),
+          versions: fc.array(whole, { maxLength: 3 }),
+          content: orNull(content),
+          ttlMs: orNull(whole),
+          expiresAtMs: orNull(whole),
+          by: orNull(int64),
+          needsString: fc.constant(true as const),
+        },
+        { requiredKeys: ['op', 'condition', 'versions', 'content', 'ttlMs', 'expiresAtMs', 'by'] },
+      ),
       { maxLength: 3 },
     ),
     token: orNull(fc.record({ id: hash, fingerprint: label })),
