@@ -33,6 +33,29 @@ export class Ambushes {
     return kind === 'lost-votes' ? this.#loseVotes(key) : this.#wipeOneOfTwo(key)
   }
 
+  /** Programs with short and long timeouts share a commit. Sometimes the link that would carry their replies breaks. */
+  async interruptPrograms(key: AtomicKey): Promise<void> {
+    const { network, time, serving } = this.#world.cluster
+    const { random } = this.#client
+    const [proposer] = this.#primariesOf(key)
+    if (!proposer?.serving) return
+    const through = random.pick(serving)
+    this.#note('interrupted-programs')
+    // The key then counts as contended, so every node forwards its programs.
+    await this.#client.limit(key, proposer, 100)
+    const timeoutsMs = [400, random.integer(10, 40), random.integer(10, 40), random.integer(10, 40), 400, 400]
+    const sent = Promise.all(timeoutsMs.map((timeoutMs) => this.#client.limit(key, through, timeoutMs)))
+    if (through !== proposer && random.chance(0.3)) {
+      network.cut(proposer.name, through.name)
+      await wait(time, 30)
+      network.resetBetween(proposer.name, through.name)
+      network.resetBetween(through.name, proposer.name)
+      network.heal(proposer.name, through.name)
+    }
+    await sent
+    await this.#readThrough(key, [through])
+  }
+
   /** Drops many frames during a write, which may leave its proposal on a minority. Reads follow through every node. */
   async #loseVotes(key: AtomicKey): Promise<void> {
     const { network, time } = this.#world.cluster

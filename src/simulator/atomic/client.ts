@@ -19,7 +19,7 @@ import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
-import { answerOfCommand, type Generated, guardOf, MEASURE, randomCommand } from './commands.ts'
+import { answerOfCommand, type Generated, guardOf, MEASURE, programOf, randomCommand } from './commands.ts'
 import { ATOMIC_BUCKET, TTLS_MS } from './plan.ts'
 import { contentOf, valueOf } from './values.ts'
 
@@ -122,29 +122,44 @@ export class AtomicClient {
     return answer !== null
   }
 
-  /** Runs a random command of the Redis port, sometimes after a WATCH. */
-  async command(key: AtomicKey, writesHashes: boolean): Promise<void> {
+  /** Runs random commands of the Redis port, sometimes after a WATCH. Those that are sent at once may share a commit. */
+  async commands(key: AtomicKey, writesHashes: boolean): Promise<void> {
     const random = this.#random
     const guard = random.chance(0.3) ? await this.#watch(key) : []
-    await this.#execute(key, [...guard, ...randomCommand(random, key, writesHashes)])
+    const sendOne = (): Promise<unknown> => this.#execute(key, [...guard, ...randomCommand(random, key, writesHashes)])
+    await Promise.all(Array.from({ length: random.pick([1, 1, 1, 4]) }, sendOne))
   }
 
   /** Gets a guard as `resp/watch.ts` does: an absent key keeps its revision only while it remembers a result. */
   async #watch(key: AtomicKey): Promise<readonly Generated[]> {
     let answer = await this.#execute(key, [MEASURE])
-    if (answer && answer.revision === undefined && key.remembers) answer = await this.#execute(key, [MEASURE], true)
+    if (answer && answer.revision === undefined && key.remembers)
+      answer = await this.#execute(key, [MEASURE], { isIdempotent: true })
     if (answer?.revision === undefined) return []
     await wait(this.#world.cluster.time, this.#random.exponential(10))
     return [guardOf(answer.revision)]
   }
 
-  #execute(key: AtomicKey, command: readonly Generated[], isIdempotent: boolean = false): Promise<Answer | null> {
+  /** Runs a limiter that admits every call. */
+  async limit(key: AtomicKey, through: Host, timeoutMs: number): Promise<void> {
+    const amount = this.#random.integer(1, 2 ** 31)
+    await this.#execute(key, [programOf({ name: 'limit', operand: 2 ** 50, amount, ttlMs: null })], {
+      through,
+      timeoutMs,
+    })
+  }
+
+  #execute(
+    key: AtomicKey,
+    command: readonly Generated[],
+    { isIdempotent = false, through, timeoutMs }: { isIdempotent?: boolean; through?: Host; timeoutMs?: number } = {},
+  ): Promise<Answer | null> {
     const steps = command.map(({ step }) => step)
     const guarded = steps[0]?.condition === 'revision' ? 'guarded ' : ''
-    return this.#run(key, () => this.#world.cluster.serving, {
+    return this.#run(key, () => (through ? [through] : this.#world.cluster.serving), {
       kind: guarded + (steps.some(({ op }) => op === 'program') ? 'program' : 'steps'),
       detail: JSON.stringify(command.map(({ meaning }) => meaning(() => null))),
-      timeoutMs: undefined,
+      timeoutMs,
       isIdempotent,
       send: (coordinator, options) => coordinator.execute({ ...options, steps }),
       answerOf: (outcome) =>

@@ -80,7 +80,11 @@ function randomStep(random: SeededRandom, key: AtomicKey, writesHashes: boolean)
 function randomProgram(random: SeededRandom, { seen }: AtomicKey): Generated {
   const name = random.pick(PROGRAMS)
   const operand = name === 'limit' ? random.pick([2 ** 32, 2 ** 50]) : (seen?.value ?? 0)
-  const program: Program = { name, operand, amount: random.integer(1, 2 ** 31), ttlMs: random.pick(TTLS_MS) }
+  return programOf({ name, operand, amount: random.integer(1, 2 ** 31), ttlMs: random.pick(TTLS_MS) })
+}
+
+export function programOf(program: Program): Generated {
+  const { name, operand } = program
   const content = { contentType: '', meta: [], bytes: Buffer.from(JSON.stringify(program)) }
   return {
     step: { ...GET, op: 'program', content },

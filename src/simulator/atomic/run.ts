@@ -63,16 +63,17 @@ class Workload {
       this.#runClient(world, new AtomicClient(world, `client-${i}`), isOver),
     )
     if (world.plan.pipelined) clients.push(this.#runPipelines(world, isOver))
-    const client = new AtomicClient(world, 'ambusher')
-    const ambush = async (): Promise<void> => {
+    const ambush = async (name: string, kind: 'run' | 'interruptPrograms'): Promise<void> => {
+      const client = new AtomicClient(world, name)
       const ambushes = new Ambushes(world, faults, client)
       while (!isOver()) {
-        await ambushes.run(this.#named(`quiet-${this.#keys.size}`, false))
+        await ambushes[kind](this.#named(`quiet-${this.#keys.size}`, false))
         await wait(time, client.random.exponential(AMBUSH_PAUSE_MS))
       }
     }
     this.#generations = new Generations(world)
-    const all = [...clients, ambush(), this.#generations.run(isOver), faults.run(isOver)]
+    const all = [...clients, ambush('ambusher', 'run'), this.#generations.run(isOver), faults.run(isOver)]
+    if (this.#commands.rate > 0) all.push(ambush('interrupter', 'interruptPrograms'))
     await time.runToCompletion(Promise.all(all), ACTIVE_MS + FAULTS_END_MS)
   }
 
@@ -86,7 +87,7 @@ class Workload {
       this.operationCount++
       if (hot === undefined || sides === undefined) {
         const key = this.#keyAt(random.integer(0, CONTENDED_KEYS))
-        if (rate > 0 && random.chance(rate)) await client.command(key, !hasOlderNode)
+        if (rate > 0 && random.chance(rate)) await client.commands(key, !hasOlderNode)
         else await client.operate(key, () => cluster.serving)
         continue
       }
