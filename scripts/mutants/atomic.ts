@@ -139,4 +139,41 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
       ),
     ],
   },
+  {
+    name: 'atomic-program-commits-unconditionally',
+    guarantee: 'G19',
+    edits: [edit('atomic/cell-stores.ts', "base.value === null ? 'absent' : 'revision'", "'always'")],
+  },
+  {
+    name: 'atomic-program-repeats-after-unknown',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'atomic/router.ts',
+        "command.token === null ? 'not-idempotent'",
+        "command.token === null && command.steps.every(({ op }) => op !== 'program') ? 'not-idempotent'",
+      ),
+    ],
+  },
+  {
+    name: 'atomic-timed-out-program-commits',
+    guarantee: 'G19',
+    edits: [edit('atomic/serial-batch.ts', '      if (jobs.some(({ isOver }) => isOver)) continue\n', '')],
+  },
+  {
+    name: 'atomic-guard-skips-nothing',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'core/atomic/steps.ts',
+        "result.status === 'unmet' ? result : null",
+        "result.status === 'unmet' ? null : null",
+      ),
+    ],
+  },
+  {
+    name: 'atomic-guard-misses-deleted-write',
+    guarantee: 'G19',
+    edits: [edit('core/atomic/steps.ts', "(next === before.value && step.op !== 'clear')", 'next === before.value')],
+  },
 ]
