@@ -156,7 +156,7 @@ export class AtomicClient {
   ): Promise<Answer | null> {
     const steps = command.map(({ step }) => step)
     const guarded = steps[0]?.condition === 'revision' ? 'guarded ' : ''
-    return this.#run(key, () => (through ? [through] : this.#world.cluster.serving), {
+    return this.#run(key, () => this.#world.cluster.serving.filter((host) => host === (through ?? host)), {
       kind: guarded + (steps.some(({ op }) => op === 'program') ? 'program' : 'steps'),
       detail: JSON.stringify(command.map(({ meaning }) => meaning(() => null))),
       timeoutMs,
