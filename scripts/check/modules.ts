@@ -67,6 +67,6 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   testing: { values: ['cli', 'client'], packages: [] },
   client: { values: [], packages: ['msgpackr', 'xxhash-wasm'] },
   console: { values: [], types: ['schemas', 'client'], packages: ['preact', 'uplot'], nodeModules: false },
-  simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },
+  simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER], types: ['atomic'] },
   cli: { values: ['client', 'node', 'http', 'resp', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
 }
