@@ -71,8 +71,14 @@ class Workload {
         await wait(time, client.random.exponential(AMBUSH_PAUSE_MS))
       }
     }
-    this.#generations = new Generations(world)
-    const all = [...clients, ambush('ambusher', 'run'), this.#generations.run(isOver), faults.run(isOver)]
+    // Revisions carry over to a bucket's next generation only once every member can report its floor.
+    this.#generations = this.#commands.hasOlderNode ? null : new Generations(world)
+    const all = [
+      ...clients,
+      ambush('ambusher', 'run'),
+      this.#generations?.run(isOver) ?? Promise.resolve(),
+      faults.run(isOver),
+    ]
     if (this.#commands.rate > 0) all.push(ambush('interrupter', 'interruptPrograms'))
     await time.runToCompletion(Promise.all(all), ACTIVE_MS + FAULTS_END_MS)
   }
