@@ -158,16 +158,16 @@ export class AtomicCoordinator {
     })
   }
 
-  /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single step can have an idempotency key. */
+  /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single plain step can have an idempotency key. */
   async execute(options: KeyOptions & RetryOptions, steps: readonly Step[]): Promise<Executed | Failure> {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
     const isNew =
       plan.settings.eviction || steps.some(({ op, condition }) => op === 'program' || condition === 'revision')
-    const members = isNew ? this.#deps.membersBelow(PROGRAM_LEVEL) : []
+    const members = isNew ? this.#olderMembers() : []
     if (members.length > 0)
       return { type: 'upgrade-required', feature: 'this command', members, ...emptyResult(plan, majorityOf(plan.n)) }
-    const token = steps.length === 1 ? tokenOf(options, steps[0] as Step) : null
+    const token = steps.length === 1 && !isNew ? tokenOf(options, steps[0] as Step) : null
     const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
     const operation = isReadOnly(command) ? 'read' : 'write'
     if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
@@ -191,6 +191,12 @@ export class AtomicCoordinator {
         return { type: 'quorum-not-met', operation, ...counts, replicas: reply.answers, outcome, ...diagnostics }
       }
     }
+  }
+
+  /** A member at level 0 is one whose level is not known yet, since these buckets need level 1. It is asked for nothing. */
+  #olderMembers(): readonly string[] {
+    const { membersBelow } = this.#deps
+    return membersBelow(PROGRAM_LEVEL).filter((member) => !membersBelow(1).includes(member))
   }
 
   async #one<Outcome>(
