@@ -13,7 +13,7 @@ import { RESP_LIMITS } from '../resp/limits.ts'
 import { createRespServer, SURPLUS_CONNECTIONS_MAX, type RespServer, type RespServerOptions } from '../resp/server.ts'
 import { checkNames } from '../service/checks.ts'
 import type { Logger } from '../telemetry/log.ts'
-import { RedisCounters, type TrafficMeter } from '../telemetry/traffic.ts'
+import type { TrafficMeter } from '../telemetry/traffic.ts'
 
 type Deps = Pick<RespServerOptions, 'node' | 'limits' | 'access' | 'admission' | 'programs'> & {
   readonly logger: Logger
@@ -51,7 +51,7 @@ export async function listenForRedis(
     if (rejection !== null)
       throw new QuorateError('config', `--resp-databases, database ${Number.parseInt(entry, 10)}: ${rejection.detail}`)
   }
-  const counters = (deps.traffic.redis = new RedisCounters())
+  const counters = deps.traffic.redis
   const { latency } = counters
   deps.traffic.include('redis', latency)
   const { first, others } = await resolveListenAddresses(host)

@@ -95,13 +95,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
   const service = new KvService(node, limits, access, admission)
   const watch = watchEventLoop()
-  const metrics = createMetrics(
-    node,
-    watch.metrics,
-    () => admission.stats(),
-    options.ownCertificate,
-    () => traffic.redis,
-  )
+  const metrics = createMetrics(node, watch.metrics, () => admission.stats(), options.ownCertificate, traffic.redis)
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)

@@ -59,7 +59,7 @@ export function createMetrics(
   readProcess: (() => ProcessMetrics) | null = null,
   readAdmission: (() => AdmissionMetrics) | null = null,
   readCertificate: () => { readonly expiresAtMs: number } | null = () => null,
-  readRedis: () => RedisCounters | null = () => null,
+  redis: RedisCounters | null = null,
 ): Metrics {
   const runtime = new Registry()
   collectDefaultMetrics({ register: runtime })
@@ -98,7 +98,7 @@ export function createMetrics(
         certificate && certificate.expiresAtMs / 1000,
       )
       addHttp(set, routes, overloaded)
-      addRedis(set, readRedis())
+      if (redis !== null) addRedis(set, redis)
       if (readAdmission !== null) addAdmission(set, readAdmission())
       set.counter(
         'quorate_batch_operations_total',
@@ -135,8 +135,7 @@ function addHttp(set: MetricSet, routes: readonly RouteLatency[], overloaded: nu
   )
 }
 
-function addRedis(set: MetricSet, redis: RedisCounters | null): void {
-  if (redis === null) return
+function addRedis(set: MetricSet, redis: RedisCounters): void {
   set.gauge('quorate_redis_connections', 'Open connections of Redis clients.', redis.connections)
   set.counter('quorate_redis_connections_total', 'Connections to the Redis port.', [
     [{ result: 'accepted' }, redis.accepted],

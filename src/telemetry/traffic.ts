@@ -9,8 +9,9 @@ export type TrafficKind = 'reads' | 'writes' | 'batches' | 'redis'
 /** In seconds. Members exchange counts without their bounds, so a change needs a new feature level. */
 export const TRAFFIC_BOUNDS: readonly number[] = new LatencyRecorder().bounds
 
-/** A script can answer with any code. */
-const ERROR_CODE = /^(?:ERR|WRONGTYPE|TRYAGAIN|UNKNOWN|OOM|NOAUTH|WRONGPASS|NOPERM|NOSCRIPT|EXECABORT|CROSSSLOT)\b/
+/** A script can answer with any code, which counts as `other`. */
+const ERROR_CODES =
+  'ERR WRONGTYPE TRYAGAIN UNKNOWN OOM NOAUTH WRONGPASS NOPERM NOSCRIPT EXECABORT CROSSSLOT other'.split(' ')
 
 /** What the Redis port has served. */
 export class RedisCounters {
@@ -20,8 +21,8 @@ export class RedisCounters {
   hits = 0
   misses = 0
   /** By the name of a supported command. */
-  readonly commands: Map<string, number> = new Map()
-  readonly errors: Map<string, number> = new Map()
+  readonly commands: Map<string, number> = new Map(['get', 'set'].map((name) => [name, 0]))
+  readonly errors: Map<string, number> = new Map(ERROR_CODES.map((code) => [code, 0]))
   /** Of the commands that use the cluster. One that fails by the cluster's fault counts as a 500. */
   readonly latency: RouteLatency = new RouteLatency('RESP', '*', [2, 5])
 
@@ -35,14 +36,13 @@ export class RedisCounters {
   }
 
   countError(message: string): void {
-    const code = ERROR_CODE.exec(message)?.[0] ?? 'other'
+    const code = ERROR_CODES.find((known) => message.startsWith(`${known} `)) ?? 'other'
     this.errors.set(code, (this.errors.get(code) ?? 0) + 1)
   }
 }
 
 export class TrafficMeter {
-  /** Null while the Redis port is off. */
-  redis: RedisCounters | null = null
+  readonly redis: RedisCounters = new RedisCounters()
   readonly #sources: (readonly [TrafficKind, RouteLatency, isTimed: boolean])[] = []
   #failedOperations = 0
   #shed = 0

@@ -54,7 +54,10 @@ describe.each([
       const replies = await Promise.all(
         clients.map((client) => client.pipeline('MULTI', 'HINCRBY seat taken 1', 'EXEC')),
       )
-      expect(replies.map((reply) => String(reply[2])).sort()).toEqual([...Array(5).fill('*-1'), `*1,:${round + 1}`])
+      expect(replies.map((reply) => String(reply[2])).sort()).toEqual([
+        ...Array<string>(5).fill('*-1'),
+        `*1,:${round + 1}`,
+      ])
     }
   })
 
