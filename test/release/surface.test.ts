@@ -14,6 +14,11 @@ import { MAIN } from '../../scripts/torture/node-process.ts'
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
 /** This field is null if the planned nodes have room for all hints, which depends on the measured costs. It must exist. */
 const NULLABLE = /(?<=^quorate plan-capacity --items 1M .*\.hintSeconds): number$/
+/**
+ * The changelog lists these changes: a refused transaction answers an array, and a cache (database 1) runs the commands that
+ * it refused. Step 18 reads what one of them writes.
+ */
+const CHANGED = /^database (?:0, step 06[34]|1, step 0(?:1[2-8]|3[4-7]|4[1-57]|5[89]|6[02-4])):/
 
 const today = new Facts()
 
@@ -28,7 +33,7 @@ function areasOf(version: string): readonly Area[] {
 }
 
 function missing(commit: string, area: Area): string[] {
-  return recorded(commit, area).filter((fact) => !today.has(area, fact.replace(NULLABLE, '')))
+  return recorded(commit, area).filter((fact) => !CHANGED.test(fact) && !today.has(area, fact.replace(NULLABLE, '')))
 }
 
 beforeAll(async () => {
