@@ -98,7 +98,6 @@ export class Proposer {
     const { settings } = deps.clusterView().settingsOf(name.bucket)
     const taken = lane.waiting.splice(0, BATCH_COMMANDS_MAX)
     if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, name, settings), taken)
-    const isSerial = ({ command }: Job): boolean => hasProgram(command.steps)
     if (!taken.some(isSerial)) return new Batch(deps, name, taken)
     const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
     const isSerialFirst = serial[0] === taken[0]
@@ -111,6 +110,10 @@ export class Proposer {
     })
     return new SerialBatch(deps, programs, store, serial)
   }
+}
+
+function isSerial({ command }: Job): boolean {
+  return hasProgram(command.steps)
 }
 
 class QueuedJob implements Job, Timed {

@@ -38,7 +38,8 @@ const REPLY_BYTES_MAX = 8 << 20
 const BACKOFF_MS_MAX = 32
 
 export function hasProgram(steps: readonly Step[]): boolean {
-  return steps.some(({ op }) => op === 'program')
+  for (const { op } of steps) if (op === 'program') return true
+  return false
 }
 
 interface Applied {

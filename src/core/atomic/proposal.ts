@@ -74,6 +74,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     if (step === undefined) return []
     if (token === null) {
       const head = apply(step)
+      if (steps.length === 1) return [head]
       return steps.map((one, at) => (at === 0 ? head : (afterGuard(steps, head) ?? apply(one))))
     }
     const earlier = window.find(token, cell.revision)
