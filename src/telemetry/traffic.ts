@@ -23,7 +23,7 @@ export class RedisCounters {
   /** By the name of a supported command. */
   readonly commands: Map<string, number> = new Map(['get', 'set'].map((name) => [name, 0]))
   readonly errors: Map<string, number> = new Map(ERROR_CODES.map((code) => [code, 0]))
-  /** Of the commands that use the cluster. One that fails by the cluster's fault counts as a 500. */
+  /** The latency of commands on keys. A command counts as a 500 if the cluster could not serve it. */
   readonly latency: RouteLatency = new RouteLatency('RESP', '*', [2, 5])
 
   countCommand(name: string): void {
