@@ -223,6 +223,8 @@ export interface BucketSettings {
   readonly staleWhileRevalidateSeconds?: number
   readonly negativeTtlSeconds?: number
   readonly localCacheMs?: number
+  /** When values move to disk. A node leaves it out while it is `'auto'`, which moves them once memory runs short. */
+  readonly values?: 'auto' | 'disk' | 'memory'
 }
 
 export interface BucketChanges extends Partial<

@@ -6,6 +6,7 @@
 import { parseStoredName, storedNameOf } from '../core/bucket-generation.ts'
 import { hash64, hexOf } from '../core/hash64.ts'
 import {
+  atLevel1,
   type BucketEntry,
   type BucketSettings,
   type BucketTable,
@@ -191,7 +192,8 @@ export class BucketCatalog {
   }
 }
 
+/** Ignores the settings of feature level 2, so that a member that was rolled back still serves the bucket. */
 function versionOf(bucket: string, entry: BucketEntry): number {
   if (entry.revision === 0 && !isReserved(entry)) return 0
-  return hash64(encodeBucketTable(new Map([[bucket, entry]])).toString('latin1')).hi
+  return hash64(encodeBucketTable(new Map([[bucket, atLevel1(entry)]])).toString('latin1')).hi
 }

@@ -2,7 +2,7 @@
 // request body allows unknown properties.
 
 import { type Static, Type } from 'typebox'
-import { type BucketSettings, type Preset, PRESETS } from '../core/membership/bucket-settings.ts'
+import { type BucketSettings, type Preset, PRESETS, VALUE_PLACES } from '../core/membership/bucket-settings.ts'
 import { optional, text, flag, number, integer, texts, listOf, rows, orNull, oneOf, only } from '../schemas/parts.ts'
 import {
   BUCKET_BYTES_MAX,
@@ -75,6 +75,12 @@ export const BucketJson = only({
       maximum: LOCAL_CACHE_MS_MAX,
       description: 'How old a hot key’s R=1 answer from the coordinator’s memory may be; 0 turns that off.',
     }),
+  ),
+  values: optional(
+    oneOf(
+      VALUE_PLACES,
+      'When values move from memory to disk: `auto` (the default, which is not shown) when the node would otherwise soon refuse writes, `disk` soon after they are written, `memory` never. Applies to durable `siblings` and `lww` buckets without eviction.',
+    ),
   ),
 })
 

@@ -6,7 +6,12 @@ import { FLOOR_LEVEL } from '../atomic/generation-floors.ts'
 import type { BucketPrecondition } from '../cluster/bucket-catalog.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
-import { type BucketSettings, cacheSettingIn, changesNothing } from '../core/membership/bucket-settings.ts'
+import {
+  type BucketSettings,
+  cacheSettingIn,
+  changesNothing,
+  level2SettingIn,
+} from '../core/membership/bucket-settings.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
 import { QuorateError } from '../errors.ts'
 import { TAIL_BYTES_MIN } from '../core/bytes.ts'
@@ -132,10 +137,11 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, featureLevels, atomic } = this.#opened()
-    const feature = (changes.conflict && MERGE_POLICIES[changes.conflict].feature) ?? cacheSettingIn(changes)
+    const newest = level2SettingIn(changes)
+    const feature = newest ?? (changes.conflict && MERGE_POLICIES[changes.conflict].feature) ?? cacheSettingIn(changes)
     const { settings, configured, reserved = false } = buckets.stateOf(bucket)
     const isKnown = changesNothing({ settings, configured: configured || reserved }, changes)
-    const members = isKnown ? [] : featureLevels.membersBelow(1)
+    const members = isKnown ? [] : featureLevels.membersBelow(newest === undefined ? 1 : 2)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     const outcome = await buckets.change(bucket, changes, precondition)
     if (outcome.type === 'ok') await atomic.learnFloor(bucket)

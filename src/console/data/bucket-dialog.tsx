@@ -23,6 +23,7 @@ const DEFAULTS: Draft = {
   staleWhileRevalidateSeconds: '0',
   negativeTtlSeconds: '0',
   localCacheMs: '0',
+  values: 'auto',
 }
 /** The values of the node's `cache` and `locks` presets. */
 const STARTS: Partial<Record<Kind, Partial<Draft>>> = {
@@ -43,7 +44,9 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   const action = useAction()
   const before = existing ? draftOf(existing.settings) : DEFAULTS
   const draft = { ...before, ...(!existing && STARTS[kind]), ...edits }
+  const canSpill = (kind === 'siblings' || kind === 'lww') && draft.durability === 'durable'
   const hidden: readonly Field[] = [
+    ...(canSpill ? [] : (['values'] as const)),
     ...(kind === 'cache' ? [] : (['maxBytes', 'staleWhileRevalidateSeconds', 'negativeTtlSeconds'] as const)),
     ...(kind === 'atomic' ? (['localCacheMs', 'durability', 'r', 'w'] as const) : []),
   ]
@@ -128,6 +131,14 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
                 />
                 <TextField label="Local cache (ms)" hint="How stale a hot key may be." {...field('localCacheMs')} />
               </>
+            )}
+            {canSpill && (
+              <SelectField
+                label="Values"
+                hint="Auto moves them to disk when memory runs short."
+                options={['auto', 'disk', 'memory']}
+                {...field('values')}
+              />
             )}
             <TextField
               label="Default TTL"

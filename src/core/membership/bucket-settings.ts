@@ -23,7 +23,16 @@ export interface CacheSettings {
   readonly localCacheMs: number
 }
 
-export interface BucketSettings extends CacheSettings {
+export const VALUE_PLACES = ['auto', 'disk', 'memory'] as const
+export type ValuePlace = (typeof VALUE_PLACES)[number]
+
+/** The settings of feature level 2. Older nodes drop them, so each is encoded only where it differs from its default. */
+export interface Level2Settings {
+  /** When values move to disk: once memory runs short, soon after they are written, or never. See `placeOfValues`. */
+  readonly values: ValuePlace
+}
+
+export interface BucketSettings extends CacheSettings, Level2Settings {
   /** Replication factor, 1..15. The effective N is the smaller of this and the number of members. */
   readonly n: number
   readonly r: Level
@@ -47,6 +56,12 @@ const DEFAULT_CACHE: CacheSettings = {
 
 const CACHE_SETTINGS = Object.keys(DEFAULT_CACHE) as readonly (keyof CacheSettings)[]
 
+const DEFAULT_LEVEL_2: Level2Settings = {
+  values: 'auto',
+}
+
+const LEVEL_2_SETTINGS = Object.keys(DEFAULT_LEVEL_2) as readonly (keyof Level2Settings)[]
+
 export const DEFAULT_BUCKET: BucketSettings = {
   n: 3,
   r: 'quorum',
@@ -57,6 +72,7 @@ export const DEFAULT_BUCKET: BucketSettings = {
   ttlSeconds: null,
   ttlJitter: 0,
   ...DEFAULT_CACHE,
+  ...DEFAULT_LEVEL_2,
 }
 
 export type Preset = 'sessions' | 'cache' | 'locks'
@@ -80,6 +96,7 @@ export const FREE_SETTINGS = [
   'staleWhileRevalidateSeconds',
   'negativeTtlSeconds',
   'localCacheMs',
+  'values',
 ] as const
 
 /** The first cache setting that differs from its default, if there is one. */
@@ -87,21 +104,54 @@ export function cacheSettingIn(settings: Partial<CacheSettings>): keyof CacheSet
   return CACHE_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_CACHE[name])
 }
 
+/** The first setting of feature level 2 that differs from its default, if there is one. */
+export function level2SettingIn(settings: Partial<Level2Settings>): keyof Level2Settings | undefined {
+  return LEVEL_2_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_LEVEL_2[name])
+}
+
+/** The entry as a node of feature level 1 holds it. */
+export function atLevel1(entry: BucketEntry): BucketEntry {
+  const { settings } = entry
+  return level2SettingIn(settings) === undefined ? entry : { ...entry, settings: { ...settings, ...DEFAULT_LEVEL_2 } }
+}
+
+type NewerSettings = CacheSettings & Level2Settings
+
 /**
- * The settings as they are stored, sent and shown. Without a cache setting in use they are exactly those of feature
- * level 0, whose nodes compare them by their bytes.
+ * The settings as they are stored, sent and shown. Without a newer setting in use they are exactly those of older
+ * nodes, which compare them by their bytes.
  */
 export function externalSettings(
   settings: BucketSettings,
-): Omit<BucketSettings, keyof CacheSettings> & Partial<CacheSettings> {
-  if (cacheSettingIn(settings) !== undefined) return settings
+): Omit<BucketSettings, keyof NewerSettings> & Partial<NewerSettings> {
   const external = { ...settings }
-  for (const name of CACHE_SETTINGS) Reflect.deleteProperty(external, name)
+  if (cacheSettingIn(settings) === undefined) for (const name of CACHE_SETTINGS) Reflect.deleteProperty(external, name)
+  for (const name of LEVEL_2_SETTINGS)
+    if (settings[name] === DEFAULT_LEVEL_2[name]) Reflect.deleteProperty(external, name)
   return external
+}
+
+type ValueSettings = Pick<BucketSettings, 'conflict' | 'durability' | 'eviction'>
+
+/** Explains why a bucket's values cannot move to disk; null if they can. */
+export function whyValuesStayInMemory({ conflict, durability, eviction }: ValueSettings): string | null {
+  if (conflict !== 'siblings' && conflict !== 'lww')
+    return `conflict to be siblings or lww (got "${conflict}"): replicas of other buckets need the value for every write`
+  if (eviction) return 'eviction to be false: a cache drops values instead of moving them to disk'
+  if (durability !== 'durable')
+    return `durability to be durable (got "${durability}"): such a bucket stores no value on disk`
+  return null
+}
+
+/** The setting `values` as it is in force: `memory` for every bucket to which it does not apply. */
+export function placeOfValues(settings: BucketSettings): ValuePlace {
+  return whyValuesStayInMemory(settings) === null ? settings.values : 'memory'
 }
 
 /** Explains why the settings contradict each other; null if they do not. */
 export function whyContradictory(settings: BucketSettings): string | null {
+  const needed = settings.values === 'disk' ? whyValuesStayInMemory(settings) : null
+  if (needed !== null) return `values "disk" needs ${needed}`
   if (settings.conflict === 'atomic' && settings.durability === 'memory')
     return 'conflict "atomic" needs durability to be durable (got "memory"): a replica must not forget its votes'
   if (settings.conflict === 'atomic' && settings.localCacheMs > 0)
@@ -182,6 +232,12 @@ function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
   // A member that was rolled back to level 0 returns the same revision without its cache settings.
   const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
   if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
+  // Members of level 1 must pick the same winner, so what they see decides first.
+  const order = Buffer.compare(encodeOne(atLevel1(a)), encodeOne(atLevel1(b)))
+  if (order !== 0) return order > 0 ? a : b
+  // Such a member returns the same revision without the settings of level 2.
+  const hasLevel2Settings = level2SettingIn(a.settings) !== undefined
+  if (hasLevel2Settings !== (level2SettingIn(b.settings) !== undefined)) return hasLevel2Settings ? a : b
   return Buffer.compare(encodeOne(a), encodeOne(b)) >= 0 ? a : b
 }
 
@@ -229,7 +285,7 @@ function parseSettings(text: string): Parsed {
   } catch {
     throw new MalformedBytes('bucket settings are not JSON')
   }
-  const given = new Map<string, unknown>([...Object.entries(DEFAULT_CACHE), ...Object.entries(parsed ?? {})])
+  const given = new Map<string, unknown>([DEFAULT_CACHE, DEFAULT_LEVEL_2, parsed ?? {}].flatMap(Object.entries))
   const count = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 1
   const level = (value: unknown): value is Level =>
     value === 'one' || value === 'quorum' || value === 'all' || (Number.isInteger(value) && (value as number) >= 1)
@@ -256,6 +312,7 @@ function parseSettings(text: string): Parsed {
     staleWhileRevalidateSeconds: read('staleWhileRevalidateSeconds', amount),
     negativeTtlSeconds: read('negativeTtlSeconds', amount),
     localCacheMs: read('localCacheMs', amount),
+    values: read('values', (value): value is ValuePlace => VALUE_PLACES.some((one) => one === value)),
   }
   return given.has('reservation') ? { settings, reservation: read('reservation', count) } : { settings }
 }
