@@ -1,5 +1,5 @@
 // Estimates the load on the busiest node of a cluster, in the worst of the failures that the cluster must tolerate. The
-// limits are in `machine.ts`. Invariant: more demand never lowers the load on any resource.
+// limits are in `machine.ts`. Invariant: more demand never brings a resource back within its limit.
 //
 //   Failed nodes   The busiest node stores                     and serves
 //   none           its share                                   its share of the requests
@@ -9,6 +9,7 @@
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { fairShares, type RingMember } from '../core/ring/shares.ts'
 import type { Demand } from './demand.ts'
+import { DISK_READ_SECONDS, type DiskValues, diskValuesOf, keysOf, residentBytesOf, spaceFor } from './disk-values.ts'
 import { cachedItemBytes, type Eviction } from './eviction.ts'
 import { type HotKey, hotKeyLoad, type Placement, type RequestLoad } from './hot-key.ts'
 import type { NodeLoad } from './machine.ts'
@@ -31,8 +32,15 @@ export interface FleetParams {
   readonly costModel: CostModel
   /** Absent if the bucket keeps every item. */
   readonly eviction?: Eviction | undefined
+  /** When values move to disk; absent if they stay in memory. */
+  readonly values?: 'auto' | 'disk' | undefined
   /** Absent if requests are spread over all keys. */
   readonly hotKey?: HotKey | undefined
+}
+
+export interface FleetLoad extends NodeLoad {
+  /** Null if no value is on disk. */
+  readonly diskValues: (DiskValues & { readonly readsPerSecond: number }) | null
 }
 
 /** The default number of partitions (Q). */
@@ -86,22 +94,27 @@ export function placementOf({ nodes, zones, copies }: Fleet, safety: Safety): Pl
 
 /**
  * Returns the load as a function of demand, so that the shares are computed only once. With eviction, the memory load is
- * that of the items that must fit, and the node stores as many as `memoryBytesMax` holds.
+ * that of the items that must fit, and the node stores as many as `memoryBytesMax` holds. With values on disk, it is
+ * that of the keys.
  */
 export function loadOf(
   fleet: Fleet,
   params: FleetParams,
   memoryBytesMax: number = Infinity,
-): (demand: Demand) => NodeLoad {
+): (demand: Demand) => FleetLoad {
   const { safety, costModel, isDurable, eviction, hotKey } = params
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
   const shareAfter = largestShareWithout(fleet, safety.loseNodes)
   const placement = placementOf(fleet, safety)
   // A node's part of the requests is proportional to its share of the data.
   const part = (share * fleet.nodes) / Math.min(fleet.copies, fleet.nodes) / placement.serving
+  const itemsOf = (demand: Demand): number =>
+    Math.max(share * (demand.items + waitingItems(fleet, demand, params)), shareAfter * demand.items)
   return (demand) => {
     const { itemBytes } = demand
-    const items = Math.max(share * (demand.items + waitingItems(fleet, demand, params)), shareAfter * demand.items)
+    const items = itemsOf(demand)
+    const onDisk = diskValuesOf(params.values, items, demand, memoryBytesMax, costModel)
+    const keys = keysOf(demand)
     const bytesEach = eviction ? cachedItemBytes(costModel, itemBytes) : costFor(costModel.memory, itemBytes)
     const stored = eviction ? Math.min(items, memoryBytesMax / bytesEach) : items
     const readsPerSecond = demand.readsPerSecond * (1 - (hotKey?.readShare ?? 0))
@@ -109,14 +122,22 @@ export function loadOf(
     const writesPerSecond = demand.writesPerSecond - hotWrites
     const spread = requestLoad(fleet, { ...demand, readsPerSecond, writesPerSecond }, params, part)
     const hot = hotKey && hotKeyLoad(hotKey, demand, placement, costModel)
+    const diskReads = part * readsPerSecond * onDisk.share
     return {
-      memoryBytes: items * bytesEach * (eviction?.fitShareMin ?? 1),
+      diskValues: onDisk.share === 0 ? null : { ...onDisk, readsPerSecond: diskReads },
+      memoryBytes:
+        onDisk.share > 0
+          ? itemsOf(keys) * costFor(costModel.memory, keys.itemBytes)
+          : items * bytesEach * (eviction?.fitShareMin ?? 1),
       // Recovery from corruption keeps the corrupt files while it rewrites all live data, which takes one more copy.
-      diskBytes: isDurable ? stored * itemBytes * (costModel.diskFactor + 1) : 0,
+      diskBytes: isDurable
+        ? stored * residentBytesOf(demand, onDisk.share) * (costModel.diskFactor + 1) + spaceFor(onDisk, memoryBytesMax)
+        : 0,
+      // Moving and compacting a value is taken to write as much as the checkpoints that no longer hold it.
       diskWritesPerSecond: isDurable
         ? (part * writesPerSecond * fleet.copies + hotWrites) * itemBytes * costModel.diskWriteFactor
         : 0,
-      cores: spread.cores + (hot?.cores ?? 0),
+      cores: spread.cores + (hot?.cores ?? 0) + diskReads * DISK_READ_SECONDS,
       networkBytesPerSecond: spread.networkBytesPerSecond + (hot?.networkBytesPerSecond ?? 0),
     }
   }

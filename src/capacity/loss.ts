@@ -2,9 +2,10 @@
 // for it, how long a restart, a rebuild or a removal takes, and how much data the other nodes take over.
 
 import { effectiveQuorum } from '../core/quorum/level.ts'
+import { DISK_HINT_SHARE_MAX, keysOf, residentBytesOf } from './disk-values.ts'
 import { HINT_SHARE_MAX } from './eviction.ts'
 import { largestShare, largestShareWithout, PARTITIONS, waitingItems } from './fleet.ts'
-import { HINT_BYTES_MAX } from './machine.ts'
+import { HINT_BYTES_MAX, processBudget } from './machine.ts'
 import { costFor } from './measured.ts'
 import type { Plan, CapacityQuery } from './plan.ts'
 import { ringMembersOf } from './safety.ts'
@@ -50,14 +51,15 @@ const HINT_HEAD_BYTES = 100
  */
 export const REPAIR_RATES = { pageBytes: 262_144, pagesAtOnce: 3, restShare: 3, restSecondsMax: 0.3 }
 
-export function lossOfOne({ fleet, demand, load, limits, cache }: Plan, query: CapacityQuery): Loss {
+export function lossOfOne({ fleet, demand, load, limits, cache, diskValues }: Plan, query: CapacityQuery): Loss {
   const { costModel, isDurable, safety } = query
   const { itemBytes } = demand
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
   const shareAfter = largestShareWithout(fleet, 1)
   const stored = cache?.items ?? demand.items
   const held = share * stored
-  const memory = costFor(costModel.memory, itemBytes)
+  const inMemory = diskValues ? keysOf(demand) : demand
+  const memory = costFor(costModel.memory, inMemory.itemBytes)
   const copies = Math.min(fleet.copies, fleet.nodes)
   const fillSeconds = (part: number): Span => {
     const items = part * stored
@@ -72,12 +74,17 @@ export function lossOfOne({ fleet, demand, load, limits, cache }: Plan, query: C
     return { calm: work + Math.min(REPAIR_RATES.restShare * work, restMost), busy: work + restMost }
   }
   const hintBytes = itemBytes + HINT_HEAD_BYTES
-  const hintSpace = (fleet.nodes - 1) * Math.min(HINT_BYTES_MAX, HINT_SHARE_MAX * (cache?.budgetBytes ?? Infinity))
+  const hintBudget = diskValues
+    ? DISK_HINT_SHARE_MAX * processBudget(query.machine)
+    : HINT_SHARE_MAX * (cache?.budgetBytes ?? Infinity)
+  const hintSpace = (fleet.nodes - 1) * Math.min(HINT_BYTES_MAX, hintBudget)
   const one = { ...query, safety: { ...safety, loseNodes: 1, loseZones: 0 }, awaySeconds: 1 }
-  const waitingPerSecond = share * waitingItems(fleet, demand, one) * memory
+  const waitingPerSecond = share * waitingItems(fleet, inMemory, one) * memory
   return {
     hintSeconds: held * hintBytes <= hintSpace ? null : hintSpace / (demand.writesPerSecond * share * hintBytes),
-    restartSeconds: isDurable ? held * costFor(costModel.restart, itemBytes) : null,
+    restartSeconds: isDurable
+      ? held * costFor(costModel.restart, residentBytesOf(demand, diskValues?.share ?? 0))
+      : null,
     rebuildBytes: held * itemBytes,
     rebuildSeconds: fillSeconds(share),
     spareNodes: copies - 1 - Math.max(effectiveQuorum(safety.r, copies), effectiveQuorum(safety.w, copies)),

@@ -4,7 +4,7 @@
 
 import { type Demand, demandIn, type UseCase } from './demand.ts'
 import { type CacheFit, cacheFitOf } from './eviction.ts'
-import { type Fleet, largestShareWithout, loadOf, type FleetParams, placementOf } from './fleet.ts'
+import { type Fleet, type FleetLoad, largestShareWithout, loadOf, type FleetParams, placementOf } from './fleet.ts'
 import { hotKeyRates, type HotKeyRates, hotWriteCost } from './hot-key.ts'
 import { limitsOf, type Machine, type NodeLoad } from './machine.ts'
 import { copiesFor, ringMembersOf, keepsQuorums } from './safety.ts'
@@ -37,6 +37,7 @@ export interface Plan {
   readonly keepsQuorums: boolean
   /** Months until a resource exceeds its limit: 0 if one already does, null if none does within ten years. */
   readonly monthsLeft: number | null
+  readonly diskValues: FleetLoad['diskValues']
   /** Null without eviction. */
   readonly cache: CacheFit | null
   /** Null without a hot key. */
@@ -102,10 +103,10 @@ function checked(query: CapacityQuery, fleet: Fleet): Plan {
   const demand = demandIn(query.useCase, query.months)
   const { eviction, hotKey, safety, costModel } = query
   const limits = limitsFor(query)
-  const load = loadOf(fleet, query, limits.memoryBytes)(demand)
+  const { diskValues, ...load } = loadOf(fleet, query, limits.memoryBytes)(demand)
   const { tightest, share } = usage(load, limits)
   return {
-    ...{ fleet, demand, load, limits, tightest, fits: share <= 1 },
+    ...{ fleet, demand, load, limits, diskValues, tightest, fits: share <= 1 },
     keepsQuorums: keepsQuorums(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies, query.safety),
     monthsLeft: monthsLeft(supports(query, fleet)),
     cache: eviction

@@ -19,6 +19,7 @@ export function alternativesTo(query: CapacityQuery): readonly Alternative[] {
     const loseNodes = safety.loseNodes - 1
     changes.push([`--lose-nodes ${loseNodes}`, { safety: { ...safety, loseNodes } }])
   }
+  if (query.values) changes.push(['--values memory', { values: undefined }])
   if (eviction) {
     const fitShareMin = eviction.fitShareMin === 1 ? 0.5 : 1
     changes.push([`--fit ${fitShareMin * 100}%`, { eviction: { ...eviction, fitShareMin } }])

@@ -20,6 +20,7 @@ export function questionJson(query: CapacityQuery): Json {
     ...pick(query, 'months', 'zones', 'copies', 'nodes'),
     safety: pick(safety, 'loseNodes', 'loseZones', 'r', 'w'),
     ...pick(query, 'isDurable', 'awaySeconds'),
+    values: query.values ?? 'memory',
     eviction: eviction ? pick(eviction, 'maxBytes', 'fitShareMin') : null,
     hotKey: hotKey ? pick(hotKey, 'readShare', 'writeShare', 'localCacheMs') : null,
     figures: costModelJson(query.costModel),
@@ -27,13 +28,14 @@ export function questionJson(query: CapacityQuery): Json {
 }
 
 export function planJson(plan: Plan): Json {
-  const { fleet, demand, cache, hotKey } = plan
+  const { fleet, demand, cache, hotKey, diskValues } = plan
   return {
     fleet: pick(fleet, 'nodes', 'zones', 'copies'),
     demand: pick(demand, 'items', 'itemBytes', 'writesPerSecond', 'readsPerSecond', 'expiriesPerSecond'),
     load: loadJson(plan.load),
     limits: loadJson(plan.limits),
     ...pick(plan, 'tightest', 'fits', 'keepsQuorums', 'monthsLeft'),
+    diskValues: diskValues && pick(diskValues, 'share', 'bytes', 'readsPerSecond'),
     eviction: cache && { ...pick(cache, 'budgetBytes', 'allItemsBytes'), fitShare: cache.share, fitItems: cache.items },
     hotKey: hotKey && {
       ...pick(hotKey, 'readsPerSecond', 'writesPerSecond'),

@@ -1,8 +1,10 @@
 // The options of `quorate plan-capacity` and their defaults for each use case. The calculations are in `src/capacity`.
 
 import { Option, type Command } from 'commander'
+import { DISK_VALUE_BYTES_MIN } from '../capacity/disk-values.ts'
 import { MEASURED } from '../capacity/measured.ts'
 import { NODES_MAX, type CapacityQuery } from '../capacity/plan.ts'
+import { VALUE_PLACES, type ValuePlace } from '../core/membership/bucket-settings.ts'
 import { REPLICAS_MAX } from '../core/ring/partition.ts'
 import { UsageError } from './exit-status.ts'
 import { integer, level, oneOf } from './flag-values.ts'
@@ -28,6 +30,7 @@ export interface CapacityFlags {
   readonly r?: CapacityQuery['safety']['r']
   readonly w?: CapacityQuery['safety']['w']
   readonly durability?: 'durable' | 'memory'
+  readonly values: ValuePlace
   readonly eviction?: boolean
   readonly maxBytes?: number
   readonly fit?: number
@@ -112,7 +115,8 @@ export function addCapacityFlags(command: Command): Command {
   option('--n <count>', "copies of each item, the bucket's n (default: as many as needed)", integer(1, REPLICAS_MAX))
   option('--r <count>', `copies that answer a read: a number, one, quorum or all ${usual}`, level)
   option('--w <count>', `copies that acknowledge a write ${usual}`, level)
-  choice('--durability <kind>', `store values on disk, or in memory only ${usual}`, DURABILITIES)
+  choice('--durability <kind>', `whether values survive a restart ${usual}`, DURABILITIES)
+  choice('--values <place>', 'values move to disk when memory is short, always, or never', VALUE_PLACES, 'auto')
   command.option('--eviction', 'the bucket evicts, so its budget bounds the memory instead of the number of items')
   option('--max-bytes <size>', "the bucket's maxBytes; implies --eviction (default: all memory of a node)", size)
   option(
@@ -175,13 +179,17 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
   const usual = USE_CASES[flags.useCase]
   const writesPerSecond = flags.writes ?? usual.writes
   const lifetimeSeconds = flags.expireAfter ?? usual.lifetimeSeconds
-  const { localCache = 0, r = usual.level } = flags
+  const { localCache = 0, r = usual.level, valueSize: valueBytes = usual.valueBytes, values } = flags
+  const isDurable = (flags.durability ?? usual.durability) === 'durable'
+  const eviction = evictionOf(flags)
+  const canSpill = isDurable && eviction === undefined
   const wrong = [
     [(flags.valueSize ?? 0) > VALUE_BYTES_MAX, '--value-size must be at most 16 MiB'],
     [flags.keySize > KEY_BYTES_MAX, '--key-size must be at most 1024 bytes'],
     [flags.peak < 1, '--peak must be at least 1, because it is a multiple of the average'],
     [(flags.creates ?? 0) > writesPerSecond, '--creates must not exceed --writes'],
-    [(flags.maxBytes ?? Infinity) <= (flags.valueSize ?? usual.valueBytes), '--max-bytes must exceed --value-size'],
+    [(flags.maxBytes ?? Infinity) <= valueBytes, '--max-bytes must exceed --value-size'],
+    [values === 'disk' && !canSpill, '--values disk needs a durable bucket without eviction'],
     [(flags.fit ?? 0) > 1, '--fit must be at most 100%'],
     [(flags.hotReads ?? 0) > 1, '--hot-reads must be at most 100%'],
     [(flags.hotWrites ?? 0) > 1, '--hot-writes must be at most 100%'],
@@ -194,7 +202,7 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     useCase: {
       items: flags.items ?? usual.items,
       keyBytes: flags.keySize,
-      valueBytes: flags.valueSize ?? usual.valueBytes,
+      valueBytes,
       writesPerSecond,
       readsPerSecond: flags.reads ?? usual.reads,
       createsPerSecond: flags.creates ?? writesPerSecond * usual.newShare,
@@ -212,10 +220,11 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
       ...{ loseNodes: flags.loseNodes, loseZones: flags.loseZones },
       ...{ r, w: flags.w ?? usual.level },
     },
-    isDurable: (flags.durability ?? usual.durability) === 'durable',
+    isDurable,
+    values: canSpill && values !== 'memory' && valueBytes >= DISK_VALUE_BYTES_MIN ? values : undefined,
     awaySeconds: flags.away,
     costModel: MEASURED,
-    eviction: evictionOf(flags),
+    eviction,
     hotKey: hotKeyOf(flags),
   }
 }

@@ -46,6 +46,17 @@ export async function printPlan(
     ]
   })
   await printTable(io, ['', 'needs', 'has', 'used'], rows)
+  if (plan.diskValues !== null) {
+    const { share, bytes, readsPerSecond } = plan.diskValues
+    await printHeading(io, 'Values on disk')
+    await printFacts(io, [
+      [
+        'on disk',
+        `${formatSize(Math.ceil(bytes))} per node, ${percent(share)} of its values; only the keys need memory`,
+      ],
+      ['disk reads', `up to ${whole(readsPerSecond)} per second on each node`],
+    ])
+  }
   if (plan.cache !== null) {
     await printHeading(io, 'Eviction')
     await printFacts(io, cacheFacts(plan.cache))
@@ -154,9 +165,10 @@ function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
   return facts
 }
 
-function settingsOf({ machine, isDurable, safety, eviction, hotKey }: CapacityQuery, { fleet }: Plan): string {
+function settingsOf({ machine, isDurable, safety, eviction, hotKey, values }: CapacityQuery, { fleet }: Plan): string {
   const zone = fleet.zones === 1 ? '' : ' --zone ZONE'
   const settings = [`n=${fleet.copies}`, `r=${safety.r}`, `w=${safety.w}`, ...(isDurable ? [] : ['durability=memory'])]
+  if (values === 'disk') settings.push('values=disk')
   if (eviction) settings.push('conflict=lww', 'eviction=true')
   if (eviction?.maxBytes)
     settings.push(

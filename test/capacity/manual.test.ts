@@ -55,7 +55,7 @@ test.each([
 
 test('the examples print what the manual shows', async () => {
   const examples = [...page('capacity').matchAll(/^\$ .* plan-capacity ((?:.*\\\n)*.*)\n([^`]+)```/gm)]
-  expect(examples).toHaveLength(2)
+  expect(examples).toHaveLength(3)
   for (const [, options = '', shown = ''] of examples) {
     const report = await planned(options)
     for (const part of shown.split('…\n')) expect(report).toContain(part)

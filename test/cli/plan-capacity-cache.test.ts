@@ -25,7 +25,7 @@ describe('a plan with eviction', () => {
     expect(many.fleet).toEqual(few.fleet)
     expect(few.eviction.fitShare).toBeLessThan(1)
     expect(many.eviction.fitShare).toBeCloseTo(few.eviction.fitShare / 10, 6)
-    expect((await planOf('--items 100M')).fleet.nodes).toBeGreaterThan(few.fleet.nodes)
+    expect((await planOf('--items 100M --values memory')).fleet.nodes).toBeGreaterThan(few.fleet.nodes)
   })
 
   it('bounds memory, disk and rebuilds by the budget', async () => {

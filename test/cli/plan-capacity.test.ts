@@ -62,6 +62,33 @@ describe('quorate plan-capacity', () => {
     expect(fact(tooFew.stdout, 'nodes')).toBe(String(nodes - 1))
   })
 
+  it('plans memory for the keys and disk for the values of data that is larger than memory', async () => {
+    const terabyte = '--items 250M --key-size 11 --value-size 4KiB --reads 200 --writes 50'.split(' ')
+    const planned = async (...more: string[]) => {
+      return (JSON.parse((await plan(...terabyte, ...more, '--json')).stdout) as Printed).plan
+    }
+    const [auto, disk, memory] = await Promise.all(['auto', 'disk', 'memory'].map((one) => planned('--values', one)))
+    expect(await planned()).toEqual(auto)
+    expect([auto!.fleet.nodes, memory!.diskValues]).toEqual([5, null])
+    expect(memory!.fleet.nodes).toBeGreaterThan(200)
+    const keys = disk!.diskValues!.bytes / 4096
+    expect(disk!.diskValues!.share).toBe(1)
+    expect(auto!.diskValues!.share).toBeLessThan(1)
+    expect(disk!.load.memoryBytes / keys).toBeCloseTo(70, -1)
+    expect(disk!.load.diskBytes / disk!.diskValues!.bytes).toBeCloseTo(1.55, 1)
+    expect(await planned('--disk', '200GiB')).toMatchObject({ tightest: 'diskBytes', fits: true })
+    expect((await plan(...terabyte, '--values', 'disk')).stdout).toContain('w=quorum values=disk')
+  })
+
+  it.each(['', '--items 300M --value-size 63', '--items 30M --durability memory', '--items 30M --fit 100%'])(
+    'keeps values in memory if they fit or cannot move: %s',
+    async (options) => {
+      const planned = async (values: string): Promise<unknown> =>
+        JSON.parse((await plan(...options.split(' ').filter(Boolean), '--values', values, '--json')).stdout).plan
+      expect(await planned('auto')).toEqual({ ...((await planned('memory')) as Plan), diskValues: null })
+    },
+  )
+
   it('applies the defaults of a use case, and prints them', async () => {
     for (const [useCase, reported] of [
       ['carts', '--items'],
@@ -96,6 +123,8 @@ describe('quorate plan-capacity', () => {
       ['--peak', '0.5'],
       ['--writes', '10', '--creates', '20'],
       ['--r', 'most'],
+      ['--values', 'disk', '--use-case', 'cache'],
+      ['--values', 'ssd'],
       ['--n', '16'],
       ['--nodes', '0'],
       ['carts'],

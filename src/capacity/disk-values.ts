@@ -1,0 +1,58 @@
+// Estimates what a node needs once values move to disk: memory for the keys, and disk space and reads for the values.
+// The constants mirror the value files of `storage`, which this module may not import.
+
+import type { Demand } from './demand.ts'
+import { costFor, type CostModel } from './measured.ts'
+
+/** The values that the busiest node keeps on disk. */
+export interface DiskValues {
+  /** The fraction of its values. */
+  readonly share: number
+  readonly bytes: number
+}
+
+/** Smaller values stay in memory. */
+export const DISK_VALUE_BYTES_MIN = 64
+/** A reference takes as much memory as a value of this size, so an 11-byte key takes about 70 bytes. */
+const REFERENCE_BYTES = 24
+/** Compaction starts when the dead bytes exceed half of the live ones. */
+const FILES_FACTOR = 1.5
+/** The disk's reserve covers three files. */
+const RESERVE = { share: 3 / 16, bytesMax: 3 * 2 ** 30 }
+/** The WAL grows with the values on disk, up to a part of the memory. */
+const WAL = { share: 1 / 4, memoryShareMax: 1 / 2 }
+/** Hints take at most this part of the memory of a node that has values on disk. */
+export const DISK_HINT_SHARE_MAX: number = 1 / 16
+/** The assumed CPU time for loading and verifying a value. Only one replica does that for a read. */
+export const DISK_READ_SECONDS = 100e-6
+
+/** The demand with only what stays in memory of each item. */
+export function keysOf(demand: Demand): Demand {
+  return { ...demand, itemBytes: demand.keyBytes + REFERENCE_BYTES }
+}
+
+/** With `auto`, a node that stores `items` keeps as many values in memory as there is room for. */
+export function diskValuesOf(
+  place: 'auto' | 'disk' | undefined,
+  items: number,
+  demand: Demand,
+  memoryBytesMax: number,
+  { memory }: CostModel,
+): DiskValues {
+  const whole = items * costFor(memory, demand.itemBytes)
+  if (place === undefined || (place === 'auto' && whole <= memoryBytesMax)) return { share: 0, bytes: 0 }
+  const freed = whole - items * costFor(memory, keysOf(demand).itemBytes)
+  const share = place === 'disk' ? 1 : Math.min(1, (whole - memoryBytesMax) / freed)
+  return { share, bytes: share * items * (demand.itemBytes - demand.keyBytes) }
+}
+
+/** The disk space that these values take at most, with their dead bytes and what they add to the WAL and the reserve. */
+export function spaceFor({ bytes }: DiskValues, memoryBytesMax: number): number {
+  const wal = Math.min(bytes * WAL.share, memoryBytesMax * WAL.memoryShareMax)
+  return bytes * FILES_FACTOR + wal + Math.min(bytes * RESERVE.share, RESERVE.bytesMax)
+}
+
+/** The average bytes of an item that are in memory and in checkpoints. */
+export function residentBytesOf(demand: Demand, share: number): number {
+  return share * keysOf(demand).itemBytes + (1 - share) * demand.itemBytes
+}
