@@ -208,7 +208,7 @@ export const SettingsSchema = Type.Object({
     1024 * GIB,
   ),
   memoryBytesMax: bytes(
-    'budget for the resident memory of the process; writes beyond it are refused',
+    'budget for the resident memory of the process; near it values move to disk, and beyond it writes are refused',
     MEMORY_BYTES_DEFAULT,
     MIB,
     1024 * GIB,

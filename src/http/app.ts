@@ -1,5 +1,5 @@
 // Builds the fastify application: its options, hooks and routes, and the mapping of errors to problem responses. Every
-// error body is a problem, and 500 always means a bug.
+// error body is a problem, and 500 `internal` always means a bug.
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'

@@ -166,6 +166,13 @@ test('a preset is a starting point that other settings override', async () => {
   expect(sessions.body).toEqual((await ask('GET', '/v1/buckets/unconfigured')).body)
 })
 
+test('the setting values can be changed, and is shown unless it is auto', async () => {
+  const before = await ask('PUT', '/v1/buckets/files', {})
+  for (const values of ['disk', 'memory'])
+    expect((await ask('PUT', '/v1/buckets/files', { values })).body).toEqual({ ...before.body, values })
+  expect((await ask('PUT', '/v1/buckets/files', { values: 'auto' })).body).toEqual(before.body)
+})
+
 test.each([
   [{ preset: 'cash' }, /preset must be one of: sessions, cache/],
   [{ eviction: true }, /eviction needs conflict to be lww/],
@@ -175,6 +182,12 @@ test.each([
   [{ preset: 'cache', maxBytes: 64 }, /maxBytes/],
   [{ preset: 'cache', maxBytes: 'plenty' }, /maxBytes/],
   [{ localCacheMs: -1 }, /localCacheMs/],
+  [{ values: 'ssd' }, /values must be one of: auto, disk, memory/],
+  [{ values: 'disk', preset: 'cache' }, /values "disk" needs eviction to be false/],
+  [{ values: 'disk', durability: 'memory' }, /values "disk" needs durability to be durable/],
+  ...['atomic', 'counter', 'set', 'map'].map(
+    (conflict) => [{ values: 'disk', conflict }, /needs conflict to be/] as const,
+  ),
 ])('the bucket settings %j are refused with their cause', async (settings, cause) => {
   const { body } = await ask('PUT', '/v1/buckets/refused', settings)
   expect(body['code']).toBe('bad-body')

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { bucketPath } from '../../client/http.ts'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../config/units.ts'
-import { DEFAULT_BUCKET, PRESETS } from '../../core/membership/bucket-settings.ts'
+import { type BucketSettings, DEFAULT_BUCKET, placeOfValues, PRESETS } from '../../core/membership/bucket-settings.ts'
 import { failure } from '../answers.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
@@ -97,9 +97,10 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promi
   if (node.isJson) return printJson(io, Object.fromEntries(body))
   const buckets = objectsAt(body, 'buckets')
   const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
-  const listed = hasEviction ? [...LISTED, 'eviction', 'maxBytes'] : LISTED
+  const hasValues = buckets.some((one) => settingsOf(one).has('values'))
+  const listed = [...LISTED, ...(hasEviction ? ['eviction', 'maxBytes'] : []), ...(hasValues ? ['values'] : [])]
   const rows = buckets.map((one) => {
-    const settings = settingsOf(one)
+    const settings = withValues(settingsOf(one))
     return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...listed.map((name) => cell(settings.get(name)))]
   })
   await printTable(io, ['bucket', ...listed], rows)
@@ -110,8 +111,14 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promi
 }
 
 function showSettings(io: CommandIo, settings: JsonObject): Promise<void> {
-  const facts = [...settings].map(([name, value]) => [name, cell(value)] as const)
+  const facts = [...withValues(settings)].map(([name, value]) => [name, cell(value)] as const)
   return printFacts(io, facts)
+}
+
+/** A node leaves out `values` while it is `auto`, also for a bucket whose values cannot move to disk. */
+function withValues(settings: JsonObject): JsonObject {
+  const all: BucketSettings = { ...DEFAULT_BUCKET, ...Object.fromEntries(settings) }
+  return placeOfValues(all) === 'auto' ? new Map([...settings, ['values', 'auto']]) : settings
 }
 
 function cell(value: unknown): Cell {

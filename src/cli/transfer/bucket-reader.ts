@@ -23,17 +23,24 @@ export interface ReaderOptions {
   readonly cursor: string | null
 }
 
+interface Records {
+  readonly type: 'records'
+  readonly records: readonly KeyRecord[]
+  /** The keys with a value of which no intact copy is left. */
+  readonly lost: readonly string[]
+}
+
 export type ReaderEvent =
-  | { readonly type: 'records'; readonly records: readonly KeyRecord[] }
+  | Records
   /** All records before the cursor have been yielded. It is null after the last page. */
   | { readonly type: 'page-end'; readonly cursor: string | null; readonly fraction: number }
 
 interface Page {
   readonly keys: readonly string[]
   readonly cursor: string | null
-  readonly records: AsyncGenerator<readonly KeyRecord[], void>
+  readonly records: AsyncGenerator<Records, void>
   /** The first result of `records`, which is already being fetched. */
-  readonly first: Promise<IteratorResult<readonly KeyRecord[], void>>
+  readonly first: Promise<IteratorResult<Records, void>>
 }
 
 const PAGES_AHEAD = 3
@@ -59,8 +66,8 @@ export async function* readBucket(connection: Connection, options: ReaderOptions
     if (!page) return
     let bytes = 0
     for (let next = await page.first; next.done !== true; next = await page.records.next()) {
-      for (const record of next.value) bytes += sizeOf(record)
-      yield { type: 'records', records: next.value }
+      for (const record of next.value.records) bytes += sizeOf(record)
+      yield next.value
     }
     const last = page.keys.at(-1)
     if (last !== undefined) {
@@ -95,23 +102,25 @@ function headersOf(levels: readonly Level[], attempts: number): Record<string, s
   return { 'quorate-r': String(levels[(attempts >> 1) % levels.length]), 'quorate-sloppy': '?0' }
 }
 
-/** Leaves out keys that have lost their value since they were listed. */
+/** Leaves out keys that were deleted or have expired since they were listed. */
 async function* readKeys(
   connection: Connection,
   store: KeyStore,
   keys: readonly string[],
   { bucket, levels }: ReaderOptions,
-): AsyncGenerator<readonly KeyRecord[], void> {
+): AsyncGenerator<Records, void> {
   const backoff = new Backoff(connection.retryMs)
   for (let attempts = 0, open = keys; open.length > 0; attempts++) {
     const failed = new Map<string, Failed>()
     for await (const group of store.read(open, headersOf(levels, attempts))) {
       const records: KeyRecord[] = []
+      const lost: string[] = []
       for (const [key, result] of group) {
-        if (result.type === 'failed') failed.set(key, result)
+        if (result.type === 'failed' && result.code === 'value-lost') lost.push(key)
+        else if (result.type === 'failed') failed.set(key, result)
         else if (result.values.length > 0) records.push({ key, values: result.values })
       }
-      yield records
+      yield { type: 'records', records, lost }
     }
     const lasting = [...failed].find(([, { status }]) => !isTransient(status))
     const [key, failure] = lasting ?? [...failed][0] ?? []

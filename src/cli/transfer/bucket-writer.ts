@@ -218,8 +218,10 @@ export class BucketWriter {
       for (const [key, result] of group) {
         const job = unread.get(key)
         if (job === undefined) continue
-        if (result.type === 'failed') this.#fail(job, result)
-        else this.#plan(job, result)
+        if (result.type === 'found') this.#plan(job, result)
+        // No client can read such a key, so under every policy the record replaces it.
+        else if (result.code === 'value-lost') job.puts = this.#putsOf(job, job.values, 'latest', false)
+        else this.#fail(job, result)
       }
     }
   }

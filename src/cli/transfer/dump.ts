@@ -31,6 +31,8 @@ interface Position {
   cursor: string | null
   keys: number
   values: number
+  /** The keys that were left out because their value is lost; absent if there are none. */
+  lost?: number
 }
 
 interface Layout {
@@ -100,15 +102,19 @@ async function dump(
   } catch (error) {
     throw await incomplete(error, command, output)
   }
-  const { startedAt, buckets, keys, values } = position
+  const { startedAt, buckets, keys, values, lost } = position
   const where = command === 'export' ? { bucket: buckets[0] } : { buckets: buckets.length }
-  const summary = { file, ...where, keys, values, bytes: output.bytes, startedAt, retries: connection.retries }
+  const summary = { file, ...where, keys, values, lost, bytes: output.bytes, startedAt, retries: connection.retries }
   const from = command === 'export' ? escapeText(buckets[0] ?? '') : counted(buckets.length, 'bucket')
   const done = `${counted(keys, 'key')} of ${from} ${command === 'export' ? 'exported' : 'backed up'}`
   const text = `${done} ${stopwatch.describe(keys)}: ${counted(values, 'value')}, ${output.bytes} bytes`
   const json = { ...summary, ...stopwatch.json(keys) }
   if (output.partialPath !== null) await (flags.json ? printJson(io, json) : print(io, `${text}\n`))
   else if (!flags.quiet) printStatus(io, flags.json ? JSON.stringify(json) : text)
+  if (lost !== undefined)
+    throw new CommandError(
+      `the ${command} lacks ${counted(lost, 'key')} with a lost value, and holds all others; write or delete such a key, or restore it from an earlier backup`,
+    )
 }
 
 interface Surroundings {
@@ -146,6 +152,10 @@ async function copyRecords(
           await write(event.records.map(lineOf).join(''))
           position.keys += event.records.length
           for (const { values } of event.records) position.values += values.length
+          for (const key of event.lost) {
+            position.lost = (position.lost ?? 0) + 1
+            warn(io, `${quote(key)} in ${quote(bucket)} is left out: value-lost: no intact copy of its value is left`)
+          }
           continue
         }
         position.cursor = event.cursor

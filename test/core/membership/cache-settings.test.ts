@@ -1,4 +1,4 @@
-// Cache settings must be invisible to nodes of feature level 0 wherever they are not in use.
+// Settings of later feature levels must be invisible to older nodes wherever they are not in use.
 
 import { expect, test } from 'vitest'
 import {
@@ -8,6 +8,7 @@ import {
   DEFAULT_BUCKET,
   encodeBucketTable,
   mergeBucketTables,
+  placeOfValues,
   PRESETS,
 } from '../../../src/core/membership/bucket-settings.ts'
 
@@ -32,4 +33,31 @@ test('cache settings survive encoding, and a copy from a node that dropped them'
   const dropped = tableOf({ ...PRESETS.cache, eviction: false })
   expect(decodeBucketTable(encodeBucketTable(full))).toEqual(full)
   expect([mergeBucketTables(full, dropped), mergeBucketTables(dropped, full)]).toEqual([full, full])
+})
+
+test('the place of values is encoded only where it is set, and survives a copy from a node that dropped it', () => {
+  expect(encodeBucketTable(tableOf(PRESETS.cache)).includes('values')).toBe(false)
+  for (const values of ['disk', 'memory'] as const) {
+    const full = tableOf({ values, localCacheMs: 5 })
+    expect(decodeBucketTable(encodeBucketTable(full))).toEqual(full)
+    for (const dropped of [tableOf({ localCacheMs: 5 }), tableOf({})])
+      expect([mergeBucketTables(full, dropped), mergeBucketTables(dropped, full)]).toEqual([full, full])
+  }
+})
+
+test('of two concurrent changes, the one wins that also wins on a node which drops the place of values', () => {
+  const [one, two] = [tableOf({ r: 1, values: 'disk' }), tableOf({ r: 2 })]
+  const winners = [tableOf({ r: 1 }), one].flatMap((a) => [mergeBucketTables(a, two), mergeBucketTables(two, a)])
+  expect(winners).toEqual([two, two, two, two])
+})
+
+test.each([
+  [{}, 'auto'],
+  [{ conflict: 'lww', values: 'disk' }, 'disk'],
+  [{ conflict: 'lww', eviction: true }, 'memory'],
+  [{ durability: 'memory' }, 'memory'],
+  [{ conflict: 'atomic' }, 'memory'],
+  [{ conflict: 'set' }, 'memory'],
+] as const)('the values of a bucket with %j have the place %s', (changes, place) => {
+  expect(placeOfValues({ ...DEFAULT_BUCKET, ...changes })).toBe(place)
 })

@@ -52,6 +52,20 @@ test('cache settings are refused until every member has been upgraded', async ()
   expect(await put({ eviction: false })).toEqual({ type: 'bucket-fixed', property: 'eviction' })
 })
 
+test('a place of values other than auto is refused until every member has level 2', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, cluster } = scenario
+  const put = (changes: Partial<BucketSettings>): Promise<BucketOutcome> =>
+    cluster.time.runToCompletion(nodeOf(r0).putBucket('files', changes))
+  await restartAt(scenario, r1, 1)
+  for (const changes of [{ values: 'disk' }, { values: 'memory', localCacheMs: 5 }] as const)
+    expect(await put(changes)).toEqual({ type: 'upgrade-required', feature: 'values', members: [r1.name] })
+  expect(await put({ values: 'auto' })).toMatchObject({ type: 'ok' })
+  await restartAt(scenario, r1, 2)
+  expect(await put({ values: 'disk' })).toMatchObject({ type: 'ok' })
+  expect(nodeOf(r1).getBucket('files').settings.values).toBe('disk')
+})
+
 test.each([0, FEATURE_LEVEL])('an unreachable member keeps level %i, also across a restart', async (level) => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1 } = scenario
