@@ -100,7 +100,7 @@ export async function composeNode(
     // A node without the Redis port runs the programs of the others.
     const programs = new RedisPrograms(settings.valueBytesMax, (request) => node.askAboutScript(request))
     const node: QuorateNode = new QuorateNode({
-      ...nodeSettings(settings),
+      ...nodeSettings(settings, budget.openValueFilesMax),
       version,
       peerAddress: peers.listening,
       advertisedPeerAddress: peers.advertised,
@@ -198,7 +198,7 @@ function memoryOfProcess(): { resident: number; buffers: number; heap: number } 
 }
 
 /** Maps the settings to the node's options, except for its own addresses and its I/O dependencies. */
-function nodeSettings(settings: Settings): NodeSettings {
+function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettings {
   const { name, join, zone, weight, partitions, dev } = settings
   const { siblingsMax, siblingBytesMax, hintBytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin } = settings
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, antiEntropyIntervalMs } = settings
@@ -213,6 +213,7 @@ function nodeSettings(settings: Settings): NodeSettings {
     limits: {
       ...DEFAULT_LIMITS,
       ...{ siblingsMax, siblingBytesMax, hintBytesMax, bytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin },
+      openValueFilesMax,
     },
     timings: { ...DEFAULT_TIMINGS, heartbeatMs, failureTimeoutMs, clockBoundMs, antiEntropyIntervalMs },
   }

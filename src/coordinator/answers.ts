@@ -22,6 +22,7 @@ import {
 import { formatDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
+import { isReferenced } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
@@ -36,6 +37,11 @@ import type { WriteRoundResult } from './write-round.ts'
 
 export function shown(result: ReadResult): readonly Version[] {
   return liveOf(result.keyState.versions, result.judgedAtMs)
+}
+
+/** Whether a version that the client would be shown lacks its value. */
+export function isValueLost(result: ReadResult): boolean {
+  return result.keyState.versions.some(isReferenced) && shown(result).some(isReferenced)
 }
 
 /**

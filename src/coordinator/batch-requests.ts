@@ -2,6 +2,7 @@
 
 import { ByteWriter } from '../core/bytes.ts'
 import { encodeKeyState } from '../core/causality/key-state.ts'
+import { valueLengthOf } from '../core/causality/value-ref.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { ReadBatchRequest, WriteBatchRequest } from '../protocol/batch-messages.ts'
 import type { Basis } from '../replica/replica-service.ts'
@@ -60,6 +61,10 @@ export function roughBytesOf({ name, keyState: { versions, seen, tokenTombstones
   return bytes
 }
 
-export function contentBytesOf({ bytes, contentType, meta }: Content): number {
-  return meta.reduce((sum, [name, value]) => sum + name.length + value.length, bytes.length + contentType.length)
+export function contentBytesOf(content: Content): number {
+  const { contentType, meta } = content
+  return meta.reduce(
+    (sum, [name, value]) => sum + name.length + value.length,
+    valueLengthOf(content) + contentType.length,
+  )
 }

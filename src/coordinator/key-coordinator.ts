@@ -19,6 +19,7 @@ import {
   contextOf,
   lost,
   emptyResult,
+  isValueLost,
   preconditionFails,
   readReceipt,
   shown,
@@ -92,8 +93,9 @@ export class KeyCoordinator {
       ofVotes: false,
       conclude: (at, keyState, nowMs, latestMs) => {
         const found = agreedResult(deps, plan, batch.startedAt, keyState, nowMs, latestMs)
-        if (found) call.resolve(options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found), at)
-        return found !== null
+        if (found === null || isValueLost(found)) return false
+        call.resolve(options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found), at)
+        return true
       },
       inFull: (at, head) => answer(call, this.get(optionsAt(call, at), head), at),
     })
@@ -122,7 +124,9 @@ export class KeyCoordinator {
     const { plan } = effective
     const recorded = this.#expiries.record(plan, effective.found)
     const found = recorded instanceof Promise ? await recorded : recorded
-    const outcome = answerOf(plan, found, options.context)
+    const outcome: GetOutcome = isValueLost(found)
+      ? { type: 'value-lost', receipt: readReceipt(plan, found) }
+      : answerOf(plan, found, options.context)
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 

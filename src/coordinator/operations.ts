@@ -287,6 +287,8 @@ export type Failure =
   /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
   | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
   | (WithReceipt & { readonly type: 'clock-ahead' })
+  /** No primary replica has an intact copy of a value that the read found. */
+  | (WithReceipt & { readonly type: 'value-lost' })
   | (WithReceipt & { readonly type: 'lease-lost' })
   /** The bucket has no eviction. */
   | (WithReceipt & { readonly type: 'lease-unsupported' })

@@ -6,7 +6,7 @@ import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
 import { sameVersions } from '../core/causality/key-state-digest.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
-import type { KeyName } from '../replica/replica.ts'
+import type { KeyName, LocalRead } from '../replica/replica.ts'
 import type { Reader } from '../replica/replica-service.ts'
 import type { Batch } from './batch.ts'
 import { type Call, sizeOf } from './calls.ts'
@@ -50,7 +50,12 @@ export class ReadOpener implements Opener<Item> {
     this.rules = rules
     this.width = !ofVotes && asksAll(deps, plan) ? plan.n : quorum
     this.withSeen = !ofVotes && (this.width > quorum || sizeOf(call) === 1 || call.options.ignoresContext !== true)
-    this.#local = deps.replicas.localReader(plan.name.bucket, { ofVotes, withSeen: this.withSeen, copies: true })
+    this.#local = deps.replicas.localReader(plan.name.bucket, {
+      ofVotes,
+      withSeen: this.withSeen,
+      copies: true,
+      loadBytesLeft: Infinity,
+    })
   }
 
   open({ key }: Item, at: number): boolean {
@@ -61,7 +66,7 @@ export class ReadOpener implements Opener<Item> {
     const own = readers.includes(self) ? this.#local(name, null) : undefined
     if (own === null || own === true) return false
     this.rules.onOpen?.()
-    this.batch.fanOutOf(this.plan).run(new ReadOpening(this, name, readers, at, own?.keyState))
+    this.batch.fanOutOf(this.plan).run(new ReadOpening(this, name, readers, at, own))
     return true
   }
 }
@@ -71,16 +76,25 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
   keyState: KeyState | null
   digest: string | null = null
   readonly expect: Expectation | null
+  /** The local copy while its values are loaded from disk. */
+  readonly #loading: Promise<LocalRead | null> | null
   readonly #opener: ReadOpener
   #agreeing: number
   #hasConcluded = false
   #latestTime = 0
 
   /** `own` is undefined if this node is not a primary. */
-  constructor(opener: ReadOpener, name: KeyName, primaries: readonly string[], at: number, own?: KeyState | null) {
+  constructor(
+    opener: ReadOpener,
+    name: KeyName,
+    primaries: readonly string[],
+    at: number,
+    own?: LocalRead | Promise<LocalRead | null>,
+  ) {
     super(name, primaries, at)
     this.#opener = opener
-    this.keyState = own ?? null
+    this.#loading = own instanceof Promise ? own : null
+    this.keyState = own instanceof Promise ? null : (own?.keyState ?? null)
     this.expect = own === undefined ? null : this
     this.#agreeing = own === undefined ? 0 : 1
   }
@@ -103,6 +117,15 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
 
   begin(fanOut: FanOut): void {
     this.fanOut = fanOut
+    if (this.#loading === null) return this.#askOthers()
+    void this.#loading.then((own) => {
+      this.keyState = own?.keyState ?? null
+      if (own === null) this.#handOver()
+      else if (this.fanOut !== null) this.#askOthers()
+    })
+  }
+
+  #askOthers(): void {
     const { deps, width, rules, plan } = this.#opener
     const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
     let asked = this.#agreeing

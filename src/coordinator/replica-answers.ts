@@ -76,6 +76,8 @@ export interface ReplicaRead {
   /** The state that the caller already has. A replica in the same state answers with `same` and omits the value. */
   readonly expect: Expectation | null
   readonly mustInclude?: DotSet | null
+  /** See `ReadRequest.ownCopyOnly`. It needs `mustInclude`. */
+  readonly ownCopyOnly?: boolean
   /** The client's `traceparent`. */
   readonly trace?: string | null
 }

@@ -324,6 +324,7 @@ export class Replicas {
       fallback,
       membersDigest: basis.membersDigest,
       settingsVersion: basis.settingsVersion,
+      ...(question.ownCopyOnly && { ownCopyOnly: true }),
     }
     this.call(member, request, { budgetMs, trace, time: this.#hybridNow() }, (reply, time = 0) =>
       take(reply.type === 'read' ? orLoss(() => remoteReadAnswer(expect, reply, time)) : reply),

@@ -13,6 +13,7 @@ import {
   answerContext,
   contextOf,
   emptyResult,
+  isValueLost,
   lost,
   preconditionFails,
   readReceipt,
@@ -76,6 +77,7 @@ export class Touching {
         // After a strict read, whatever ended or replaced the value is on a quorum and beats the partial touch.
         return outcome.receipt.guarantee === 'strict' ? outcome : (partial ?? outcome)
       }
+      if (isValueLost(found)) return partial ?? { type: 'value-lost', receipt: readReceipt(plan, found) }
       if (round > 1) {
         // The replicas that refused lack the value, as new primaries do until it has been streamed to them.
         const attempt = { version: held, keyState: found.keyState, intent: 'repair' } as const

@@ -8,9 +8,10 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
+import { isReferenced } from '../core/causality/value-ref.ts'
 import { isLive, type Version } from '../core/causality/version.ts'
 import type { Written } from '../replica/written.ts'
-import { answerContext, contextOf, fits, lost, notStrict, shown, writeReceipt } from './answers.ts'
+import { answerContext, contextOf, fits, isValueLost, lost, notStrict, shown, writeReceipt } from './answers.ts'
 import type { WrittenVersion } from './new-version.ts'
 import type { DeleteOutcome, PutOptions, PutOutcome, Receipt, Stored } from './operations.ts'
 import { read, type ReadingDeps, type ReadResult } from './reading.ts'
@@ -56,7 +57,9 @@ export function storedOutcome(
   return read(deps, plan, DotSet.of(version.dot), explanation).then((now) => ({
     ...stored,
     ...diagnostics,
-    ...(now.type === 'read' ? representationOf(now, stored.context) : { representation: isShown ? [version] : [] }),
+    ...(now.type === 'read' && !isValueLost(now)
+      ? representationOf(now, stored.context)
+      : { representation: isShown && !isReferenced(version) ? [version] : [] }),
   }))
 }
 

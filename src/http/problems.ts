@@ -55,6 +55,7 @@ export const PROBLEMS = {
   overloaded: { status: 429, title: 'The node is overloaded' },
   'meta-too-large': { status: 431, title: 'The Quorate-Meta-* headers exceed their limit' },
   'headers-too-large': { status: 431, title: 'The request line and headers exceed their limit' },
+  'value-lost': { status: 500, title: 'No intact copy of the value is left' },
   internal: { status: 500, title: 'Internal error' },
   'unsupported-transfer-coding': { status: 501, title: 'The transfer coding is not supported' },
   'quorum-not-met': { status: 503, title: 'Too few replicas answered' },

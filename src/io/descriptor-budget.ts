@@ -7,6 +7,8 @@ import { readdirSync } from 'node:fs'
 const RESERVED = 32
 /** The number of descriptors assumed to be open if the system does not report it. Node itself holds about 20. */
 const OPEN_AT_START = 32
+/** Open value files get this share of the descriptors, within these bounds. The first few come out of `RESERVED`. */
+const VALUE_FILES = { share: 1 / 16, min: 8, max: 2048 }
 const PEER_SHARE = 1 / 4
 const PEER_CONNECTIONS_MAX = 4096
 /** Even under a limit that leaves nothing, a few connections of each kind are tried. */
@@ -22,6 +24,7 @@ export interface DescriptorBudget {
   readonly clientConnectionsMax: number
   /** Accepted on the peer port. As many descriptors again are left for connections that this node opens. */
   readonly peerConnectionsMax: number
+  readonly openValueFilesMax: number
 }
 
 /**
@@ -32,11 +35,12 @@ export function descriptorBudget(
   clientsWanted: number,
   turningAway: number,
 ): DescriptorBudget {
-  const available = limit - open - RESERVED - turningAway
+  const openValueFilesMax = Math.max(VALUE_FILES.min, Math.min(VALUE_FILES.max, Math.floor(limit * VALUE_FILES.share)))
+  const available = limit - open - RESERVED - turningAway - (openValueFilesMax - VALUE_FILES.min)
   const inbound = Math.min(PEER_CONNECTIONS_MAX, Math.floor((available * PEER_SHARE) / 2))
   const peerConnectionsMax = Math.max(CONNECTIONS_MIN, inbound)
   const clients = Math.min(clientsWanted, available - 2 * peerConnectionsMax)
-  return { clientConnectionsMax: Math.max(CONNECTIONS_MIN, clients), peerConnectionsMax }
+  return { clientConnectionsMax: Math.max(CONNECTIONS_MIN, clients), peerConnectionsMax, openValueFilesMax }
 }
 
 /** Call it before any TCP socket is open: the diagnostic report looks up the name of each one. */

@@ -3,7 +3,7 @@
 // Invariants: a rejected append either leaves the file unchanged or makes every later append fail; a sync covers every
 // append that was called before it.
 
-import { constants, write, writev } from 'node:fs'
+import { constants, read, write, writev } from 'node:fs'
 import { type FileHandle, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { constants as osConstants } from 'node:os'
 import { join } from 'node:path'
@@ -210,7 +210,7 @@ class RealFile implements DiskFile {
     const buffer = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.#size - position)))
     let filled = 0
     while (filled < buffer.length) {
-      const { bytesRead } = await this.#handle.read(buffer, filled, buffer.length - filled, position + filled)
+      const bytesRead = await readInto(this.#handle.fd, buffer, filled, position + filled)
       if (bytesRead === 0) break
       filled += bytesRead
     }
@@ -282,6 +282,12 @@ function writeChunks(fd: number, chunks: readonly Uint8Array[], position: number
     const [first] = chunks
     if (chunks.length === 1 && first) write(fd, first, 0, first.length, position, done)
     else writev(fd, chunks, position, done)
+  })
+}
+
+function readInto(fd: number, buffer: Buffer, from: number, position: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    read(fd, buffer, from, buffer.length - from, position, (error, bytes) => (error ? reject(error) : resolve(bytes)))
   })
 }
 

@@ -11,6 +11,7 @@ import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 import type { Transport } from '../ports/transport.ts'
 import { OWN_SHARE_MAX } from '../repair/throttle.ts'
+import { DEFAULT_VALUE_LIMITS } from '../storage/value-store.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { Tracer } from '../telemetry/tracer.ts'
 import type { TrafficMeter } from '../telemetry/traffic.ts'
@@ -93,6 +94,7 @@ export const DEFAULT_LIMITS = {
   syncBytesMax: 256 << 10,
   /** How many actors a partition clock may hold, beyond a few per member, before old ones are retired. */
   endedActorsMax: 16,
+  ...DEFAULT_VALUE_LIMITS,
 }
 export type NodeLimits = Readonly<typeof DEFAULT_LIMITS>
 

@@ -21,6 +21,7 @@ import { RepairScheduler } from './repair-scheduler.ts'
 import { readForHint, sendHint } from './hint-writes.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
+import { valueSourcesOf } from './value-sources.ts'
 
 /** A node of level 1 would purge an expiry marker without waiting for touches, and ignore its removals. */
 const EXPIRY_MARKERS_LEVEL = 2
@@ -117,6 +118,7 @@ export function buildRepairLayer(
     tombstoneGc,
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
     actorRetirement,
+    valueSources: valueSourcesOf(below, clock, budgetMs),
     bucketSweeper: new BucketSweeper(repair),
     reclaim: (signal) => reclaim(repair, signal),
   })

@@ -17,6 +17,7 @@ import type { HintTrimming } from '../repair/hint-trimming.ts'
 import type { PartitionHandoff } from '../repair/partition-handoff.ts'
 import type { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import type { Progress, RepairStatus } from '../schemas/status.ts'
+import type { ValueSources } from '../storage/value-store.ts'
 import type { Background } from './background.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
@@ -34,6 +35,7 @@ export interface RepairSchedulerDeps extends StorageLayer, ControlPlane, DataPla
   readonly partitionHandoff: PartitionHandoff
   readonly actorRetirement: ActorRetirement
   readonly bucketSweeper: BucketSweeper
+  readonly valueSources: ValueSources
   /** Frees the memory that buckets with eviction hold beyond their budgets, or for expired values. */
   readonly reclaim: (signal: AbortSignal) => Promise<void>
 }
@@ -104,6 +106,10 @@ export class RepairScheduler {
         if (reachable) background.wake('hints')
       })
     }
+    this.#deps.storage.values?.begin(this.#deps.valueSources)
+    links.onChange((_member, reachable) => {
+      if (reachable) this.#deps.storage.values?.repairSoon(false)
+    })
     this.#sweepIfDue()
     background.every('partition handoff', timings.heartbeatMs, (signal) => {
       this.#beginReclaiming()
@@ -170,11 +176,12 @@ export class RepairScheduler {
 
   /**
    * Discards the Merkle trees, delivers hints, syncs with every reachable peer and runs tombstone GC. Resolves with the
-   * failures.
+   * failures. It also starts a fast scrub of the value files, and does not wait for that.
    */
   async repairNow(signal: AbortSignal): Promise<readonly string[]> {
     const { storage, indexes, tombstoneGc } = this.#deps
     for (const partition of storage.partitions()) indexes.forget(partition)
+    storage.values?.repairSoon(true)
     await this.#deliverAll()
     const failed = await this.#roundWithAll()
     await tombstoneGc.pass(signal)

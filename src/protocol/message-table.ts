@@ -162,6 +162,7 @@ const MESSAGES: Table = {
       fallback: BOOLEAN,
       membersDigest: LABEL,
       settingsVersion: AMOUNT,
+      ownCopyOnly: optional(BOOLEAN),
     },
     reply: {
       digest: LABEL,

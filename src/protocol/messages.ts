@@ -106,6 +106,8 @@ export interface ReadRequest extends KeyAddress {
   readonly fallback: boolean
   readonly membersDigest: string
   readonly settingsVersion: number
+  /** The receiver reports a damaged value as lost, instead of fetching it from other replicas. Feature level 2. */
+  readonly ownCopyOnly?: boolean
 }
 
 /** Push/pull sync of the member table, as encoded by cluster/tables.ts. */

@@ -358,8 +358,11 @@ export class AntiEntropy {
     cursor: Uint8Array | null,
     leaves: readonly number[] | null,
   ): Promise<SyncReply> {
-    const { pageBytes, replica } = this.#deps
+    const { pageBytes, replica, storage } = this.#deps
     await this.#throttle.next()
+    // Repair is never refused, so it must not outrun the disk.
+    if (storage.spillLag) await storage.spillLag
+    if (storage.isBacklogged) await storage.synced(storage.lastLsn)
     const syncId = `${this.#rebuildTracker.syncId}.${partition}`
     const bootstrapping = replica.isBootstrapping(partition)
     const reply = await this.#ask(peer, {

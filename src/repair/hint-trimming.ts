@@ -9,6 +9,7 @@ import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import { decodeKeyState, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
 import { keyStateDigest, NOTHING_DIGEST } from '../core/causality/key-state-digest.ts'
 import { decodeRecord, keyStateOf } from '../core/causality/record.ts'
+import { isReferenced } from '../core/causality/value-ref.ts'
 import { contentBytesOf, withExpiryMarkers } from '../core/data-types/expiry.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { StoredHint } from '../storage/entries.ts'
@@ -99,7 +100,8 @@ export class HintTrimming {
     if (values.some(({ touch }) => touch !== undefined)) return
     const held = decodeKeyState(hint.keyState)
     const merged = mergeKeyStates(held, theirs, hint.conflict)
-    if (sizeOf(merged) < sizeOf(held)) this.#deps.storage.hints.replace(hint, merged)
+    if (sizeOf(merged) < sizeOf(held) && !merged.versions.some(isReferenced))
+      this.#deps.storage.hints.replace(hint, merged)
   }
 
   async #stateAtPrimary(hint: StoredHint, digest: string, view: ClusterView): Promise<KeyState | null> {

@@ -5,11 +5,12 @@
 // read, so the records cover at least what the clock claims.
 
 import { asCopies } from '../core/atomic/register.ts'
-import { ByteReader, ByteWriter } from '../core/bytes.ts'
+import { ByteReader, ByteWriter, kept } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { contextOf, decodeRecord, type KeyRecord, keyStateOf } from '../core/causality/record.ts'
 import { encodeKeyState } from '../core/causality/key-state.ts'
+import { isReferenced, valueLengthOf } from '../core/causality/value-ref.ts'
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { childDigests } from '../core/merkle/diff.ts'
@@ -43,6 +44,7 @@ export interface SyncServiceDeps {
   readonly reported: ReportedClocks
 }
 
+type SyncedRecord = SyncReply['records'][number]
 type Requester = Pick<Sender, 'name' | 'storage'>
 
 export class SyncService {
@@ -139,7 +141,8 @@ export class SyncService {
   ): Promise<Pick<SyncReply, 'records' | 'next'>> {
     const { storage, clusterView } = this.#deps
     const turns = new TimeSlicer(this.#deps.clock)
-    const records: { bucket: string; key: string; keyState: Uint8Array }[] = []
+    const records: (SyncedRecord | Promise<SyncedRecord>)[] = []
+    let next: Buffer | null = null
     let bytes = 0
     for (const entry of storage.memtable.scan(partition, request.cursor && decodeCursor(request.cursor))) {
       const record = decodeRecord(entry.bytes)
@@ -150,15 +153,32 @@ export class SyncService {
         const held = keyStateOf(record, clock)
         const inForce = clusterView()?.settingsOf(entry.bucket)
         const isAtomic = inForce?.settings.conflict === 'atomic' && inForce.version !== NOT_FINALIZED
-        const keyState = encodeKeyState(isAtomic ? asCopies(held) : held)
-        records.push({ bucket: entry.bucket, key: entry.key, keyState })
-        bytes += keyState.length + entry.key.length
-        if (bytes >= request.bytesMax) return { records, next: encodeCursor(entry) }
+        const { bucket, key } = entry
+        if (held.versions.some(isReferenced)) {
+          // A value that no replica supplies is sent as lost. Leaving it out would present it as deleted.
+          const loading = storage.load(
+            { partition, bucket, key },
+            decodeRecord(kept(entry.bytes)).versions,
+            'best-effort',
+          )
+          const loaded = loading.then((versions) => ({ bucket, key, keyState: encodeKeyState({ ...held, versions }) }))
+          loaded.catch(() => {})
+          records.push(loaded)
+          bytes += held.versions.reduce((sum, { content }) => sum + valueLengthOf(content), entry.bytes.length)
+        } else {
+          const keyState = encodeKeyState(isAtomic ? asCopies(held) : held)
+          records.push({ bucket, key, keyState })
+          bytes += keyState.length
+        }
+        if ((bytes += key.length) >= request.bytesMax) {
+          next = encodeCursor(entry)
+          break
+        }
       }
       // Yield only here, never between reading a record and reading its clock.
       if (turns.isOver(WORK.record)) await turns.next()
     }
-    return { records, next: null }
+    return { records: await Promise.all(records.map((one) => Promise.resolve(one))), next }
   }
 
   /**

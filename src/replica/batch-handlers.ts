@@ -1,7 +1,7 @@
 // Answers the batches of requests that coordinators send (protocol/batch-messages.ts).
 //
 // Invariants: a key whose result is null was left unchanged. No key waits for another, except that a batch
-// shares one fsync, and the commands of an atomic bucket one reply.
+// shares one fsync or its loads from disk, and the commands of an atomic bucket one reply.
 
 import { ByteReader, MalformedBytes, Split } from '../core/bytes.ts'
 import { decodeKeyState, splitKeyState } from '../core/causality/key-state.ts'
@@ -17,12 +17,14 @@ import {
 import type { Reply } from '../protocol/messages.ts'
 import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
 import { acknowledgementOf, digestOfRead } from './replies.ts'
-import type { KeyName } from './replica.ts'
+import type { KeyName, LocalRead } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Written } from './written.ts'
 
 /** A reply takes no further key state beyond this. */
 const REPLY_BYTES_MAX = 1 << 20
+
+type ReadResult = ReadBatchReply['results'][number]
 
 export function registerBatchHandlers(
   requests: PeerRequests,
@@ -32,22 +34,27 @@ export function registerBatchHandlers(
   requests.registerDirect('read-batch', (_from, request) => {
     const dots = request.extension && new ByteReader(request.extension.expectDots)
     const ofVotes = request.extension?.ofVotes === true
-    const reader = service.reader(request.bucket, request, { ofVotes, withSeen: true, copies: false })
+    const how = { ofVotes, withSeen: true, copies: false, loadBytesLeft: REPLY_BYTES_MAX }
+    const reader = service.reader(request.bucket, request, how)
     let bytes = 0
-    const results = namesOf(request, request.expectDigests).map((name, at): ReadBatchReply['results'][number] => {
-      const counter = dots?.varint()
-      const dot = dots && counter ? { actor: dots.actor(), counter } : null
-      const read = reader && reader(name, dot)
+    const resultOf = (read: LocalRead | true | null, expected: string | null): ReadResult => {
       if (read === null || read === true) return read
-      const expected = request.expectDigests[at]
       const digest = expected === null && read.keyState ? '' : digestOfRead(read)
       if (digest === expected) return true
       const keyState = read.keyState && splitKeyState(read.keyState)
       if (keyState instanceof Split || bytes > REPLY_BYTES_MAX) return null
       bytes += keyState?.length ?? 0
       return { digest, keyState }
+    }
+    const results = namesOf(request, request.expectDigests).map((name, at) => {
+      const counter = dots?.varint()
+      const dot = dots && counter ? { actor: dots.actor(), counter } : null
+      const expected = request.expectDigests[at] ?? null
+      const read = reader && reader(name, dot ?? expected)
+      return read instanceof Promise ? read.then((loaded) => resultOf(loaded, expected)) : resultOf(read, expected)
     })
-    return { type: 'read-batch', results }
+    if (!results.some((one) => one instanceof Promise)) return { type: 'read-batch', results: results as ReadResult[] }
+    return Promise.all(results.map((one) => Promise.resolve(one))).then((all) => ({ type: 'read-batch', results: all }))
   })
 
   requests.registerDirect('write-batch', (from, request, budgetMs) => {

@@ -49,7 +49,7 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
     const mustInclude = request.mustInclude === null ? null : decodeDotSet(request.mustInclude)
     const localRead = request.fallback
       ? service.readHints(request, request, mustInclude, budgetMs)
-      : service.localRead(request, request, mustInclude, budgetMs)
+      : service.localRead(request, request, mustInclude, budgetMs, request)
     const knows = (): boolean => knowsResync(name)
     if (!(localRead instanceof Promise)) return readReply(requests, version, request, localRead, knows)
     return localRead.then((seen) => readReply(requests, version, request, seen, knows)).catch(refusalFor)

@@ -16,7 +16,16 @@ import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
-import type { KeyName, LocalRead, PeekOptions, Replica, WriteOptions, WriteResult } from './replica.ts'
+import type {
+  KeyName,
+  LoadOptions,
+  LocalRead,
+  Peeked,
+  PeekOptions,
+  Replica,
+  WriteOptions,
+  WriteResult,
+} from './replica.ts'
 import { bringsValue } from './write-limits.ts'
 import type { PriorState, Written } from './written.ts'
 
@@ -43,7 +52,7 @@ interface Admitted {
 }
 
 export type ReaderOptions = Omit<PeekOptions, 'durable'>
-export type Reader = (name: KeyName, expected: Dot | null) => LocalRead | true | null
+export type Reader = (name: KeyName, expected: Dot | string | null) => Peeked
 
 export type HintResult = Hinted | Refused
 
@@ -208,12 +217,13 @@ export class ReplicaService {
     basis: Basis,
     mustInclude: DotSet | null,
     budgetMs?: number,
+    load?: LoadOptions,
   ): LocalReadResult | Promise<LocalReadResult> {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, admitted.clusterView.self))
       return { type: 'refused', reason: 'not-home' }
-    const localRead = this.#replica.localRead(name, admitted.settings.durability === 'durable', budgetMs)
+    const localRead = this.#replica.localRead(name, admitted.settings.durability === 'durable', budgetMs, load)
     // Compute this before waiting for the fsync, so that it describes the same moment as the key state.
     const missing = mustInclude === null ? NOTHING_MISSING : this.#replica.missing(name, mustInclude)
     const resyncing = this.isResyncing(name.partition, admitted.settings)
@@ -223,11 +233,11 @@ export class ReplicaService {
   }
 
   /** Reads keys of one bucket with `Replica.peek`, until anything is awaited. Null stands for any refusal, too. */
-  reader(bucket: string, basis: Basis, { ofVotes, withSeen, copies }: ReaderOptions): Reader | null {
+  reader(bucket: string, basis: Basis, { ofVotes, withSeen, copies, loadBytesLeft }: ReaderOptions): Reader | null {
     const admitted = this.#admitBucket(bucket, basis, ofVotes)
     if (admitted.type === 'refused') return null
     const { clusterView, settings } = admitted
-    const how = { ofVotes, withSeen, copies, durable: ofVotes || settings.durability === 'durable' }
+    const how = { ofVotes, withSeen, copies, loadBytesLeft, durable: ofVotes || settings.durability === 'durable' }
     return (name, expected) =>
       this.#whyNotKey(admitted, name) === null &&
       clusterView.ring.isPrimary(name.partition, clusterView.self) &&

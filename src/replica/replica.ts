@@ -5,7 +5,7 @@
 // as durable as its bucket promises.
 
 import { isCopy } from '../core/atomic/register.ts'
-import { Split } from '../core/bytes.ts'
+import { Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../core/causality/attempts.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -23,16 +23,19 @@ import {
   keyStateOf,
 } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
+import { isReferenced, refOf } from '../core/causality/value-ref.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import { type Conflict, EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-state.ts'
+import { keyStateDigest } from '../core/causality/key-state-digest.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 import { keyHash } from '../core/ring/key-hash.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
-import { invariant } from '../errors.ts'
+import { invariant, QuorateError } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
+import { hasRefs } from '../storage/references.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
@@ -104,6 +107,8 @@ export interface LocalRead {
   readonly evictedUpTo?: HybridTime | undefined
 }
 
+export type Peeked = LocalRead | Promise<LocalRead | null> | true | null
+
 export interface PeekOptions {
   readonly durable: boolean
   /** Without it, values are valid only until the next change. */
@@ -112,6 +117,16 @@ export interface PeekOptions {
   readonly withSeen: boolean
   /** The bucket is atomic, and a copy of a register is no answer. */
   readonly ofVotes: boolean
+  /** How many more bytes of values may be loaded from disk. `peek` subtracts from it. */
+  loadBytesLeft: number
+}
+
+/** Limits what a read does for values on disk. */
+export interface LoadOptions {
+  /** The caller has the key state with this digest. If that is the one here, its values are not loaded and must not be used. */
+  readonly expectDigest?: string | null
+  /** The caller is repairing its own copy, so a damaged value is not fetched from other replicas. */
+  readonly ownCopyOnly?: boolean
 }
 
 export class Replica {
@@ -182,6 +197,7 @@ export class Replica {
   write(name: KeyName, keyState: KeyState, options: WriteOptions): WriteResult | Promise<WriteResult> {
     const cache = this.evictor.of(name.bucket)
     this.evictor.makeRoom(cache, name.key, keyState)
+    if (options.intent !== 'client') this.#storage.values?.restore(name, keyState.versions)
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
     const clock = this.#storage.clockOf(name.partition)
@@ -224,6 +240,9 @@ export class Replica {
     result: T,
     options: Pick<WriteOptions, 'durable' | 'budgetMs'>,
   ): T | Promise<T> {
+    const lag = options.durable ? this.#storage.spillLag : null
+    if (lag)
+      return this.waits.until(lag, null, options.budgetMs).then(() => this.waits.synced(lsn, result, options.budgetMs))
     // A cache is slowed down to the pace of the disk instead of being refused.
     const mustWait = options.durable || (this.evictor.of(bucket) !== undefined && this.#storage.isBacklogged)
     return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
@@ -260,21 +279,32 @@ export class Replica {
   }
 
   /** Reads a key. If `durable`, waits for the record's fsync, so that a crash cannot undo what was returned. */
-  localRead(name: KeyName, durable: boolean, budgetMs?: number): LocalRead | Promise<LocalRead> {
+  localRead(
+    name: KeyName,
+    durable: boolean,
+    budgetMs?: number,
+    load: LoadOptions = {},
+  ): LocalRead | Promise<LocalRead> {
     // Use `get`, which copies: the value may still be in use after later writes.
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
     // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
     const localRead = this.#readOf(name, entry, this.#recordRead(name, entry))
-    return entry && durable && entry.lsn > this.#storage.syncedLsn
-      ? this.waits.synced(entry.lsn, localRead, budgetMs)
-      : localRead
+    const synced =
+      entry && durable && entry.lsn > this.#storage.syncedLsn
+        ? this.waits.synced(entry.lsn, localRead, budgetMs)
+        : localRead
+    const { keyState } = localRead
+    if (!entry || !keyState || !hasRefs(entry.bytes)) return synced
+    if (load.expectDigest && load.expectDigest === keyStateDigest(keyState)) return synced
+    const loading = this.#storage.load(name, keyState.versions, load.ownCopyOnly ? 'none' : 'conclusive')
+    return Promise.all([loading, synced]).then(([versions]) => ({ ...localRead, keyState: { ...keyState, versions } }))
   }
 
   /**
-   * Like `localRead`, but null instead of waiting or of an answer that needs a flag, and true if the record has only the
-   * `expected` version.
+   * Like `localRead`, but null instead of waiting for the WAL or a peer, or of an answer that needs a flag. True if the
+   * record has only the `expected` version, or if it has values on disk and the `expected` digest.
    */
-  peek(name: KeyName, how: PeekOptions, expected: Dot | null): LocalRead | true | null {
+  peek(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
     const entry = how.copies ? this.#storage.memtable.get(name.partition, name.bucket, name.key) : this.#entry(name)
     if (this.isBootstrapping(name.partition)) return null
     if (entry && ((how.durable && entry.lsn > this.#storage.syncedLsn) || this.#bootstrap.predatesMove(entry.lsn)))
@@ -282,12 +312,31 @@ export class Replica {
     const record = this.#recordRead(name, entry)
     if (record === undefined) return this.#readOf(name, entry, record)
     const { versions, tokenTombstones } = record
-    if (how.ofVotes && (versions.length > 1 || versions.some(({ content }) => content && isCopy(content.bytes))))
+    const isOnDisk = entry !== undefined && hasRefs(entry.bytes)
+    if (
+      how.ofVotes &&
+      (isOnDisk || versions.length > 1 || versions.some(({ content }) => content && isCopy(content.bytes)))
+    )
       return null
-    if (expected && versions.length === 1 && tokenTombstones.length === 0 && holds(versions, expected)) return true
+    const isOne = versions.length === 1 && tokenTombstones.length === 0
+    if (isOne && expected && typeof expected === 'object' && holds(versions, expected)) return true
+    if (isOnDisk) return this.#peekOnDisk(name, how, expected)
     if (how.withSeen) return this.#readOf(name, entry, record)
     const keyState = { versions, seen: EMPTY_KEY_STATE.seen, tokenTombstones }
     return { keyState, bootstrapping: false, predatesMove: false, evictedUpTo: undefined }
+  }
+
+  #peekOnDisk(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
+    const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key) as MemtableEntry
+    const read = this.#readOf(name, entry, decodeRecord(entry.bytes))
+    const keyState = read.keyState as KeyState
+    if (typeof expected === 'string' && expected === keyStateDigest(keyState)) return true
+    const bytes = keyState.versions.reduce((sum, version) => sum + (refOf(version)?.length ?? 0), 0)
+    if (bytes >= TAIL_BYTES_MIN || (how.loadBytesLeft -= bytes) < 0) return null
+    return this.#storage.load(name, keyState.versions, 'none').then(
+      (versions) => (versions.some(isReferenced) ? null : { ...read, keyState: { ...keyState, versions } }),
+      (error: unknown) => (error instanceof QuorateError ? null : Promise.reject(error)),
+    )
   }
 
   /** Decodes the record for a read, and counts that read. */
@@ -351,6 +400,7 @@ export class Replica {
   mergeSynced(name: KeyName, keyState: KeyState, peerClock: DotSet | undefined, conflict: Conflict): Merged {
     const cache = this.evictor.of(name.bucket)
     this.evictor.makeRoom(cache, name.key, keyState)
+    this.#storage.values?.restore(name, keyState.versions)
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
     const clock = this.#storage.clockOf(name.partition)

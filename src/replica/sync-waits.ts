@@ -47,7 +47,11 @@ export class SyncWaits {
    */
   synced<T>(lsn: Lsn, value: T, budgetMs: number = Infinity): Promise<T> {
     if (this.#storage.isSynced(lsn)) return Promise.resolve(value)
-    const batch = this.#storage.synced(lsn)
+    return this.until(this.#storage.synced(lsn), value, budgetMs)
+  }
+
+  /** Like `synced`, for any promise of the storage that many callers share. */
+  until<T>(batch: Promise<void>, value: T, budgetMs: number = Infinity): Promise<T> {
     const tick = Math.ceil((this.#clock.monotonic() + budgetMs) / TICK_MS)
     let group = this.#recent
     if (group?.batch !== batch || group.tick !== tick) group = this.#recent = this.#groupOf(batch, tick)

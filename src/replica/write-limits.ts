@@ -15,6 +15,7 @@ import {
   timestampAfter,
 } from '../core/causality/hybrid-clock.ts'
 import type { KeyRecord, Merged } from '../core/causality/record.ts'
+import { valueLengthOf } from '../core/causality/value-ref.ts'
 import { compareOrigins, greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { hasRemovals, isMarker } from '../core/data-types/data-type.ts'
@@ -98,7 +99,7 @@ export function recordsExpiry({ before, merged, keyState }: Proposed): boolean {
 }
 
 function bytesOf(versions: readonly Version[]): number {
-  return versions.reduce((sum, v) => sum + (v.content?.bytes.length ?? 0), 0)
+  return versions.reduce((sum, v) => sum + valueLengthOf(v.content), 0)
 }
 
 const NO_VERSIONS: readonly Version[] = []

@@ -42,6 +42,8 @@ interface Segment {
   used: number
   /** The part of `used` that belongs to live items. */
   live: number
+  /** For each group with marked items, the offset of the first. */
+  readonly marks: Map<number, number>
 }
 
 /** Interprets the items, which are opaque to the arena. */
@@ -59,6 +61,8 @@ export class Arena {
   readonly #segments: (Segment | null)[] = [null]
   readonly #free: number[] = []
   #spare: Buffer[] = []
+  /** The segments that have marks, in the order in which they got them. */
+  readonly #marked = new Set<Segment>()
   readonly #own = new WeakSet<ArrayBufferLike>()
   /**
    * New items go to `#head`, and items moved by compaction go to `#survivors`. Keeping them apart separates hot data
@@ -150,7 +154,7 @@ export class Arena {
   #newSegment(bytes: number): Segment {
     const number = this.#free.at(-1) ?? this.#segments.length
     if (number >= SEGMENTS_MAX) throw new RangeError('the arena has run out of segment numbers')
-    const segment = { number, buffer: this.#buffer(bytes), used: 0, live: 0 }
+    const segment = { number, buffer: this.#buffer(bytes), used: 0, live: 0, marks: new Map<number, number>() }
     if (number < this.#segments.length) this.#free.pop()
     this.#segments[number] = segment
     return segment
@@ -176,6 +180,35 @@ export class Arena {
     return made
   }
 
+  /** Notes an item for `visitMarked`. Only one offset is kept for each segment and group, as in a card table. */
+  mark(ref: Ref, group: number): void {
+    const segment = this.#segments[ref >>> OFFSET_BITS] as Segment
+    const [first, offset] = [segment.marks.get(group), this.offsetOf(ref)]
+    if (first === undefined) this.#marked.add(segment)
+    if (first === undefined || offset < first) segment.marks.set(group, offset)
+  }
+
+  /**
+   * Visits the marked items of these groups, oldest segment first, and unmarks them. It also visits other items that lie
+   * among them, live or dead. Stops and returns true once `visit` does, which must not change the arena.
+   */
+  visitMarked(groups: ReadonlySet<number>, visit: (ref: Ref) => boolean): boolean {
+    for (const segment of groups.size > 0 ? this.#marked : []) {
+      const { marks, buffer, number, used } = segment
+      const due = [...marks].filter(([group]) => groups.has(group))
+      let offset = due.reduce((least, [, first]) => Math.min(least, first), used)
+      let isEnough = false
+      for (; offset < used && !isEnough; offset += this.#owner.sizeAt(buffer, offset))
+        isEnough = visit(((number << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0)
+      for (const [group] of due)
+        if (offset < used) marks.set(group, offset)
+        else marks.delete(group)
+      if (marks.size === 0) this.#marked.delete(segment)
+      if (isEnough) return true
+    }
+    return false
+  }
+
   /** Marks an item as dead. */
   free(ref: Ref, bytes: number): void {
     const segment = this.#segments[ref >>> OFFSET_BITS] as Segment
@@ -189,6 +222,8 @@ export class Arena {
     invariant(segment.live === 0, 'a released arena segment holds no live items')
     this.#dead -= segment.used
     segment.used = 0
+    segment.marks.clear()
+    this.#marked.delete(segment)
     if (segment === this.#head || segment === this.#survivors) return
     this.#segments[segment.number] = null
     this.#free.push(segment.number)

@@ -7,6 +7,7 @@ interface BucketUse {
   readonly number: number
   keys: number
   bytes: number
+  diskBytes: number
   /** Whether the bucket's items carry tags (`item.ts`). */
   isTagged: boolean
 }
@@ -27,7 +28,7 @@ export class BucketTable {
     return [...this.#byName.keys()]
   }
 
-  usage(name: string): { readonly keys: number; readonly bytes: number } | undefined {
+  usage(name: string): Readonly<BucketUse> | undefined {
     return this.#byName.get(name)
   }
 
@@ -39,7 +40,14 @@ export class BucketTable {
     if (this.#last?.name === name) return this.#last.number
     let use = this.#byName.get(name)
     if (use === undefined) {
-      use = { name, number: this.#free.pop() ?? this.#byNumber.length, keys: 0, bytes: 0, isTagged: false }
+      use = {
+        name,
+        number: this.#free.pop() ?? this.#byNumber.length,
+        keys: 0,
+        bytes: 0,
+        diskBytes: 0,
+        isTagged: false,
+      }
       this.#byName.set(name, use)
       this.#byNumber[use.number] = use
     }
@@ -53,6 +61,10 @@ export class BucketTable {
 
   markTagged(number: number): void {
     ;(this.#byNumber[number] as BucketUse).isTagged = true
+  }
+
+  addOnDisk(number: number, bytes: number): void {
+    ;(this.#byNumber[number] as BucketUse).diskBytes += bytes
   }
 
   add(number: number, keys: number, bytes: number): void {

@@ -9,7 +9,6 @@ import type { Logger } from '../telemetry/log.ts'
 import { writeCheckpoint } from './checkpoint.ts'
 import { CheckpointFiles } from './checkpoint-files.ts'
 import { CheckpointPace } from './checkpoint-pace.ts'
-import type { StorageKeys } from './file-header.ts'
 import type { StoredFile } from './inventory.ts'
 import type { WriteAheadLog } from './wal.ts'
 import { NoSpaceError } from './no-space.ts'
@@ -21,6 +20,11 @@ import { type Coverage, FACTS, type Layer, NOTHING, type Unit, UNITS_END, unitOf
  * writes.
  */
 const WAL_SHARE = 0.4
+/**
+ * With values on disk the WAL may be larger, or each value would be checkpointed several times on its way to a file.
+ * Recovery reads the WAL, so the memory budget caps it.
+ */
+const WAL_WITH_VALUES = { shareOfValues: 1 / 4, shareOfMemory: 1 / 2 }
 /** The segment size as a fraction of the WAL's target size. WAL space is freed one segment at a time. */
 const SEGMENT_SHARE = 1 / 8
 /** A range's size as a fraction of the live data, with bounds. A range is on disk twice while it is replaced. */
@@ -44,7 +48,6 @@ const STARVED_RETRY_MS = { min: 1000, max: 30_000 }
 export interface CheckpointsOptions {
   readonly disk: Disk
   readonly clock: Clock
-  readonly keys: StorageKeys
   readonly state: StorageState
   readonly wal: WriteAheadLog
   readonly logger: Logger
@@ -53,6 +56,9 @@ export interface CheckpointsOptions {
   readonly corruptedFiles: ReadonlySet<string>
   readonly segmentBytesMax: number
   readonly checkpointBytesMin: number
+  readonly memoryBytesMax: number
+  /** How much the directory may grow before it is down to its reserve. */
+  readonly spareDiskBytes: () => number
   /** Whether the disk is down to its reserve. */
   readonly isShortOfSpace: () => boolean
   /** Called when `starved` may have changed. */
@@ -125,7 +131,13 @@ export class Checkpoints {
    * after many removals.
    */
   get #walBytesMax(): number {
-    return Math.max(this.#options.checkpointBytesMin, WAL_SHARE * Math.min(this.bytes, this.#liveBytes))
+    const { checkpointBytesMin, memoryBytesMax, spareDiskBytes, state } = this.#options
+    const forValues = Math.min(
+      state.memtable.references.bytes * WAL_WITH_VALUES.shareOfValues,
+      memoryBytesMax * WAL_WITH_VALUES.shareOfMemory,
+      spareDiskBytes(),
+    )
+    return Math.max(checkpointBytesMin, WAL_SHARE * Math.min(this.bytes, this.#liveBytes), forValues)
   }
 
   /** Called after every WAL sync with the number of bytes synced. */
@@ -253,7 +265,7 @@ export class Checkpoints {
   }
 
   async #take(from: Unit): Promise<void> {
-    const { disk, keys, state, wal, logger } = this.#options
+    const { disk, state, wal, logger } = this.#options
     const number = this.#files.takeNumber()
     const coverage = { from, to: this.#endOf(from), ...wal.position }
     const space = Promise.withResolvers<never>()
@@ -261,7 +273,7 @@ export class Checkpoints {
     this.#space = space
     const isOver = (): boolean => this.#isOver || this.#space !== space
     const bytes = await writeCheckpoint({
-      ...{ disk, clock: this.#options.clock, keys, state, number, coverage },
+      ...{ disk, clock: this.#options.clock, keys: wal.keys, state, number, coverage },
       lastLsn: () => wal.lastLsn,
       syncWal: () => Promise.race([wal.synced(wal.lastLsn), space.promise]),
       pace: (written) => this.#pace.spent(written, isOver),

@@ -33,7 +33,7 @@ export interface DiskBudgetOptions {
   readonly clock: Clock
   /** Null if only the file system limits the directory. */
   readonly bytesMax: number | null
-  /** The size of one checkpoint. */
+  /** The size of one checkpoint or value file. */
   readonly rangeBytes: () => number
   /** Bytes queued for the WAL and not yet written. */
   readonly pendingBytes: () => number
@@ -55,18 +55,22 @@ export class DiskBudget {
 
   /** `now` is monotonic time. */
   isFullAt(now: number): boolean {
-    const { disk, pendingBytes } = this.#options
+    const { disk } = this.#options
     // Query again right after a removal, which may have freed enough space.
     if (disk.removals !== this.#removals || now - this.#askedAt >= ASK_MS) void this.ask()
-    const pending = pendingBytes()
-    const budget = this.#options.bytesMax ?? Infinity
-    const { free, total } = this.#space ?? { free: Infinity, total: Infinity }
-    const freeNow = free - Math.max(0, disk.usedBytes - this.#usedThen) - pending
-    const left = Math.min(budget - disk.usedBytes - pending, freeNow)
-    const reserve = this.#reserve(Math.min(budget, total))
-    if (left < reserve) this.#isFull = true
-    else if (left >= reserve * (1 + HYSTERESIS)) this.#isFull = false
+    const { spareBytes } = this.room
+    if (spareBytes < 0) this.#isFull = true
+    else if (spareBytes >= this.#reserve(this.size) * HYSTERESIS) this.#isFull = false
     return this.#isFull
+  }
+
+  /** The file system's free space, and how much the directory may grow before it is down to a reserve. */
+  get room(): { readonly freeBytes: number; readonly spareBytes: number } {
+    const { disk, pendingBytes, bytesMax } = this.#options
+    const pending = pendingBytes()
+    const freeBytes = (this.#space?.free ?? Infinity) - Math.max(0, disk.usedBytes - this.#usedThen) - pending
+    const left = Math.min((bytesMax ?? Infinity) - disk.usedBytes - pending, freeBytes)
+    return { freeBytes, spareBytes: left - this.#reserve(this.size) }
   }
 
   /** The smaller of the budget and the file system's size. It caps the WAL's target size on a small disk. */

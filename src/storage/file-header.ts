@@ -8,7 +8,9 @@ import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 
 export const HEADER_BYTES = 72
-export const FORMAT_VERSION = 5
+/** Format 6 adds references to value files. A directory gets it with the first one, so that a rollback is possible until then. */
+export const FORMAT_VERSION = 6
+export const FORMAT_WITHOUT_REFS = 5
 /** Format 4 differs only in that its record entries have no `seen` field. */
 const OLDEST_READ = 4
 /** The header size up to format 3. */
@@ -36,6 +38,8 @@ export interface StorageKeys {
    * mistake for a frame, and frames of another storage fail the check.
    */
   readonly salt: string
+  /** Defaults to `FORMAT_WITHOUT_REFS`. */
+  readonly format?: number
 }
 
 export interface FileHeader extends StorageKeys {
@@ -59,7 +63,7 @@ export interface FileHeader extends StorageKeys {
 export function encodeHeader(header: FileHeader): Buffer {
   const bytes = Buffer.alloc(HEADER_BYTES)
   bytes.write(MAGIC[header.kind], 0, 'latin1')
-  bytes.writeUInt32LE(FORMAT_VERSION, 8)
+  bytes.writeUInt32LE(header.format ?? FORMAT_WITHOUT_REFS, 8)
   bytes.write(header.identity.replaceAll('-', ''), 12, 'hex')
   bytes.write(header.salt, 28, 'hex')
   bytes.writeBigUInt64LE(BigInt(header.number), 36)
@@ -99,6 +103,7 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
     kind,
     identity: uuid(bytes.toString('hex', 12, 28)),
     salt: bytes.toString('hex', 28, 36),
+    ...(version > FORMAT_WITHOUT_REFS && { format: version }),
     number,
     batch,
     lsn,
@@ -155,8 +160,14 @@ export function checkpointName(number: number): string {
   return `checkpoint-${String(number).padStart(8, '0')}`
 }
 
-/** The number in a segment's or checkpoint's name, or null for any other name. */
-export function numberOf(kind: 'segment' | 'checkpoint', name: string): number | null {
-  const match = (kind === 'segment' ? /^log-(\d{8,15})$/ : /^checkpoint-(\d{8,15})$/).exec(name)
+export function valuesName(number: number): string {
+  return `values-${String(number).padStart(8, '0')}`
+}
+
+const NAMES = { segment: /^log-(\d{8,15})$/, checkpoint: /^checkpoint-(\d{8,15})$/, values: /^values-(\d{8,15})$/ }
+
+/** The number in the name of a file of this kind, or null for any other name. */
+export function numberOf(kind: keyof typeof NAMES, name: string): number | null {
+  const match = NAMES[kind].exec(name)
   return match ? Number(match[1]) : null
 }

@@ -103,6 +103,8 @@ function sizeOf({ keyState, mergedAway, bucket, key }: StoredHint): number {
 }
 
 export class HintStore {
+  /** A limit below `bytesMax` that applies for the time being. */
+  cap: () => number = () => Infinity
   readonly bytesMax: number
   readonly #now: () => number
   readonly #queues = new Map<string, Queue>()
@@ -157,7 +159,10 @@ export class HintStore {
     keyState: KeyState,
     mergedBytesMax: number = MERGED_BYTES_MAX,
   ): { readonly held: true; readonly lsn: Lsn } | { readonly held: false } {
-    return this.#add(target, address, conflict, keyState, { mergedBytesMax, bytesMax: this.bytesMax })
+    return this.#add(target, address, conflict, keyState, {
+      mergedBytesMax,
+      bytesMax: Math.min(this.bytesMax, this.cap()),
+    })
   }
 
   /**

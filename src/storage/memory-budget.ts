@@ -25,6 +25,9 @@ const FALL_MS = 30_000
  */
 const FLOOR = { bytes: 16 << 20, share: 1 / 8 }
 
+/** How far data that is being moved to disk may exceed its target, if that is more than `HYSTERESIS` of the budget. */
+const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
+
 /** The interval between forced garbage collections. It doubles while they do not help. */
 const COLLECT_MS = { min: 5000, max: 600_000 }
 
@@ -66,8 +69,9 @@ export interface MemoryBudgetOptions {
 }
 
 export class MemoryBudget {
-  /** Whether some data may be evicted. While it can make room, the budget is not used up. */
+  /** Whether some data may be evicted, or moved to disk. While either can make room, the budget is not used up. */
   canEvict: () => boolean = () => false
+  canSpill: () => boolean = () => false
   readonly #options: MemoryBudgetOptions
   readonly #limit: number
   readonly #headroom: number
@@ -123,14 +127,23 @@ export class MemoryBudget {
     return Math.max(this.#floor * (1 - HYSTERESIS), this.#headroom - this.#overhead - this.#otherBuffers)
   }
 
+  get allowanceBytes(): number {
+    const { bytesMax } = this.#options
+    return Math.max(
+      bytesMax * HYSTERESIS,
+      this.isSampled ? Math.min(ALLOWANCE.bytes, bytesMax * ALLOWANCE.shareMost) : 0,
+    )
+  }
+
   isFullAt(now: number): boolean {
     const { dataBytes, processMemory } = this.#options
     const data = dataBytes()
     if (processMemory !== null && now - this.#sampledAt >= SAMPLE_MS) this.#take(now, processMemory(), data)
     const used =
       processMemory === null ? data : this.#sample.buffers + Math.max(0, data - this.#dataThen) + this.#overhead
-    if (used >= this.#limit && data >= this.#floor) this.#isFull = !this.canEvict()
+    if (used >= this.#limit && data >= this.#floor) this.#isFull = !this.canEvict() && !this.canSpill()
     else if (used <= this.#headroom || data <= this.#floor * (1 - HYSTERESIS)) this.#isFull = false
+    else this.#isFull &&= !this.canSpill()
     this.#dataMax = this.#isFull ? Math.max(this.#dataMax, data) : 0
     const isBeyond = this.#sample.resident > this.#near
     if (!isBeyond) this.#wasWithin = true

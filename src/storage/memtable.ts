@@ -28,6 +28,8 @@ export interface MemtableEntry extends ScanPosition {
 export interface Usage {
   readonly keys: number
   readonly bytes: number
+  /** The size of the values that are in files instead. */
+  readonly diskBytes: number
 }
 
 /** Read-only: changes go through `Storage`, which logs them. */

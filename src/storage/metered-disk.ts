@@ -29,6 +29,11 @@ export class MeteredDisk implements Disk {
     return this.#removals
   }
 
+  /** The files that have been measured, with their sizes. */
+  sizes(): Map<string, number> {
+    return new Map([...this.#files].flatMap(([name, { bytes }]) => (bytes === null ? [] : [[name, bytes]])))
+  }
+
   space(): Promise<Space> {
     return this.#disk.space()
   }

@@ -4,6 +4,8 @@
 // even if the table changes between steps.
 
 import { kept, Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
+import { HAS_REFS } from '../core/causality/steady-record.ts'
+import type { ValueRef } from '../core/causality/value-ref.ts'
 import { EVERY_HASH, type HashRange, type KeyHash, keyHash, keyHashOfBytes } from '../core/ring/key-hash.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { PartitionMap } from '../core/ring/partition-map.ts'
@@ -37,12 +39,15 @@ import {
   type Usage,
 } from './memtable.ts'
 import { PartitionTable } from './partition-table.ts'
+import { NO_REFS, References, refsOf } from './references.ts'
 import { keptTail, Tails } from './tails.ts'
 
-const NOTHING: Usage = { keys: 0, bytes: 0 }
+const NOTHING: Usage = { keys: 0, bytes: 0, diskBytes: 0 }
 const NO_REF: Ref = 0
 
 export class PackedMemtable implements Memtable {
+  readonly references: References = new References()
+  readonly #largeBytes: number
   readonly #tables = new PartitionMap<PartitionTable>()
   readonly #buckets = new BucketTable()
   readonly #arena: Arena
@@ -68,8 +73,9 @@ export class PackedMemtable implements Memtable {
   #page: IndexPage | null = null
   #slot = 0
 
-  /** Up to `deadBytesMin` bytes of dead items never trigger compaction. */
-  constructor(deadBytesMin = 0) {
+  /** Up to `deadBytesMin` bytes of dead items never trigger compaction. `visitLarge` finds records from `largeBytes` on. */
+  constructor(deadBytesMin = 0, largeBytes: number = Infinity) {
+    this.#largeBytes = largeBytes
     const compact = this.#compact.bind(this)
     this.#arena = new Arena({ sizeAt, compact }, deadBytesMin)
   }
@@ -87,7 +93,8 @@ export class PackedMemtable implements Memtable {
   }
 
   get largestValueBytes(): number {
-    return Math.max(TAIL_BYTES_MIN, this.#tails.largestBytes)
+    const onDisk = 2 ** (32 - Math.clz32(Math.max(1, this.references.lengthMax) - 1))
+    return Math.max(TAIL_BYTES_MIN, this.#tails.largestBytes, onDisk)
   }
 
   get addressesUsed(): number {
@@ -333,11 +340,13 @@ export class PackedMemtable implements Memtable {
     const number = this.#buckets.numberOf(bucket)
     const bytesBefore = before === NO_REF ? 0 : this.#sizeOf(before)
     const keyBytes = before === NO_REF ? bytesOfKey(key) : this.#head.keyBytes
+    const refs = refsOf(record)
     const tail = record instanceof Split ? record.tail : null
     const head = record instanceof Split ? record.head : record
     const bytes = itemBytes(partition, number, keyBytes, head.length, tail !== null)
     const tailBefore = before === NO_REF ? -1 : this.#head.tail
     const tag = before !== NO_REF && this.#buckets.isTagged(number) ? this.#tagAt(before) : -1
+    const refsBefore = before === NO_REF ? NO_REFS : this.#refsOf(before)
     if (lsn > this.#lastLsn) this.#lastLsn = lsn
     const tailNumber = tail === null ? -1 : this.#tails.add(tail)
     // An item of the same size is overwritten in place.
@@ -358,6 +367,9 @@ export class PackedMemtable implements Memtable {
     const recordAt = keyAt + keyBytes
     buffer.set(head, recordAt)
     if (tailNumber >= 0) writeU32(buffer, recordAt + head.length, tailNumber)
+    if (record.length >= this.#largeBytes) this.#arena.mark(ref, number)
+    this.#refer(number, refsBefore, -1)
+    this.#refer(number, refs, 1)
     const grown = bytes - bytesBefore + (tail?.length ?? 0) - (tailBefore < 0 ? 0 : this.#release(tailBefore))
     if (ref !== before && before === NO_REF) this.#insert(ref)
     else if (ref !== before) (this.#page as IndexPage).setRef(this.#slot, ref)
@@ -365,6 +377,16 @@ export class PackedMemtable implements Memtable {
     this.#ref = ref
     this.#account(partition, number, before === NO_REF ? 1 : 0, grown)
     if (before !== NO_REF && ref !== before) this.#free(before, bytesBefore)
+  }
+
+  /** The references to value files in the item whose head is in `#head`. */
+  #refsOf(ref: Ref): readonly ValueRef[] {
+    const buffer = this.#arena.bufferOf(ref)
+    return (buffer[this.#head.recordAt] as number) & HAS_REFS ? refsOf(this.#record(buffer)) : NO_REFS
+  }
+
+  #refer(bucket: number, refs: readonly ValueRef[], sign: 1 | -1): void {
+    if (refs.length > 0) this.#buckets.addOnDisk(bucket, this.references.change(refs, sign))
   }
 
   /** If allocation fails, releases the new tail so that nothing has changed. */
@@ -420,6 +442,7 @@ export class PackedMemtable implements Memtable {
     if (ref === NO_REF) return false
     const bytes = this.#sizeOf(ref)
     const { tail } = this.#head
+    this.#refer(this.#head.bucket, this.#refsOf(ref), -1)
     const table = this.#tables.get(partition) as PartitionTable
     this.#indexBytes -= table.indexBytes
     table.remove(this.#page as IndexPage, this.#slot)
@@ -445,20 +468,46 @@ export class PackedMemtable implements Memtable {
     this.#arena.compactSome(bytes)
   }
 
-  /** Moves the item if it is live, which means that an index entry refers to it. */
-  #compact(ref: Ref, buffer: Buffer, offset: number, bytes: number): void {
-    readHead(buffer, offset, this.#head)
+  /**
+   * Visits the large records of these buckets that were written since they were last visited, roughly oldest first. Stops
+   * and returns true once `visit` does, which must not change the memtable.
+   */
+  visitLarge(buckets: ReadonlySet<string>, visit: (partition: PartitionId, entry: MemtableEntry) => boolean): boolean {
+    const numbers = new Set(buckets.values().map((name) => this.#buckets.usage(name)?.number ?? -1))
+    return this.#arena.visitMarked(numbers, (ref) => {
+      const buffer = this.#read(ref)
+      const { partition, bucket } = this.#head
+      if (!numbers.has(bucket) || !this.#isLarge || this.#slotOf(ref, buffer) === null) return false
+      return visit(partition, this.#entryAt(ref))
+    })
+  }
+
+  /** Of the item whose head is in `#head`. */
+  get #isLarge(): boolean {
+    return this.#head.tail >= 0 || this.#head.recordBytes >= this.#largeBytes
+  }
+
+  /** The index entry that refers to the item whose head is in `#head`, or null if the item is dead. */
+  #slotOf(ref: Ref, buffer: Buffer): { readonly page: IndexPage; readonly slot: number } | null {
     const { partition, bucket, keyAt, keyBytes } = this.#head
     const table = this.#tables.get(partition)
-    if (table === undefined) return
+    if (table === undefined) return null
     const { hi } = keyHashOfBytes(this.#buckets.name(bucket), buffer.subarray(keyAt, keyAt + keyBytes))
     const page = table.pageOf(hi)
     let slot = page.seek(hi)
     while (page.ref(slot) !== NO_REF && page.hash(slot) === hi && page.ref(slot) !== ref) slot++
-    if (page.ref(slot) !== ref) return
+    return page.ref(slot) === ref ? { page, slot } : null
+  }
+
+  /** Moves the item if it is live. */
+  #compact(ref: Ref, buffer: Buffer, offset: number, bytes: number): void {
+    readHead(buffer, offset, this.#head)
+    const entry = this.#slotOf(ref, buffer)
+    if (entry === null) return
     const moved = this.#arena.survive(bytes)
     buffer.copy(this.#arena.bufferOf(moved), this.#arena.offsetOf(moved), offset, offset + bytes)
-    page.setRef(slot, moved)
+    entry.page.setRef(entry.slot, moved)
+    if (this.#isLarge) this.#arena.mark(moved, this.#head.bucket)
     if (this.#ref === ref) this.#ref = moved
     this.#arena.free(ref, bytes)
   }

@@ -9,7 +9,15 @@ import type { Disk, DiskFile } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { type Loaded, loadCheckpoints, ReplayFilter } from './checkpoint-loader.ts'
-import { type FileHeader, HEADER_BYTES, MANIFEST, newKeys, segmentName, type StorageKeys } from './file-header.ts'
+import {
+  type FileHeader,
+  FORMAT_VERSION,
+  HEADER_BYTES,
+  MANIFEST,
+  newKeys,
+  segmentName,
+  type StorageKeys,
+} from './file-header.ts'
 import { saltChecksum, sealFrame } from './frames.ts'
 import {
   highestOf,
@@ -144,8 +152,9 @@ class Recovery {
     const repeat = wasClean || !last ? null : sealFrame('batch', saltChecksum(keys), last, [last.body])
     state.hints.sort()
     const newest = Math.max(manifest?.number ?? 0, highestOf(files, 'segment'))
+    const hasRefs = manifest?.format === FORMAT_VERSION || state.memtable.references.byFile.size > 0
     return {
-      keys,
+      keys: hasRefs ? { ...keys, format: FORMAT_VERSION } : keys,
       state,
       isNew: known === null,
       wasClean,

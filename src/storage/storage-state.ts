@@ -25,9 +25,9 @@ export class StorageState implements EntryTarget {
   readonly #clocks = new PartitionMap<DotSet>()
   readonly #atLoss = new ClocksAtLoss()
 
-  constructor(hints: HintStore, deadBytesMin = 0) {
+  constructor(hints: HintStore, deadBytesMin = 0, largeBytes: number = Infinity) {
     this.hints = hints
-    this.memtable = new PackedMemtable(deadBytesMin)
+    this.memtable = new PackedMemtable(deadBytesMin, largeBytes)
   }
 
   /** Returns the live clock, which later changes update in place. `replaceClock` swaps in a new object. */

@@ -1,11 +1,12 @@
-// The storage of one node, and the entry point of this module. All state is in memory, every change goes to the
-// write-ahead log (WAL), and checkpoints bound the WAL's size.
+// The storage of one node, and the entry point of this module. All state is in memory, except for values that have
+// moved to files. Every change goes to the write-ahead log (WAL), and checkpoints bound the WAL's size.
 // Invariants: a change is visible immediately, and is durable once `synced` resolves for its LSN. After a failed write
 // or sync, no change is accepted or reported durable again.
 
 import type { Split } from '../core/bytes.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
+import type { Version } from '../core/causality/version.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { invariant, QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -34,12 +35,16 @@ import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
 import { type Corruption, recover } from './recovery.ts'
 import { Capacity, type CapacityMetrics } from './capacity.ts'
+import { hasRefs } from './references.ts'
 import { StorageState } from './storage-state.ts'
 import { statsOf, type StorageStats } from './storage-stats.ts'
+import type { KeyName } from './value-mover.ts'
+import type { Recourse } from './value-reader.ts'
+import { DEFAULT_VALUE_LIMITS, NO_VALUE_STATS, type ValueLimits, type ValueStats, ValueStore } from './value-store.ts'
 
 export type { Lsn } from './entries.ts'
 
-export interface StorageOptions {
+export interface StorageOptions extends Partial<ValueLimits> {
   /** Null for an in-memory storage, in which every change counts as synced immediately and `durable` is false. */
   readonly disk: Disk | null
   readonly clock: Clock
@@ -89,6 +94,11 @@ const ALLOCATED_PER_BYTE = 1.1
 const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
 
 const BACKLOG_BYTES = 8 << 20
+/**
+ * Hints stay in memory, so a node with values on disk limits them to `beside` of its budget. Up to `sampled`, they count
+ * among the process's other buffers.
+ */
+const HINT_SHARE = { beside: 1 / 16, sampled: 1 / 8 }
 
 export class Storage {
   /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
@@ -97,7 +107,8 @@ export class Storage {
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #listeners: ((error: Error) => void)[] = []
-  /** Both are null for an in-memory storage. */
+  /** These three are null for an in-memory storage. */
+  values: ValueStore | null = null
   #wal: WriteAheadLog | null = null
   #checkpoints: Checkpoints | null = null
   #memoryLsn: Lsn = 0
@@ -151,8 +162,10 @@ export class Storage {
     const { clock, random, logger } = options
     const from = clock.monotonic()
     const deadBytesMin = Math.min(options.deadBytesMin ?? 0, options.bytesMax * DEAD_SHARE_MAX)
+    const limits = { ...DEFAULT_VALUE_LIMITS, ...options }
+    const largeBytes = options.disk === null ? Infinity : limits.diskValueBytesMin
     const newState = (): StorageState =>
-      new StorageState(new HintStore(options.hintBytesMax, () => clock.now()), deadBytesMin)
+      new StorageState(new HintStore(options.hintBytesMax, () => clock.now()), deadBytesMin, largeBytes)
     if (options.disk === null) {
       const nothing = { isNew: true, wasClean: true, corrupted: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
       const state = newState()
@@ -181,7 +194,7 @@ export class Storage {
     }
     const budget: DiskBudget = new DiskBudget({
       ...{ disk, clock, bytesMax: options.diskBytesMax ?? null },
-      rangeBytes: () => storage.#checkpoints?.rangeBytes ?? 0,
+      rangeBytes: () => Math.max(storage.#checkpoints?.rangeBytes ?? 0, storage.values?.fileBytes ?? 0),
       pendingBytes: () => storage.#pendingBytes,
     })
     const memory = memoryBudget(options, state)
@@ -197,6 +210,7 @@ export class Storage {
         repeat: recovered.repeat,
         onSynced: (bytes) => {
           storage.#checkpoints?.synced(bytes)
+          storage.values?.noteWritten(bytes)
           storage.#capacity.check()
         },
         onFailed: (error) => storage.#failed(error),
@@ -212,7 +226,6 @@ export class Storage {
     storage.#checkpoints = new Checkpoints({
       disk,
       clock,
-      keys,
       state,
       logger,
       wal: storage.#wal,
@@ -220,12 +233,32 @@ export class Storage {
       corruptedFiles: recovered.toQuarantine,
       segmentBytesMax: options.segmentBytesMax,
       checkpointBytesMin: Math.min(options.checkpointBytesMin, budget.size * WAL_SHARE_MAX),
+      memoryBytesMax: options.bytesMax,
+      spareDiskBytes: () => budget.room.spareBytes,
       isShortOfSpace: () => budget.isFullAt(clock.monotonic()),
       onSpace: () => storage.#capacity.check(),
     })
+    storage.#openValues(disk, budget, storage.#wal, limits)
     storage.#checkpoints.consider()
     storage.#capacity.begin()
     return storage
+  }
+
+  #openValues(directory: MeteredDisk, disk: DiskBudget, wal: WriteAheadLog, limits: ValueLimits): void {
+    const { clock, random, logger, bytesMax } = this.#options
+    const [state, memory] = [this.#state, this.#memory]
+    const hintBytes = (): number =>
+      memory.isSampled ? Math.max(0, state.hints.bytes - bytesMax * HINT_SHARE.sampled) : 0
+    const values = new ValueStore({
+      ...{ clock, random, logger, state, memory, directory, disk, wal, limits },
+      liveBytes: () => this.#liveBytes + hintBytes(),
+      targetBytes: () => this.#targetBytes,
+      rewrite: ({ partition, bucket, key }, record, seen, durableAt) =>
+        void this.#putRecord(partition, bucket, key, record, [], seen, durableAt ?? this.lastLsn + 1),
+    })
+    this.values = values
+    memory.canSpill = () => values.spiller.makesRoom
+    state.hints.cap = () => (state.memtable.references.count > 0 ? bytesMax * HINT_SHARE.beside : Infinity)
   }
 
   get durable(): boolean {
@@ -277,12 +310,26 @@ export class Storage {
     received: readonly Dot[],
     seen: DotSet | null = null,
   ): Lsn {
+    return this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1)
+  }
+
+  /** A read of the record waits until `durableAt` is synced. */
+  #putRecord(
+    partition: PartitionId,
+    bucket: string,
+    key: string,
+    record: Buffer | Split | null,
+    received: readonly Dot[],
+    seen: DotSet | null,
+    durableAt: Lsn,
+  ): Lsn {
     if (record !== null && this.#state.memtable.isExhausted)
       throw new QuorateError('storage-full', 'the in-memory record table has run out of address space')
     checkDots(received)
     const sink = this.#sink()
     // Update memory first, so that a failed allocation leaves nothing in the WAL.
-    const kept = this.#state.putRecord(partition, bucket, key, record, received, this.lastLsn + 1)
+    const kept = this.#state.putRecord(partition, bucket, key, record, received, durableAt)
+    if (kept !== null && hasRefs(kept)) this.#wal?.raiseFormat()
     // The WAL references a large value until it is written, so encode `kept`, whose tail is immutable.
     if (sink) encodeRecordEntry(sink, partition, bucket, key, kept, received, seen)
     return this.#added()
@@ -378,11 +425,31 @@ export class Storage {
    * data, since allocated memory shrinks only some time after a removal.
    */
   get spareBytes(): number {
+    return this.#targetBytes - this.#liveBytes
+  }
+
+  get #targetBytes(): number {
+    return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX)
+  }
+
+  get #liveBytes(): number {
     const { memtable, hints } = this.#state
-    const bytes = this.#memory.isSampled
+    return this.#memory.isSampled
       ? memtable.totalBytes * ALLOCATED_PER_BYTE + memtable.totalKeys * INDEX_BYTES_PER_KEY
       : memtable.totalBytes + hints.bytes
-    return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX) - bytes
+  }
+
+  /** Null unless values arrive faster than they move to disk. Writers should then wait for the promise. */
+  get spillLag(): Promise<void> | null {
+    return this.values?.spiller.lag ?? null
+  }
+
+  /**
+   * Returns the versions of a stored record with their values in memory, or lost. Call it in the turn in which the record
+   * was read.
+   */
+  load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<readonly Version[]> {
+    return this.values?.reader.load(name, versions, recourse) ?? Promise.resolve(versions)
   }
 
   /** Whether the WAL is so far behind that writes which need no fsync should wait for one, or they would fill its queue. */
@@ -402,6 +469,10 @@ export class Storage {
 
   get #pendingBytes(): number {
     return this.#wal?.pendingBytes ?? 0
+  }
+
+  get valueStats(): ValueStats {
+    return this.values?.stats ?? NO_VALUE_STATS
   }
 
   get stats(): StorageStats {
@@ -430,7 +501,7 @@ export class Storage {
 
   async #close(): Promise<void> {
     this.#capacity.stop()
-    await this.#checkpoints?.stop()
+    await Promise.all([this.#checkpoints?.stop(), this.values?.stop()])
     if (!this.#wal || this.#wal.failed || (await this.#wal.close())) return
     this.#options.logger.warn(
       {},

@@ -8,7 +8,7 @@ import { QuorateError } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Disk } from '../ports/disk.ts'
 import { encodeCleanShutdownEntry, type EntrySink, type Lsn } from './entries.ts'
-import type { StorageKeys } from './file-header.ts'
+import { FORMAT_VERSION, type StorageKeys } from './file-header.ts'
 import { FrameBuilder, saltChecksum } from './frames.ts'
 import { GroupCommit } from './group-commit.ts'
 import { writeManifest } from './manifest.ts'
@@ -66,6 +66,9 @@ export class WriteAheadLog {
   readonly #options: WalOptions
   readonly #saltCrc: number
   readonly #segments: Segments
+  /** Those of the next files, and those of the active segment. They differ while a new format waits for its first segment. */
+  #keys: StorageKeys
+  #segmentKeys: StorageKeys
   #nextBatch: number
   #nextLsn: Lsn
   #syncedLsn: Lsn
@@ -98,6 +101,7 @@ export class WriteAheadLog {
     this.#groupCommit = new GroupCommit(options.clock)
     this.#saltCrc = saltChecksum(options.keys)
     this.#segments = segments
+    this.#keys = this.#segmentKeys = options.keys
     this.#nextBatch = options.start.batch
     this.#nextLsn = options.start.lsn
     this.#syncedLsn = options.start.lsn - 1
@@ -108,6 +112,15 @@ export class WriteAheadLog {
     const { disk, keys, start, repeat } = options
     const file = await createSegment(disk, keys, start, repeat)
     return new WriteAheadLog(options, new Segments(start, file))
+  }
+
+  get keys(): StorageKeys {
+    return this.#keys
+  }
+
+  /** Call with an entry that holds a reference. It is written only once the manifest keeps earlier releases out. */
+  raiseFormat(): void {
+    if (this.#keys.format !== FORMAT_VERSION) this.#keys = { ...this.#keys, format: FORMAT_VERSION }
   }
 
   get lastLsn(): Lsn {
@@ -248,7 +261,7 @@ export class WriteAheadLog {
     this.#closed = true
     try {
       await this.synced(last)
-      await writeManifest(this.#options.disk, this.#options.keys, this.#segments.current, this.#nextBatch - 1)
+      await writeManifest(this.#options.disk, this.#keys, this.#segments.current, this.#nextBatch - 1)
       await this.#segments.close()
       return true
     } catch (error) {
@@ -267,6 +280,7 @@ export class WriteAheadLog {
         const full = this.#queue.length > 0 && this.#segments.currentBytes >= this.#segmentBytes
         if (full || this.#rotation) await this.#nextSegment()
         else if (this.#isWorthWaiting) await this.#groupCommit.wait()
+        while (this.#segmentKeys !== this.#keys) await this.#nextFormat()
         const batch = this.#queue.shift()
         if (batch && batch.frame.count > 0) await this.#write(batch)
         if (this.#queue.length === 0 && !this.#rotation) break
@@ -342,13 +356,21 @@ export class WriteAheadLog {
     timer.cancel()
   }
 
+  async #nextFormat(): Promise<void> {
+    await this.#nextSegment()
+    if (this.#segmentKeys === this.#keys) return
+    if (this.#closing) throw new NoSpaceError('no space for the first segment of a new format')
+    await this.#waitForSpace()
+  }
+
   async #nextSegment(): Promise<void> {
-    const { disk, keys } = this.#options
+    const [{ disk }, keys] = [this.#options, this.#keys]
     const rotation = this.#rotation
     // Entries may arrive while the segment is being created. It starts with the batches that are queued now.
     const start = { segment: this.#segments.current + 1, batch: this.#nextBatch, lsn: this.#syncedLsn + 1 }
     try {
       await this.#segments.switchTo(start, await createSegment(disk, keys, start, null))
+      this.#segmentKeys = keys
       this.#grace = 0
       rotation?.resolve(start)
       if (this.#rotation === rotation) this.#rotation = null

@@ -9,15 +9,23 @@ import { expect, onTestFinished, test } from 'vitest'
 import { descriptorBudget } from '../../src/io/descriptor-budget.ts'
 
 test.each([128, 256, 1024, 4096, 10_240, 65_536])('connections leave a reserve under a limit of %i', (limit) => {
-  const { clientConnectionsMax, peerConnectionsMax } = descriptorBudget({ limit, open: 25 }, 10_000, 33)
-  expect(25 + clientConnectionsMax + 33 + 2 * peerConnectionsMax).toBeLessThanOrEqual(limit - 32)
+  const { clientConnectionsMax, peerConnectionsMax, openValueFilesMax } = descriptorBudget(
+    { limit, open: 25 },
+    10_000,
+    33,
+  )
+  expect(25 + clientConnectionsMax + 33 + 2 * peerConnectionsMax + openValueFilesMax).toBeLessThanOrEqual(limit - 24)
   expect(clientConnectionsMax).toBeGreaterThan(peerConnectionsMax)
 })
 
 test('without a limit the defaults apply, and under a tiny one some connections are still tried', () => {
   const budgetFor = (limit: number): object => descriptorBudget({ limit, open: 25 }, 10_000, 33)
-  expect(budgetFor(Infinity)).toEqual({ clientConnectionsMax: 10_000, peerConnectionsMax: 4096 })
-  expect(budgetFor(40)).toEqual({ clientConnectionsMax: 4, peerConnectionsMax: 4 })
+  expect(budgetFor(Infinity)).toEqual({
+    clientConnectionsMax: 10_000,
+    peerConnectionsMax: 4096,
+    openValueFilesMax: 2048,
+  })
+  expect(budgetFor(40)).toEqual({ clientConnectionsMax: 4, peerConnectionsMax: 4, openValueFilesMax: 8 })
 })
 
 test('with no descriptor free, memory is still measured and the disk waits for one', async () => {

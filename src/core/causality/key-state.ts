@@ -17,6 +17,7 @@ import {
 import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'
 import { MERGE_POLICIES, type MergePolicy } from './merge-policy.ts'
+import { NO_FILE, refOf } from './value-ref.ts'
 import { compareByTimestamp, decodeVersion, encodeVersion, type Version } from './version.ts'
 
 /** How replicas merge versions: keep concurrent ones as siblings, or let the greatest (timestamp, dot) win. */
@@ -166,6 +167,7 @@ export function splitKeyState(keyState: KeyState): Buffer | Split {
 }
 
 function write(keyState: KeyState): void {
+  if (keyState.versions.some(isInFile)) throw new RangeError('a reference to a value file cannot leave its node')
   const writer = scratch
   writer.begin()
   keyState.seen.encode(writer)
@@ -181,7 +183,12 @@ export function decodeKeyState(bytes: Uint8Array | Split): KeyState {
   const versions = decodeVersions(reader, seen.actors(), seen.retired)
   reader.end()
   for (const { dot } of versions) if (!seen.has(dot)) throw new MalformedBytes('version is not among the seen dots')
+  if (versions.some(isInFile)) throw new MalformedBytes('a reference to a value file of another node')
   return { versions, seen, tokenTombstones }
+}
+
+function isInFile(version: Version): boolean {
+  return (refOf(version)?.file ?? NO_FILE) !== NO_FILE
 }
 
 export function encodeVersions(

@@ -14,8 +14,9 @@ import { hybridFromMs } from './hybrid-clock.ts'
 import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf, sharedActors } from './actor-list.ts'
 import { Span } from './span.ts'
-import { decodeDot, decodeSteady, encodeSteady, isSteady, looksSteady, STEADY } from './steady-record.ts'
+import { decodeDot, decodeSteady, encodeSteady, HAS_REFS, isSteady, looksSteady, STEADY } from './steady-record.ts'
 import { MERGE_POLICIES } from './merge-policy.ts'
+import { isReferenced } from './value-ref.ts'
 import type { Version } from './version.ts'
 import {
   type TokenTombstone,
@@ -334,7 +335,8 @@ function write(record: KeyRecord): void {
     encodeSteady(writer, only)
     return
   }
-  writer.u8((span ? SPAN : 0) | (past.isEmpty ? 0 : PAST) | (tokenTombstones.length > 0 ? TOKEN_TOMBSTONES : 0))
+  const parts = (span ? SPAN : 0) | (past.isEmpty ? 0 : PAST) | (tokenTombstones.length > 0 ? TOKEN_TOMBSTONES : 0)
+  writer.u8(parts | (versions.some(isReferenced) ? HAS_REFS : 0))
   const actors = actorsOf(record)
   writer.varint(actors.length)
   for (const actor of actors) writer.actor(actor)
@@ -364,9 +366,9 @@ function areAmong(versions: readonly Version[], actors: ActorList): boolean {
 export function decodeRecord(bytes: Uint8Array | Split): KeyRecord {
   const reader = new ByteReader(bytes)
   const flags = reader.u8()
-  if (flags >= STEADY)
+  if (flags & STEADY)
     return { versions: [decodeSteady(flags, reader)], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
-  if (flags > (SPAN | PAST | TOKEN_TOMBSTONES)) throw new MalformedBytes('unknown record flags')
+  if (flags & ~(SPAN | PAST | TOKEN_TOMBSTONES | HAS_REFS)) throw new MalformedBytes('unknown record flags')
   const count = reader.count(ACTOR_BYTES)
   for (let i = 0; i < count; i++) {
     const actor = reader.actor()

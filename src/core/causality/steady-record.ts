@@ -3,18 +3,21 @@
 // overhead. A record uses this form whenever it can, and the first byte distinguishes it from the general form.
 //
 //   flags u8 | actor 8 bytes | counter varint | timestamp 7 bytes LE
-//   | [expiry in ms after the timestamp, varint] | [content type u8 | value]
+//   | [expiry in ms after the timestamp, varint] | [content type u8 | value or reference]
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { wordAt, wordsOfActor } from '../hex.ts'
 import { type Dot, ACTOR_BYTES } from './dot.ts'
 import { msFromHybrid } from './hybrid-clock.ts'
+import { decodeRef, encodeRef, ReferencedContent } from './value-ref.ts'
 import { codeOfContentType, contentTypeOf, NO_META, type Version } from './version.ts'
 
 /** The flag in a record's first byte that marks this form. */
 export const STEADY = 8
 const TOMBSTONE = 16
 const EXPIRES = 32
+/** The flag in the first byte of either form that says that a value is not in the record (`value-ref.ts`). */
+export const HAS_REFS = 64
 
 /** Seven bytes hold 2^56, which is more than any safe integer. */
 const TIMESTAMP_BYTES = 7
@@ -54,19 +57,21 @@ const LONGEST_DOT = 1 + ACTOR_BYTES + 7
 
 /** The version must satisfy `isSteady`. */
 export function encodeSteady(writer: ByteWriter, { dot, timestamp, expiresAtMs, content }: Version): void {
-  writer.u8(STEADY | (content === null ? TOMBSTONE : 0) | (expiresAtMs === null ? 0 : EXPIRES))
+  const ref = content instanceof ReferencedContent ? content.ref : null
+  writer.u8(STEADY | (content === null ? TOMBSTONE : 0) | (expiresAtMs === null ? 0 : EXPIRES) | (ref ? HAS_REFS : 0))
   writer.actor(dot.actor)
   writer.varint(dot.counter)
   writer.fixed(timestamp, TIMESTAMP_BYTES)
   if (expiresAtMs !== null) writer.varint(expiresAtMs - msFromHybrid(timestamp))
   if (content === null) return
   writer.u8(codeOfContentType(content.contentType))
-  writer.raw(content.bytes)
+  if (ref) encodeRef(writer, ref)
+  else writer.raw(content.bytes)
 }
 
 /** Decodes what follows the flags byte. Throws `MalformedBytes`. The value is a view on the input. */
 export function decodeSteady(flags: number, reader: ByteReader): Version {
-  if (flags > (STEADY | TOMBSTONE | EXPIRES)) throw new MalformedBytes('unknown record flags')
+  if (flags & ~(STEADY | EXPIRES | (flags & TOMBSTONE || HAS_REFS))) throw new MalformedBytes('unknown record flags')
   const dot = decodeDot(reader)
   const timestamp = reader.fixed(TIMESTAMP_BYTES)
   const expiresAtMs = flags & EXPIRES ? msFromHybrid(timestamp) + reader.varint() : null
@@ -75,7 +80,10 @@ export function decodeSteady(flags: number, reader: ByteReader): Version {
   if (!(flags & TOMBSTONE)) {
     const contentType = contentTypeOf(reader.u8())
     if (contentType === undefined) throw new MalformedBytes('unknown content type code')
-    content = { contentType, meta: NO_META, bytes: reader.raw(reader.remaining) }
+    if (flags & HAS_REFS) {
+      content = new ReferencedContent(contentType, NO_META, decodeRef(reader))
+      reader.end()
+    } else content = { contentType, meta: NO_META, bytes: reader.raw(reader.remaining) }
   }
   return { dot, timestamp, expiresAtMs, token: null, content }
 }
@@ -86,7 +94,7 @@ export function decodeSteady(flags: number, reader: ByteReader): Version {
  */
 export function expiryOf(buffer: Uint8Array, at: number): number {
   const flags = buffer[at] as number
-  if (flags < STEADY || flags & TOMBSTONE) return -1
+  if (!(flags & STEADY) || flags & TOMBSTONE) return -1
   if (!(flags & EXPIRES)) return Infinity
   let place = at + 1 + ACTOR_BYTES
   while ((buffer[place++] ?? 0) >= 0x80);

@@ -7,6 +7,7 @@ import { type Fill, fillOfMeta, metaOfFill } from './fill.ts'
 import type { HybridTime } from './hybrid-clock.ts'
 import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
+import { decodeRef, encodeRef, ReferencedContent } from './value-ref.ts'
 import { metaOfTouch, originOf, type Touch, touchOfMeta } from './touch.ts'
 
 /** The token that all attempts of one idempotent write share. */
@@ -101,7 +102,9 @@ const EXPIRES = 2
 const HAS_TOKEN = 4
 const META = 8
 const REPLACES = 16
-const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES
+/** A reference takes the place of the value (`value-ref.ts`). */
+const REF = 32
+const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES | REF
 
 /**
  * `actors` is the enclosing format's actor table, so a dot costs an index and a counter. An actor up to `retired` may
@@ -117,7 +120,8 @@ export function encodeVersion(writer: ByteWriter, version: Version, actors: Acto
       (version.expiresAtMs === null ? 0 : EXPIRES) |
       (version.token === null ? 0 : HAS_TOKEN) |
       (meta.length > 0 ? META : 0) |
-      (version.token?.replaces ? REPLACES : 0),
+      (version.token?.replaces ? REPLACES : 0) |
+      (content instanceof ReferencedContent ? REF : 0),
   )
   const { actor } = version.dot
   const place = placeOf(actors, actor)
@@ -142,7 +146,8 @@ export function encodeVersion(writer: ByteWriter, version: Version, actors: Acto
       writer.text(value)
     }
   }
-  writer.bytes(content.bytes)
+  if (content instanceof ReferencedContent) encodeRef(writer, content.ref)
+  else writer.bytes(content.bytes)
 }
 
 /** Values are views on the input, not copies. */
@@ -171,8 +176,12 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
     const meta = flags & META ? decodeMeta(reader) : NO_META
     touch = touchOfMeta(meta.at(-1))
     fill = fillOfMeta(meta.at(-1))
-    content = { contentType, meta: touch || fill ? meta.slice(0, -1) : meta, bytes: reader.bytes() }
-  }
+    const own = touch || fill ? meta.slice(0, -1) : meta
+    content =
+      flags & REF
+        ? new ReferencedContent(contentType, own, decodeRef(reader))
+        : { contentType, meta: own, bytes: reader.bytes() }
+  } else if (flags & REF) throw new MalformedBytes('a tombstone with a reference')
   const version = { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
   return touch ? { ...version, touch } : fill ? { ...version, fill } : version
 }

@@ -3,6 +3,7 @@
 
 import { expiryMarkerOf, isExpiryMarker } from '../causality/expiry-marker.ts'
 import type { ConflictMode } from '../causality/merge-policy.ts'
+import { valueLengthOf } from '../causality/value-ref.ts'
 import { isLive, type Version } from '../causality/version.ts'
 import { MAP, SET } from './collection.ts'
 import { COUNTER } from './counter.ts'
@@ -35,7 +36,7 @@ export function withExpiryMarkers(
 }
 
 export function contentBytesOf({ content }: Version): number {
-  return content?.meta.reduce((sum, [name, text]) => sum + name.length + text.length, content.bytes.length) ?? 0
+  return content?.meta.reduce((sum, [name, text]) => sum + name.length + text.length, valueLengthOf(content)) ?? 0
 }
 
 /**

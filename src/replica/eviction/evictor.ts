@@ -5,6 +5,7 @@
 // Invariant: only records of buckets with `eviction` are ever removed.
 
 import type { KeyState } from '../../core/causality/key-state.ts'
+import { valueLengthOf } from '../../core/causality/value-ref.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { HintAddress } from '../../storage/hint-store.ts'
 import type { PartitionIndexes } from '../partition-index.ts'
@@ -97,6 +98,8 @@ export class Evictor {
   /** Makes room for a write to any bucket. `target` is that bucket, if it has eviction. */
   makeRoom(target: CacheBucket | undefined, key: string, keyState: KeyState): void {
     if (this.#buckets.size === 0) return
+    // Values move to disk before a cache gives way to them.
+    if (target === undefined && this.#deps.storage.spillLag !== null) return
     const bytes = sizeOf(key, keyState)
     for (let left = 2 * bytes + CATCH_UP_BYTES; left > 0;) {
       const freed = this.#evictFor(target, bytes)
@@ -107,6 +110,7 @@ export class Evictor {
 
   /** Evicts one record if a budget requires it. Returns whether it did. */
   shrink(): boolean {
+    if (this.#deps.storage.spillLag !== null) return false
     for (const bucket of this.buckets) if (this.#evictFor(bucket, 0) > 0) return true
     return false
   }
@@ -128,6 +132,6 @@ export class Evictor {
 /** About what a record with these versions would take. */
 function sizeOf(key: string, { versions }: KeyState): number {
   let bytes = RECORD_OVERHEAD_BYTES + KEY_OVERHEAD_BYTES + key.length
-  for (const { content } of versions) bytes += content?.bytes.length ?? 0
+  for (const { content } of versions) bytes += valueLengthOf(content)
   return bytes
 }

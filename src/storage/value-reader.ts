@@ -1,0 +1,98 @@
+// Loads values from their files, and from another replica where a file is damaged. It remembers the damaged files, which
+// the sweeper then rewrites.
+//
+// Invariant: only bytes that match a reference's checksum are returned for it. Damage never removes a version.
+
+import type { Dot } from '../core/causality/dot.ts'
+import { NO_FILE, refOf, type ValueRef, withValue } from '../core/causality/value-ref.ts'
+import type { Version } from '../core/causality/version.ts'
+import { QuorateError } from '../errors.ts'
+import type { Logger } from '../telemetry/log.ts'
+import { valuesName } from './file-header.ts'
+import type { References } from './references.ts'
+import type { ValueFiles } from './value-files.ts'
+import type { KeyName } from './value-mover.ts'
+
+export interface Located {
+  readonly name: KeyName
+  readonly dot: Dot
+  readonly ref: ValueRef
+}
+
+/** `lost`: no other replica has an intact copy. `unknown`: one has not answered, or holds a later version. */
+export type Fetched = Uint8Array | 'lost' | 'unknown'
+
+/**
+ * What a load does about a damaged value. `none` returns it as lost. `best-effort` first asks the other replicas.
+ * `conclusive` asks them too, and rejects with `storage-damaged` if they leave open whether it is lost.
+ */
+export type Recourse = 'none' | 'best-effort' | 'conclusive'
+
+export class ValueReader {
+  reads = 0
+  /** Reads that failed. */
+  corrupt = 0
+  /** Rises whenever there is new damage to repair. */
+  discoveries = 0
+  fetchCopy: (value: Located) => Promise<Fetched> = () => Promise.resolve('lost')
+  readonly #files: ValueFiles
+  readonly #references: References
+  readonly #logger: Logger
+  readonly #damaged = new Set<number>()
+
+  constructor(files: ValueFiles, references: References, logger: Logger) {
+    this.#files = files
+    this.#references = references
+    this.#logger = logger
+  }
+
+  get hasDamage(): boolean {
+    return this.#damaged.size > 0 || this.#references.byFile.has(NO_FILE)
+  }
+
+  isDamaged(file: number): boolean {
+    return file === NO_FILE || this.#damaged.has(file)
+  }
+
+  /** Those that still have references, `NO_FILE` among them. */
+  damagedFiles(): number[] {
+    const { byFile } = this.#references
+    for (const file of this.#damaged) if (!byFile.has(file)) this.#damaged.delete(file)
+    return byFile.has(NO_FILE) ? [NO_FILE, ...this.#damaged] : [...this.#damaged]
+  }
+
+  noteDamage(file: number, what: string): void {
+    if (this.isDamaged(file) || !this.#references.byFile.has(file)) return
+    this.#damaged.add(file)
+    this.discoveries++
+    this.#logger.error(
+      { file: valuesName(file), what },
+      'a value file is damaged; it will be rewritten with the help of peers',
+    )
+  }
+
+  /** See `ValueFiles.read`. */
+  async read(ref: ValueRef): Promise<Uint8Array | null> {
+    const bytes = await this.#files.read(ref)
+    if (bytes !== null || ref.file === NO_FILE) return bytes
+    this.corrupt++
+    this.noteDamage(ref.file, `the value at offset ${ref.offset} cannot be read or fails its checksum`)
+    return null
+  }
+
+  /** Returns the versions with their values in memory, or lost. Call it in the turn in which they were decoded. */
+  load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<Version[]> {
+    return Promise.all(versions.map((version) => this.#load(name, version, recourse)))
+  }
+
+  async #load(name: KeyName, version: Version, recourse: Recourse): Promise<Version> {
+    const ref = refOf(version)
+    if (ref === null) return version
+    this.reads++
+    const value =
+      (await this.read(ref)) ?? (recourse === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref }))
+    if (value === 'unknown' && recourse === 'conclusive')
+      throw new QuorateError('storage-damaged', 'a value is damaged, and no other replica has supplied it')
+    return withValue(version, typeof value === 'string' ? { ...ref, file: NO_FILE, offset: 0 } : value)
+  }
+}
