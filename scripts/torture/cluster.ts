@@ -17,6 +17,8 @@ export interface ClusterOptions {
   readonly dirOf?: (index: number) => string
   /** The network that the nodes run in. By default they use this machine's loopback. */
   readonly network?: Network
+  /** Returns a node's command prefix, where it has no `network`. See `NodePlan.startedBy`. */
+  readonly startedBy?: (name: string) => readonly string[]
   /** Returns extra Node.js flags for a node. `folder` is the cluster's folder, which exists until the cluster stops. */
   readonly runtimeFlags?: (name: string, folder: string) => readonly string[]
   /** Whether nodes start at low CPU priority. See `NodePlan.startsAtLowPriority`. */
@@ -64,6 +66,7 @@ export class Cluster {
   readonly #runtimeFlags: (name: string, folder: string) => readonly string[]
   readonly #startsAtLowPriority: boolean
   readonly #main: string
+  readonly #startedBy: (name: string) => readonly string[]
   #guests = 0
 
   private constructor(folder: string, nodes: readonly NodeProcess[], options: ClusterOptions) {
@@ -72,6 +75,7 @@ export class Cluster {
     this.#runtimeFlags = options.runtimeFlags ?? ((): readonly string[] => [])
     this.#startsAtLowPriority = options.startsAtLowPriority === true
     this.#main = options.main ?? MAIN
+    this.#startedBy = options.startedBy ?? ((): readonly string[] => [])
   }
 
   /** Forms a cluster and waits until all nodes are ready. */
@@ -109,7 +113,7 @@ export class Cluster {
         logFile: join(folder, `${name}.log`),
         host,
         main,
-        ...(network && { startedBy: network.startedBy(index) }),
+        startedBy: network?.startedBy(index) ?? options.startedBy?.(name) ?? [],
         ...(options.runtimeFlags && { runtimeFlags: options.runtimeFlags(name, folder) }),
         startsAtLowPriority: options.startsAtLowPriority === true,
       })
@@ -142,6 +146,7 @@ export class Cluster {
       runtimeFlags,
       startsAtLowPriority: this.#startsAtLowPriority,
       main: this.#main,
+      startedBy: this.#startedBy(name),
     })
   }
 

@@ -35,7 +35,6 @@ import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
 import { type Corruption, recover } from './recovery.ts'
 import { Capacity, type CapacityMetrics } from './capacity.ts'
-import { hasRefs } from './references.ts'
 import { StorageState } from './storage-state.ts'
 import { statsOf, type StorageStats } from './storage-stats.ts'
 import type { KeyName } from './value-mover.ts'
@@ -329,7 +328,7 @@ export class Storage {
     const sink = this.#sink()
     // Update memory first, so that a failed allocation leaves nothing in the WAL.
     const kept = this.#state.putRecord(partition, bucket, key, record, received, durableAt)
-    if (kept !== null && hasRefs(kept)) this.#wal?.raiseFormat()
+    if (this.#state.memtable.references.byFile.size > 0) this.#wal?.raiseFormat()
     // The WAL references a large value until it is written, so encode `kept`, whose tail is immutable.
     if (sink) encodeRecordEntry(sink, partition, bucket, key, kept, received, seen)
     return this.#added()

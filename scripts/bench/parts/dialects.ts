@@ -41,6 +41,8 @@ export interface HttpStyle {
   readonly guarantee?: string
   /** Complete header lines for every request. */
   readonly headers?: string
+  /** Appended to the path of every request. */
+  readonly query?: string
   readonly hasIdempotencyKeys?: boolean
   readonly valueBytes?: number
 }
@@ -63,9 +65,9 @@ export class HttpDialect implements Dialect {
   }
 
   write(target: Buffer, at: number, { kind, index, version, ttlSeconds, creates }: Task): number {
-    const { context, bucket = BUCKET, headers = '', hasIdempotencyKeys } = this.#style
+    const { context, bucket = BUCKET, headers = '', query = '', hasIdempotencyKeys } = this.#style
     const path = kind === 'list' ? '' : `/${keyOf(index)}${kind === 'increment' ? '/increment' : ''}`
-    let head = `${METHODS[kind]} /v1/kv/${bucket}${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}`
+    let head = `${METHODS[kind]} /v1/kv/${bucket}${path}${query} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}`
     if (hasIdempotencyKeys) head += `Idempotency-Key: ${randomUUID()}\r\n`
     if (kind === 'increment') head += 'Content-Length: 0\r\n'
     if (kind !== 'put') return at + target.write(`${head}\r\n`, at, 'latin1')
