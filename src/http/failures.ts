@@ -67,7 +67,7 @@ const DETAILS = {
     'the stored value is not the decimal text of a signed 64-bit integer, such as 42 or -7; nothing was written',
   'integer-overflow': 'the sum would be outside -9223372036854775808 to 9223372036854775807; nothing was written',
   'value-lost':
-    'the value is damaged on the disk of every replica; write the key again, delete it, or restore it from a backup',
+    'the value is damaged on the disk of every replica; overwrite the key with Quorate-Context: latest, delete it, or restore it from a backup',
   'lease-lost':
     'the key was written or deleted since the lease was granted, or another caller has taken the lease over; nothing was written. Read the key again',
   'lease-unsupported':

@@ -9,6 +9,7 @@ import type { MembersOverview } from './api.ts'
 import type { Components } from './components.ts'
 import type { NodeLifecycle } from './lifecycle.ts'
 import { poll, progressOf } from './member-poll.ts'
+import { movableBytesOf } from './movable-bytes.ts'
 import type { NodeOptions } from './options.ts'
 import { hintStatus } from './status.ts'
 
@@ -18,8 +19,9 @@ const BUDGET_MS = 750
 export function ownVitals(
   options: NodeOptions,
   lifecycle: NodeLifecycle,
-  { storage, replica, links, membership, repairScheduler }: Omit<Components, 'vitals'>,
+  parts: Omit<Components, 'vitals'>,
 ): VitalsReply {
+  const { storage, replica, links, membership, repairScheduler } = parts
   const { clock, name } = options
   const { full, fullReason, memory, disk } = storage.capacity
   const repair = repairScheduler.status()
@@ -31,7 +33,7 @@ export function ownVitals(
     full: full ? fullReason : null,
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },
-    evictableBytes: [...replica.evictor.buckets].reduce((sum, { bytes }) => sum + bytes, 0),
+    evictableBytes: [...replica.evictor.buckets].reduce((sum, { bytes }) => sum + bytes, movableBytesOf(parts)),
     disk: disk && { usedBytes: disk.usedBytes, bytesMax: diskBytesMax(disk) },
     unreachable: (membership.table?.names ?? []).filter((member) => member !== name && !links.reachable(member)),
     hints: targets.map(({ node, hints, bytes, oldestMs }) => ({ node, hints, bytes, oldestMs })),

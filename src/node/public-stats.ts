@@ -10,6 +10,7 @@ import { INDEX_BYTES_PER_KEY } from '../storage/index-page.ts'
 import type { RecoveryReport, Storage } from '../storage/storage.ts'
 import type { Components } from './components.ts'
 import type { NodeLifecycle } from './lifecycle.ts'
+import { movableBytesOf } from './movable-bytes.ts'
 
 type Json = Record<string, unknown>
 
@@ -17,7 +18,7 @@ export function publicStats(components: Components, lifecycle: NodeLifecycle, by
   const { storage, links, repairScheduler } = components
   const [hotKeys, leases] = [components.hotKeys.stats, components.leases.stats]
   return {
-    storage: storageJson(storage, bytesMax),
+    storage: { ...storageJson(storage, bytesMax), values: valuesJson(components) },
     buckets: bucketsJson(components),
     recovery: recoveryJson(storage.recovery),
     links: links.status().map(linkJson),
@@ -47,13 +48,24 @@ function storageJson(storage: Storage, bytesMax: number): Json {
   }
 }
 
+function valuesJson(components: Components): Json {
+  const stats = components.storage.valueStats
+  return {
+    movableBytes: movableBytesOf(components),
+    onDisk: stats.values,
+    ...pick(stats, 'liveBytes', 'deadBytes', 'files', 'unreadable', 'reads'),
+    ...pick(stats, 'spilledBytes', 'compactedBytes', 'scrubbedBytes', 'corrupt', 'repaired'),
+  }
+}
+
 /** Only configured buckets are listed, because any client can create others without limit. */
 function bucketsJson({ storage, buckets: { configured }, replica }: Components): Json[] {
   return [...configured.keys()].sort().map((name) => {
     const stored = storedNameOf(name, configured.get(name)?.generation ?? 0)
-    const { keys, bytes } = storage.memtable.usageOf(stored)
+    const { keys, bytes, diskBytes } = storage.memtable.usageOf(stored)
     const cache = replica.evictor.of(stored)
-    if (!cache) return { name, keys, bytes: bytes + keys * INDEX_BYTES_PER_KEY + storage.hints.bytesOf(stored) }
+    if (!cache)
+      return { name, keys, bytes: bytes + keys * INDEX_BYTES_PER_KEY + storage.hints.bytesOf(stored), diskBytes }
     const removals = pick(cache.removals, 'evicted', 'expired', 'invalidated')
     const reads = pick(cache.reads, 'hits', 'misses')
     return { name, keys, bytes: cache.bytes, maxBytes: cache.settings.maxBytes, ...removals, ...reads }

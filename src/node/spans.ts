@@ -19,6 +19,7 @@ const FAILURES: ReadonlySet<string> = new Set([
   'quorum-not-met',
   'context-not-reached',
   'storage-full',
+  'value-lost',
   'clock-ahead',
   'not-serving',
 ])

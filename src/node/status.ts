@@ -112,7 +112,7 @@ export function hintStatus(
   return {
     hints: stats.count,
     bytes: stats.bytes,
-    bytesMax: limits.hintBytesMax,
+    bytesMax: Math.floor(Math.min(limits.hintBytesMax, storage.hints.cap())),
     targets: stats.perTarget.map(({ target, count, bytes, oldestMs }) => ({
       node: target,
       hints: count,

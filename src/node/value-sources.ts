@@ -11,7 +11,7 @@ import type { DataPlane } from './data-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 /** A member of level 1 may still be rolled back, and could not read a lost value. */
-const VALUE_FILES_LEVEL = 2
+export const VALUE_FILES_LEVEL = 2
 
 /** A fetch takes at most a third of `budgetMs`, because a peer may be waiting for it within that budget. */
 export function valueSourcesOf(

@@ -37,7 +37,7 @@ export function tryAgain(why: string): ReplyError {
 
 /** Whether the reply is an error for which the client is not to blame. */
 export function isFailure(reply: Reply): boolean {
-  return reply instanceof ReplyError && /^(?:TRYAGAIN|UNKNOWN|OOM) /.test(reply.message)
+  return reply instanceof ReplyError && /^(?:TRYAGAIN|UNKNOWN|OOM|ERR value-lost:) /.test(reply.message)
 }
 
 export function errorOfRejected({ reason, detail }: Rejected): ReplyError {
@@ -80,6 +80,10 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
     case 'upgrade-required':
       return new ReplyError(
         `ERR ${outcome.feature} needs a newer version of Quorate on every member; upgrade these first: ${outcome.members.join(', ')}`,
+      )
+    case 'value-lost':
+      return new ReplyError(
+        'ERR value-lost: the value is damaged on the disk of every replica; SET or DEL the key, or restore it from a backup',
       )
     case 'bad-quorum':
       return new ReplyError(`ERR ${outcome.detail}`)

@@ -208,7 +208,9 @@ const vitalsJson = Type.Object({
   full: orNull(text(), 'The limits that make it refuse writes, separated by commas, or null.'),
   keys: count('The keys of which it stores a replica, tombstones included.'),
   memory: usage('Resident memory.', 'The memory budget.'),
-  evictableBytes: count('The part of the used memory that buckets with eviction give up when it is needed.'),
+  evictableBytes: count(
+    'The part of the used memory that is given up when it is needed: by eviction, or by moving values to disk.',
+  ),
   disk: orNull(
     usage('The size of the data directory.', 'The size that its budget and file system allow, or 0 if unknown.'),
     'Null if the member keeps nothing on disk.',

@@ -82,6 +82,11 @@ function addBuckets(set: MetricSet, buckets: readonly Fields[]): void {
     )
   set.gauge('quorate_bucket_keys', 'Keys of a configured bucket on this node, including tombstones.', samples('keys'))
   set.gauge('quorate_bucket_bytes', 'Memory that a configured bucket takes on this node.', samples('bytes'))
+  set.gauge(
+    'quorate_bucket_disk_bytes',
+    'Size of the values of a configured bucket that this node keeps on disk.',
+    samples('diskBytes'),
+  )
   set.gauge('quorate_bucket_bytes_max', 'The maxBytes of a bucket with eviction.', samples('maxBytes'))
   set.counter('quorate_evictions_total', 'Records removed from a bucket with eviction on this node.', [
     ...samples('evicted', { reason: 'memory' }),

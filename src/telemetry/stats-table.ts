@@ -25,7 +25,11 @@ const [gauge, counter, histogram] = [metric('gauge'), metric('counter'), metric(
 
 export const STATS_METRICS: readonly StatsMetric[] = [
   gauge('quorate_storage_keys', 'storage.keys', 'Keys stored on this node, including keys that hold only a tombstone.'),
-  gauge('quorate_storage_bytes', 'storage.bytes', 'Size of the stored keys and their versions.'),
+  gauge(
+    'quorate_storage_bytes',
+    'storage.bytes',
+    'Size of the keys and versions in memory, without the values on disk.',
+  ),
   gauge(
     'quorate_storage_bytes_max',
     'storage.bytesMax',
@@ -82,6 +86,42 @@ export const STATS_METRICS: readonly StatsMetric[] = [
   ),
   gauge('quorate_storage_disk_free_bytes', 'storage.disk.freeBytes', 'Free space of the file system; 0 if unknown.'),
   gauge('quorate_storage_disk_total_bytes', 'storage.disk.totalBytes', 'Size of the file system; 0 if unknown.'),
+  gauge(
+    'quorate_values_movable_bytes',
+    'storage.values.movableBytes',
+    'Estimated size of the values in memory that can move to disk.',
+  ),
+  gauge('quorate_values_on_disk', 'storage.values.onDisk', 'Live values in value files.'),
+  gauge('quorate_values_disk_bytes', 'storage.values.liveBytes', 'Size of the live values in value files.'),
+  gauge(
+    'quorate_values_dead_bytes',
+    'storage.values.deadBytes',
+    'Bytes of value files that compaction has yet to free.',
+  ),
+  gauge('quorate_values_files', 'storage.values.files', 'Number of value files.'),
+  gauge(
+    'quorate_values_unreadable',
+    'storage.values.unreadable',
+    'Values that can neither be read nor fetched from another replica.',
+  ),
+  counter('quorate_values_reads_total', 'storage.values.reads', 'Values read from disk for clients and peers.'),
+  counter('quorate_values_spilled_bytes_total', 'storage.values.spilledBytes', 'Bytes moved from memory to disk.'),
+  counter(
+    'quorate_values_compacted_bytes_total',
+    'storage.values.compactedBytes',
+    'Bytes rewritten by compaction and repair.',
+  ),
+  counter('quorate_values_scrubbed_bytes_total', 'storage.values.scrubbedBytes', 'Bytes checked by the scrub.'),
+  counter(
+    'quorate_values_corrupt_total',
+    'storage.values.corrupt',
+    'Reads of a value that failed or did not match its checksum.',
+  ),
+  counter(
+    'quorate_values_repaired_total',
+    'storage.values.repaired',
+    'Corrupt values that were replaced with the copy of another replica.',
+  ),
   gauge('quorate_storage_log_bytes', 'storage.logBytes', 'Size of all write-ahead log segments.'),
   gauge('quorate_storage_segments', 'storage.segments', 'Number of write-ahead log segments.'),
   gauge(

@@ -83,9 +83,13 @@ describe('quorate plan-capacity', () => {
   it.each(['', '--items 300M --value-size 63', '--items 30M --durability memory', '--items 30M --fit 100%'])(
     'keeps values in memory if they fit or cannot move: %s',
     async (options) => {
-      const planned = async (values: string): Promise<unknown> =>
-        JSON.parse((await plan(...options.split(' ').filter(Boolean), '--values', values, '--json')).stdout).plan
-      expect(await planned('auto')).toEqual({ ...((await planned('memory')) as Plan), diskValues: null })
+      const planned = async (values: string): Promise<Plan> =>
+        (
+          JSON.parse(
+            (await plan(...options.split(' ').filter(Boolean), '--values', values, '--json')).stdout,
+          ) as Printed
+        ).plan
+      expect(await planned('auto')).toEqual({ ...(await planned('memory')), diskValues: null })
     },
   )
 

@@ -65,6 +65,15 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await until('the Redis commands are shown', isRedisShown, WAIT_MS)
   })
 
+  test('the overview shows the values that the serving node has on disk', async () => {
+    const put = (path: string, body: string): Promise<Response> =>
+      fetch(`${cluster.urls[0]}/v1/${path}`, { method: 'PUT', body, headers: { 'content-type': 'application/json' } })
+    await put('buckets/files', '{"n": 5, "values": "disk"}')
+    await put('kv/files/one', 'x'.repeat(300 * 1024))
+    const text = (): Promise<string> => page.getByRole('region', { name: 'Storage' }).innerText()
+    await until('the value is shown', async () => /Values on disk\s+300/.test(await text()), WAIT_MS)
+  })
+
   test('a killed node is shown within five seconds, and so is its return', async () => {
     const timed = async (shown: Promise<void>): Promise<number> => {
       const startedAt = performance.now()

@@ -158,6 +158,60 @@ tests:
               summary: host-1 has had no anti-entropy sync with some member for 50m 0s
               do: Run quorate repair --url http://a to see what fails.
 
+  - name: a moves values to disk and is healthy, and b has nothing left to move and a failing disk
+    interval: 1m
+    input_series:
+      - { series: 'quorate_storage_memory_data_bytes{instance="a"}', values: 810x90 }
+      - { series: 'quorate_storage_memory_overhead_bytes{instance="a"}', values: 100x90 }
+      - { series: 'quorate_hint_bytes{instance="a"}', values: 0x90 }
+      - { series: 'quorate_storage_memory_bytes_max{instance="a"}', values: 1000x90 }
+      - { series: 'quorate_values_movable_bytes{instance="a"}', values: 700x90 }
+      - { series: 'quorate_values_unreadable{instance="a"}', values: 0x90 }
+      - { series: 'quorate_values_corrupt_total{instance="a"}', values: 0x90 }
+      - { series: 'quorate_values_disk_bytes{instance="a"}', values: 4e9x90 }
+      - { series: 'quorate_values_dead_bytes{instance="a"}', values: 2e9x90 }
+      - { series: 'quorate_build_info{instance="a", node="host-1"}', values: 1x90 }
+      - { series: 'quorate_storage_memory_data_bytes{instance="b"}', values: 810x90 }
+      - { series: 'quorate_storage_memory_overhead_bytes{instance="b"}', values: 100x90 }
+      - { series: 'quorate_hint_bytes{instance="b"}', values: 0x90 }
+      - { series: 'quorate_storage_memory_bytes_max{instance="b"}', values: 1000x90 }
+      - { series: 'quorate_values_movable_bytes{instance="b"}', values: 10x90 }
+      - { series: 'quorate_values_unreadable{instance="b"}', values: 0x10 3x80 }
+      - { series: 'quorate_values_corrupt_total{instance="b"}', values: 0x10 5x80 }
+      - { series: 'quorate_values_disk_bytes{instance="b"}', values: 1e9x90 }
+      - { series: 'quorate_values_dead_bytes{instance="b"}', values: 2147483648x90 }
+      - { series: 'quorate_build_info{instance="b", node="host-2"}', values: 1x90 }
+    alert_rule_test:
+      - { alertname: QuorateValuesCorrupt, eval_time: 80m }
+      - alertname: QuorateMemoryFilling
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: b, node: host-2 }
+            exp_annotations:
+              summary: host-2 has used 90% of its memory
+              do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
+      - alertname: QuorateValuesUnreadable
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: page, instance: b, node: host-2 }
+            exp_annotations:
+              summary: host-2 has 3 values of which no reachable replica has an intact copy
+              do: Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore of an earlier backup replaces them.
+      - alertname: QuorateValuesCorrupt
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: b, node: host-2 }
+            exp_annotations:
+              summary: host-2 has found corrupt values on its disk
+              do: It repairs them from other replicas. Read its log, check the disk, and run quorate repair on that node to check all its values.
+      - alertname: QuorateCompactionBehind
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: b, node: host-2 }
+            exp_annotations:
+              summary: The value files of host-2 hold 2GiB of dead data, which is more than their live data
+              do: Check whether its disk is too full or too slow for compaction.
+
   - name: hints fill the memory, and other programs fill the disk
     interval: 1m
     input_series:
@@ -201,11 +255,11 @@ tests:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
               summary: host-1 has used 90% of its memory
-              do: Add a node or raise the memory budget of all nodes. Only large values can use memory beyond 16 GiB.
+              do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations:
               summary: host-3 has used 95% of its memory
-              do: Add a node or raise the memory budget of all nodes. Only large values can use memory beyond 16 GiB.
+              do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
       - alertname: QuorateHintsFilling
         eval_time: 20m
         exp_alerts:

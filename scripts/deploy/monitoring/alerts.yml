@@ -182,15 +182,15 @@ groups:
         annotations:
           summary: '{{ $labels.node }} refuses writes because its storage is full'
           do: 'The quorate_storage_lacks_* metrics name the resource. Raise its limit, delete data or add a node.'
-      # A bucket with eviction is meant to fill the memory, and gives it up when it is needed.
+      # Buckets with eviction, and values that can move to disk, are meant to fill the memory, and give it up when it is needed.
       - alert: QuorateMemoryFilling
         expr: >-
-          ((quorate_storage_memory_data_bytes + quorate_storage_memory_overhead_bytes + quorate_hint_bytes - (sum without (bucket) (quorate_bucket_bytes and ignoring (reason) quorate_evictions_total) or 0 * quorate_hint_bytes)) / quorate_storage_memory_bytes_max > 0.85 or quorate_storage_addresses_used > 0.85) * on (instance) group_left (node) quorate_build_info
+          ((quorate_storage_memory_data_bytes + quorate_storage_memory_overhead_bytes + quorate_hint_bytes - (sum without (bucket) (quorate_bucket_bytes and ignoring (reason) quorate_evictions_total) or 0 * quorate_hint_bytes) - (quorate_values_movable_bytes or 0 * quorate_hint_bytes)) / quorate_storage_memory_bytes_max > 0.85 or quorate_storage_addresses_used > 0.85) * on (instance) group_left (node) quorate_build_info
         for: 15m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its memory'
-          do: 'Add a node or raise the memory budget of all nodes. Only large values can use memory beyond 16 GiB.'
+          do: 'Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.'
       - alert: QuorateDiskFilling
         expr: >-
           (quorate_storage_disk_used_bytes / ((quorate_storage_disk_bytes_max > 0) < (quorate_storage_disk_used_bytes + quorate_storage_disk_free_bytes) or (quorate_storage_disk_used_bytes + quorate_storage_disk_free_bytes)) > 0.85) * on (instance) group_left (node) quorate_build_info
@@ -199,6 +199,29 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its disk'
           do: 'Add a node or free disk space on that host.'
+      - alert: QuorateValuesUnreadable
+        expr: >-
+          (quorate_values_unreadable > 0) * on (instance) group_left (node) quorate_build_info
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.node }} has {{ $value }} values of which no reachable replica has an intact copy'
+          do: 'Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore of an earlier backup replaces them.'
+      - alert: QuorateValuesCorrupt
+        expr: >-
+          (increase(quorate_values_corrupt_total[1h]) > 0) * on (instance) group_left (node) quorate_build_info
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.node }} has found corrupt values on its disk'
+          do: 'It repairs them from other replicas. Read its log, check the disk, and run quorate repair on that node to check all its values.'
+      - alert: QuorateCompactionBehind
+        expr: >-
+          (quorate_values_dead_bytes > quorate_values_disk_bytes > 2 ^ 28) * on (instance) group_left (node) quorate_build_info
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The value files of {{ $labels.node }} hold {{ $value | humanize1024 }}B of dead data, which is more than their live data'
+          do: 'Check whether its disk is too full or too slow for compaction.'
       - alert: QuorateShedding
         expr: >-
           (sum by (instance) (rate(quorate_admission_shed_total{reason!="gone"}[5m])) > 1) * on (instance) group_left (node) quorate_build_info

@@ -11,7 +11,11 @@ const RECENT_MS = 5000
 const SEVERITY: readonly Tone[] = ['bad', 'warn', 'info']
 /** The limits in a member's `full`, by what the operator does about them. */
 const LIMITS = [
-  [/memory/, 'the memory is full', 'Delete data, raise --memory-bytes-max or add a member.'],
+  [
+    /memory/,
+    'the memory is full',
+    'Delete data, let more values move to disk, raise --memory-bytes-max or add a member.',
+  ],
   [/disk|log|checkpoint/, 'the disk is full', 'Free disk space, raise --disk-bytes-max if it is set, or add a member.'],
   [/pace/, 'the disk is too slow', 'Check the disk, slow the writers down or add a member.'],
 ] as const
@@ -238,7 +242,7 @@ export function changeInWords(cluster: Cluster): string {
   return parts.join(', and ') || 'Partitions are moving between members'
 }
 
-/** A cache fills the free memory by design, so what it can give up does not count. */
+/** Caches, and values that can move to disk, fill the free memory by design, so what they can give up does not count. */
 export function isNearlyFull(vitals: Vitals, resource: 'memory' | 'disk'): boolean {
   const { memory, evictableBytes, disk } = vitals
   const usage = resource === 'disk' ? disk : { ...memory, usedBytes: memory.usedBytes - evictableBytes }

@@ -12,6 +12,7 @@ import { findingsOf } from './health.ts'
 import { HotKeys } from './hot-keys.tsx'
 import { MemberTable } from './member-table.tsx'
 import { RingCard } from './ring.tsx'
+import { Storage } from './storage.tsx'
 
 export function OverviewScreen(props: { snapshot: Snapshot; identity: Identity; isStale: boolean }) {
   const { snapshot, identity, isStale } = props
@@ -56,6 +57,7 @@ export function OverviewScreen(props: { snapshot: Snapshot; identity: Identity; 
           </Card>
         </div>
       )}
+      {snapshot.isMonitored && <Storage node={snapshot.node} />}
       {mayReadAny(identity) && <HotKeys />}
     </>
   )

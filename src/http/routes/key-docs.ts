@@ -141,6 +141,7 @@ const GET_RESPONSES = responses(
   'not-found',
   'context-not-reached',
   'range-not-satisfiable',
+  'value-lost',
 )
 
 const KEY = { tags: ['keys'], params: KeyPath }
@@ -238,6 +239,7 @@ export const TOUCH_SCHEMA: FastifySchema = {
     'not-found',
     'context-not-reached',
     'touch-unsupported',
+    'value-lost',
     'idempotency-mismatch',
     'retry-too-old',
     'upgrade-required',

@@ -43,6 +43,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       'wrong-bucket-mode',
       'key-too-long',
       'quorum-not-met',
+      'value-lost',
     ],
     handler: async (request, reply) => {
       const { principal, headers, params, query } = request

@@ -17,6 +17,17 @@ test('a dead member has no report, one of level 0 reports only its transfers, an
   expect(s.r1.node?.components?.links.counters.received.get('request.vitals')?.frames ?? 0).toBe(0)
 })
 
+test.each([
+  [{ values: 'auto' }, 3000],
+  [{ values: 'memory' }, 0],
+  [{ durability: 'memory' }, 0],
+] as const)('with %j, a member reports that %i bytes could move to disk', async (bucket, bytes) => {
+  const s = await Scenario.begin({ bucket })
+  await s.write(s.r0, 'tea'.repeat(1000))
+  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).overview())
+  expect(reports.find(({ name }) => name === s.r0.name)?.vitals?.evictableBytes).toBeCloseTo(bytes, -2)
+})
+
 test('a member reports the memory that its caches could give up', async () => {
   const s = await Scenario.begin({ bucket: { conflict: 'lww', eviction: true } })
   await s.write(s.r0, 'tea'.repeat(1000))
