@@ -35,7 +35,9 @@ const limit = wholeNumber('limit-mib', flags['limit-mib'], 128, USAGE) * 2 ** 20
 const keys = (wholeNumber('times', flags.times, 1, USAGE) * limit) / VALUE_BYTES
 
 await inSession(async (session) => {
-  const groups = new Map(['node-0', 'node-1', 'node-2', 'guest-1'].map((name) => [name, memoryLimit(session, name, limit)]))
+  const groups = new Map(
+    ['node-0', 'node-1', 'node-2', 'guest-1'].map((name) => [name, memoryLimit(session, name, limit)]),
+  )
   const cluster = await startCluster(session, { startedBy: (name) => groups.get(name) ?? [] })
   const rows: string[][] = []
   let peakBytes = 0
@@ -64,7 +66,10 @@ await inSession(async (session) => {
     const { operations, seconds, p99Ms } = checked('reads', await drive(callers(style), next, { ratePerSecond }))
     return [operations / seconds, operations / (cpuSeconds(pids) - cpu), p99Ms]
   }
-  const anyOf = (count: number, step = 1) => (): Task => reading(step * Math.floor((Math.random() * count) / step), version)
+  const anyOf =
+    (count: number, step = 1) =>
+    (): Task =>
+      reading(step * Math.floor((Math.random() * count) / step), version)
   const metric = async (node: NodeProcess, name: string): Promise<number> => {
     const text = (await cluster.http.call(node.url, 'GET', '/metrics')).body.toString()
     return Number(new RegExp(`^quorate_${name} (.+)$`, 'm').exec(text)?.[1])
@@ -76,10 +81,19 @@ await inSession(async (session) => {
     return (await cluster.json<{ recovery: { elapsedMs: number } }>(node, '/v1/stats')).recovery.elapsedMs / 1000
   }
   const readAll = (after: string): Promise<void> =>
-    run(`Reading every value from all replicas after ${after}`, each(keys, (index) => reading(index, version)), { query: '?r=all' })
+    run(
+      `Reading every value from all replicas after ${after}`,
+      each(keys, (index) => reading(index, version)),
+      { query: '?r=all' },
+    )
   const shrinks = async (after: string, liveBytes: number): Promise<void> => {
     const share = (): number => Math.max(...cluster.nodes.map(({ plan }) => diskUsage(plan.dir))) / liveBytes
-    await until(() => `the directories shrink from ${share()} times the values`, () => share() <= 2, WITHIN_MS, 1000)
+    await until(
+      () => `the directories shrink from ${share()} times the values`,
+      () => share() <= 2,
+      WITHIN_MS,
+      1000,
+    )
     await delay(SECONDS * 1000)
     report(`Data directory after ${after}`, `${share().toFixed(2)} times the values`)
   }
@@ -91,7 +105,10 @@ await inSession(async (session) => {
   checked('load', await drive(callers(), loading(0, tenth, null)))
   const tenthSeconds = await restart(cluster.node(0))
   await run(`Writing ${whole(keys)} values of 4 KiB`, loading(tenth, keys, null))
-  report('Recovery after SIGKILL, a tenth and all', `${tenthSeconds.toFixed(1)} and ${(await restart(cluster.node(0))).toFixed(1)} s`)
+  report(
+    'Recovery after SIGKILL, a tenth and all',
+    `${tenthSeconds.toFixed(1)} and ${(await restart(cluster.node(0))).toFixed(1)} s`,
+  )
   let halfPeak = 1000
   if (parts.includes('reads')) {
     await sample(anyOf(keys), {})
@@ -99,7 +116,10 @@ await inSession(async (session) => {
     const [peak = 0, onDisk = 0] = await sample(anyOf(keys), {})
     report('Reads per CPU-second, on disk and in memory', `${whole(onDisk)} and ${whole(inMemory)}`)
     halfPeak = peak / 2
-    report(`p99 at ${whole(halfPeak)} reads a second, half the peak`, `${(await sample(anyOf(keys), {}, halfPeak))[2]?.toFixed(1)} ms`)
+    report(
+      `p99 at ${whole(halfPeak)} reads a second, half the peak`,
+      `${(await sample(anyOf(keys), {}, halfPeak))[2]?.toFixed(1)} ms`,
+    )
   }
   if (parts.includes('failures')) {
     for (const node of cluster.nodes.slice(1)) await restart(node)
@@ -119,16 +139,25 @@ await inSession(async (session) => {
   }
   if (parts.includes('overwrites')) {
     while (++version <= 4)
-      await run('Overwriting every value', each(keys, (index) => ({ ...reading(index, version), kind: 'put' })))
+      await run(
+        'Overwriting every value',
+        each(keys, (index) => ({ ...reading(index, version), kind: 'put' })),
+      )
     version--
     await shrinks('three overwrites', keys * VALUE_BYTES)
   }
   if (parts.includes('deletes')) {
-    await run('Deleting half', each(keys, (index) => (index % 2 === 1 ? { ...reading(index, version), kind: 'delete' } : null)))
+    await run(
+      'Deleting half',
+      each(keys, (index) => (index % 2 === 1 ? { ...reading(index, version), kind: 'delete' } : null)),
+    )
     const compacted = (): Promise<number> => metric(cluster.node(0), 'value_compacted_bytes_total')
     const before = await compacted()
     const [, , p99Ms = 0] = await sample(anyOf(keys, 2), {}, halfPeak)
-    report(`p99 while a node compacts ${whole(((await compacted()) - before) / 2 ** 20 / SECONDS)} MiB a second`, `${p99Ms.toFixed(1)} ms`)
+    report(
+      `p99 while a node compacts ${whole(((await compacted()) - before) / 2 ** 20 / SECONDS)} MiB a second`,
+      `${p99Ms.toFixed(1)} ms`,
+    )
     await shrinks('deleting half', (keys * VALUE_BYTES) / 2)
   }
   report('Peak resident memory', `${whole(peakBytes / 2 ** 20)} MiB`)

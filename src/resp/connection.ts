@@ -90,7 +90,8 @@ export class Connection implements Caller, Reader {
     this.#shared = shared
     this.#hooks = hooks
     this.#parser = new Parser(shared.limits.valueBytesMax)
-    this.#session = new Session(id, this, shared)
+    const isAlone = (): boolean => this.#state === 'open' && this.#slots.length === 1 && this.#waiting === null
+    this.#session = new Session(id, this, shared, isAlone)
     this.#queues = new KeyQueues(shared, {
       resolve: (reply, slot) => this.#end(slot, reply),
       reject: (error, slot) => this.#fail(slot, error),

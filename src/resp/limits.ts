@@ -31,6 +31,12 @@ export const WINDOW_BYTES: number = 32 * MIB
 /** The keys of one command that are in progress together. */
 export const GROUP_KEYS_MAX = 32
 
+/**
+ * A `SET NX` that repeats one refused less than `apart` ago is tried every `poll` for `each`, until its repeats have waited
+ * `total` (`lock-waits.ts`).
+ */
+export const LOCK_WAIT_MS = { apart: 50, poll: 1, each: 100, total: 1000 } as const
+
 /** For one run of a script. It blocks the node meanwhile, so this is well below the heartbeat interval. */
 export const SCRIPT_MS_MAX = 250
 /** The memory of the Lua interpreter, with its garbage and the compiled scripts. */

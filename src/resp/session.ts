@@ -10,6 +10,7 @@ import { hasArity } from './commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from './commands/table.ts'
 import { exclusiveJob, type Job, jobOf } from './execution.ts'
 import { NO_AUTH } from './failures.ts'
+import { LockWaits } from './lock-waits.ts'
 import type { Parsed, Words } from './parser.ts'
 import { asReply, OK, type Reply, ReplyError } from './reply.ts'
 import { Transaction } from './transaction.ts'
@@ -21,10 +22,13 @@ export type Action = { readonly reply: Reply; readonly isLast?: true } | { reado
 export class Session {
   readonly client: ClientState
   readonly #shared: Shared
+  readonly #lockWaits: LockWaits
   #transaction: Transaction | null = null
   #watch: Watch | null = null
 
-  constructor(id: number, caller: Caller, shared: Shared) {
+  /** See `LockWaits` for `isAlone`. */
+  constructor(id: number, caller: Caller, shared: Shared, isAlone: () => boolean) {
+    this.#lockWaits = new LockWaits(isAlone)
     this.client = newClient(id, caller, shared)
     this.#shared = shared
   }
@@ -65,7 +69,8 @@ export class Session {
       if (command.kind === 'local') return { reply: command.run(words, this.client, this.#shared) }
       if (command.kind === 'scan') return { job: exclusiveJob((execution) => command.run(words, execution)), bytes }
       if (command.kind === 'script') return { job: scriptJob(command, words, this.client.target, this.#shared), bytes }
-      return { job: jobOf(command.plan(words, this.#shared), this.#shared), bytes }
+      const plan = command.plan(words, this.#shared)
+      return { job: this.#lockWaits.around(plan, jobOf(plan, this.#shared)), bytes }
     } catch (error) {
       return { reply: asReply(error) }
     }
