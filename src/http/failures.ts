@@ -66,8 +66,6 @@ const DETAILS = {
   'not-an-integer':
     'the stored value is not the decimal text of a signed 64-bit integer, such as 42 or -7; nothing was written',
   'integer-overflow': 'the sum would be outside -9223372036854775808 to 9223372036854775807; nothing was written',
-  'value-lost':
-    'the value is damaged on the disk of every replica; overwrite the key with Quorate-Context: latest, delete it, or restore it from a backup',
   'lease-lost':
     'the key was written or deleted since the lease was granted, or another caller has taken the lease over; nothing was written. Read the key again',
   'lease-unsupported':
@@ -140,6 +138,13 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         code: 'collection-too-large',
         detail: `the key would have ${failure.elements} entries and ${failure.bytes} bytes, and the limits are ${ELEMENTS_MAX} entries and ${COLLECTION_BYTES_MAX} bytes; nothing was written, so remove entries or spread them over several keys`,
         fields: { elementsMax: ELEMENTS_MAX, bytesMax: COLLECTION_BYTES_MAX },
+      }
+    case 'value-lost':
+      return {
+        code: 'value-lost',
+        detail:
+          'the value is damaged on the disk of every replica; overwrite the key with Quorate-Context: latest, delete it, or restore it from a backup',
+        fields: { outcome: 'not-applied' },
       }
     case 'retry-too-old':
       return {

@@ -70,6 +70,7 @@ test('the client, the Redis port and the command line name the cause, without a 
   await using db = await connect(url)
   const error = { name: 'QuorateError', code: 'value-lost', status: 500, attempts: [{ code: 'value-lost' }] }
   await expect(db.bucket('files').get('lost')).rejects.toMatchObject(error)
+  await expect(db.bucket('redis-0').touch('lost', '1h')).rejects.toMatchObject({ ...error, outcome: 'not-applied' })
   using redis = await RawClient.connect(cluster.node(0).sparePort)
   expect(await redis.pipeline('GET lost', 'GET a')).toEqual([saying('-ERR value-lost'), `$${valueOf('a')}`])
   expect(await cli('get', 'files', 'lost')).toMatchObject({ status: 1, stdout: '', stderr: saying('value-lost') })
@@ -86,8 +87,9 @@ test('an export and a backup name the lost key, save the others and fail', WITHI
 })
 
 test('a restore replaces the lost values, and gives a new bucket its place of values', WITHIN, async () => {
-  const { status, stdout } = await cli('restore', fileOf('intact'), '--json')
+  const { status, stdout, stderr } = await cli('restore', fileOf('intact'), '--json')
   expect([status, JSON.parse(stdout)]).toMatchObject([0, { unchanged: 8 }])
+  expect(stderr).toContain('"files" has keys with a lost value')
   for (const bucket of Object.keys(BUCKETS)) expect(await storedTexts(url, bucket, 'lost')).toEqual([valueOf('lost')])
   await send('DELETE', `${url}/v1/buckets/files`)
   expect((await cli('bucket', 'files')).stdout).toMatch(/^values +auto$/m)

@@ -30,7 +30,7 @@ export interface WriterOptions {
   readonly readLevels: readonly Level[]
   /** The records are known to come from a bucket of plain values, so none is taken for a counter, set or map. */
   readonly isPlain?: boolean
-  /** Called once for each way in which values are converted to the bucket's mode. */
+  /** Called once for each way in which values are converted to the bucket's mode, and once if lost values are replaced. */
   readonly onConversion: (notice: string) => void
   readonly onOutcome: (outcome: Outcome, key: string, label: string) => void
 }
@@ -73,7 +73,7 @@ export class BucketWriter {
   readonly #policy: Policy
   readonly #id = randomBytes(12).toString('base64url')
   readonly #keysInFlight = new Set<string>()
-  readonly #conversions = new Set<string>()
+  readonly #notices = new Set<string>()
   #queue: Job[] = []
   #ids = 0
   #heldBytes = 0
@@ -146,10 +146,13 @@ export class BucketWriter {
   }
 
   #notify(effect: string): void {
-    if (this.#conversions.has(effect)) return
-    this.#conversions.add(effect)
     const { name, settings } = this.#bucket
-    this.#options.onConversion(`${quote(name)} has conflict=${String(settings['conflict'])}, ${effect}`)
+    this.#notifyOnce(`${quote(name)} has conflict=${String(settings['conflict'])}, ${effect}`)
+  }
+
+  #notifyOnce(notice: string): void {
+    if (!this.#notices.has(notice)) this.#options.onConversion(notice)
+    this.#notices.add(notice)
   }
 
   #dispatch(): void {
@@ -219,11 +222,17 @@ export class BucketWriter {
         const job = unread.get(key)
         if (job === undefined) continue
         if (result.type === 'found') this.#plan(job, result)
-        // No client can read such a key, so under every policy the record replaces it.
-        else if (result.code === 'value-lost') job.puts = this.#putsOf(job, job.values, 'latest', false)
+        else if (result.code === 'value-lost') this.#replaceLost(job)
         else this.#fail(job, result)
       }
     }
+  }
+
+  /** No client can read such a key until it is overwritten, so under every policy the record replaces it. */
+  #replaceLost(job: Job): void {
+    job.puts = this.#putsOf(job, job.values, 'latest', false)
+    const notice = 'has keys with a lost value, which are replaced together with any siblings'
+    this.#notifyOnce(`${quote(this.#bucket.name)} ${notice}`)
   }
 
   #plan(job: Job, { values: stored, context }: Found): void {
