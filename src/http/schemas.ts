@@ -40,7 +40,7 @@ export const BucketJson = only({
   ),
   durability: oneOf(
     ['durable', 'memory'],
-    'Whether values are stored on disk or only in memory. Fixed under the same conditions as `n`.',
+    'Whether a write waits until it is on disk (`durable`) or only until it is in memory. Fixed under the same conditions as `n`.',
   ),
   ttlSeconds: orNull(Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX })),
   ttlJitter: Type.Number({ minimum: 0, maximum: 1 }),
