@@ -10,6 +10,8 @@ import { flagsOf, type Workload, WORKLOADS } from '../src/simulator/workloads.ts
 
 export interface ManyOptions {
   readonly jobs: number
+  /** Other seeds are skipped. */
+  readonly isWanted: (seed: number) => boolean
   /**
    * Stops after the first seed that violates one of these guarantees, or any guarantee for `any`. Null runs all seeds.
    */
@@ -90,6 +92,7 @@ class SeedRuns {
     const { workload } = this.#options
     const again = this.#again.shift()
     if (again !== undefined) return { seed: again, isUnwatched: true, workload }
+    while (!this.#options.isWanted(this.#next)) this.#next++
     if (this.#next >= this.#range.from + this.#range.count || this.#simulatedMs >= this.#range.simulatedMs)
       return undefined
     if (this.#options.verify) this.#again.push(this.#next)

@@ -6,6 +6,7 @@ import { dirname, resolve } from 'node:path'
 import { type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
 import { Report } from '../src/simulator/report.ts'
 import type { RunOptions } from '../src/simulator/run.ts'
+import { planOf } from '../src/simulator/seed-plan.ts'
 import { GUARANTEES } from '../src/simulator/violation.ts'
 import { Wiretap } from '../src/simulator/wiretap.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'
@@ -27,6 +28,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --seed N       run one seed and print the hash over all its events
   --atomic       run the short workload of atomic buckets instead, and check that it is linearizable
   --data-types   run the short workload of counters, sets and maps instead, and check it against the clients' ledger
+  --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
   --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a lane for each client and node, arrows for messages
   --guarantee G  with --shrink: the guarantee to shrink for (default: the first one violated)
@@ -64,8 +66,8 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   trace: ['seed', 'trace-all', 'atomic', 'data-types'],
   'trace-all': ['seed', 'atomic', 'data-types'],
   seed: MANY,
-  hours: ['from', ...MANY],
-  seeds: MANY,
+  hours: ['from', 'on-disk', ...MANY],
+  seeds: ['on-disk', ...MANY],
 }
 
 /** Limited because all results are kept in memory until the end. */
@@ -91,6 +93,7 @@ async function main(args: readonly string[]): Promise<number> {
         from: { type: 'string' },
         atomic: { type: 'boolean' },
         'data-types': { type: 'boolean' },
+        'on-disk': { type: 'boolean' },
         shrink: { type: 'boolean' },
         html: { type: 'string' },
         guarantee: { type: 'string' },
@@ -157,7 +160,10 @@ async function main(args: readonly string[]): Promise<number> {
   }
   if (seed !== null && !values.verify && !values.json)
     return one(seed, values.trace === true, values['trace-all'] === true, workloadOf(values))
+  if (values['on-disk'] && workloadOf(values) !== 'ordinary')
+    refuse(`--on-disk does not go with --${workloadOf(values)}`, USAGE)
   const isGood = await runMany(rangeOf(seed, values), {
+    isWanted: (one) => !values['on-disk'] || planOf(one).valueLimits !== null,
     jobs,
     stopAt: guarantees === null ? (values['stop-first'] ? 'any' : null) : new Set(guarantees),
     json: values.json === true,

@@ -3,6 +3,7 @@
 // they do not change.
 
 import { ATOMIC_MUTANTS } from './atomic.ts'
+import { VALUE_MUTANTS } from './values.ts'
 
 export interface Edit {
   readonly file: string
@@ -588,6 +589,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
   },
   ...ATOMIC_MUTANTS,
+  ...VALUE_MUTANTS,
   {
     name: 'counter-retries-count-twice',
     guarantee: 'G20',

@@ -2,6 +2,7 @@
 
 import type { Dot } from '../core/causality/dot.ts'
 import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
+import { isReferenced } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import type {
@@ -74,6 +75,7 @@ export function describeVersion(version: Version): string {
   const { dot, content, expiresAtMs, touch } = version
   if (isExpiryMarker(version)) return `expiry marker (${describeDot(dot)})`
   if (content === null) return `tombstone (${describeDot(dot)})`
+  if (isReferenced(version)) return `lost value (${describeDot(dot)})`
   const write = content.meta.find(([name]) => name === 'write')?.[1] ?? claimOf(content.bytes)?.writeId ?? '?'
   return `${write}${touch ? ' touched' : ''} (${describeDot(dot)}, ${content.bytes.length} bytes${expiresAtMs === null ? '' : `, until ${expiresAtMs}`})`
 }

@@ -1,12 +1,17 @@
-// Counts the actual effects of faults on disks and the network. A fault alone proves little: a full disk that no node
+// Counts the actual effects of faults on disks and the network, and the work on value files. A fault alone proves little: a full disk that no node
 // wrote to tested nothing.
 
+import type { ValueStats } from '../storage/value-store.ts'
+import { storagesSince } from './holdings.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import type { DiskCounters } from './simulated-disk.ts'
 
 /** How often each effect has occurred, keyed by its label in the report. */
 export function effectsIn({ everyHost, network }: SimulatedCluster): Record<string, number> {
-  const disks = [...everyHost].map(({ disk }) => disk.counters)
+  const hosts = [...everyHost]
+  const disks = hosts.map(({ disk }) => disk.counters)
+  const runs = hosts.flatMap((host) => storagesSince(host, 0)).map(({ valueStats }) => valueStats)
+  const ofValues = (what: keyof ValueStats): number => runs.reduce((sum, stats) => sum + stats[what], 0)
   const onDisks = (what: keyof DiskCounters): number => disks.reduce((sum, counters) => sum + counters[what], 0)
   return {
     'bits flipped on disks': onDisks('bitRot'),
@@ -20,6 +25,11 @@ export function effectsIn({ everyHost, network }: SimulatedCluster): Record<stri
     'reads failed': onDisks('readErrors'),
     'sectors misplaced': onDisks('misdirectedWrites'),
     'syncs failed': onDisks('syncErrors'),
+    'value bytes compacted': ofValues('compactedBytes'),
+    'value bytes spilled': ofValues('spilledBytes'),
+    'value reads': ofValues('reads'),
+    'value reads that were corrupt': ofValues('corrupt'),
+    'values repaired from peers': ofValues('repaired'),
     'writes to a full disk': onDisks('full'),
   }
 }

@@ -7,12 +7,14 @@ import { findDivergence, findUncoveredPast } from './checkers/convergence.ts'
 import { checkCorruptionReported } from './checkers/corruption.ts'
 import { checkNoOutdatedCopy } from './checkers/eviction.ts'
 import { checkFinalRead, checkStored } from './checkers/final-state.ts'
+import { findValueWork } from './checkers/values-at-rest.ts'
 import { describeError } from './describe.ts'
 import type { FaultInjector } from './faults/injector.ts'
 import type { Observation } from './observation.ts'
 import { isMovingSince, tally, type World } from './world.ts'
 
 const REPAIR_MS_MAX = 90_000
+const VALUES_MS_MAX = 30_000
 
 export class Ending {
   readonly #world: World
@@ -49,6 +51,22 @@ export class Ending {
     }
     if (differs !== null) violations.add('G5', `${REPAIR_MS_MAX / 1000} s after all faults were cleared: ${differs}`)
     this.#faults.losses.tick()
+    if (differs === null) await this.#settleValues()
+  }
+
+  /** Starts a scrub, as an operator's repair does, and waits until the work on value files is done. */
+  async #settleValues(): Promise<void> {
+    const { cluster, plan, violations, isWatched } = this.#world
+    if (plan.valueLimits === null) return
+    for (const { node } of cluster.hosts) node?.components?.storage.values?.repairSoon(true)
+    const until = cluster.time.now + VALUES_MS_MAX
+    let work: string | null
+    while ((work = findValueWork(this.#world, plan.valueLimits)) !== null && cluster.time.now < until) {
+      await cluster.time.runFor(500)
+      this.#observation.tick(this.#faults.losses.isWhole)
+    }
+    if (work !== null) violations.add('G21', `${VALUES_MS_MAX / 1000} s after the cluster converged, ${work}`)
+    else if (isWatched) this.#observation.valueCopies.checkAtRest()
   }
 
   async judge(): Promise<void> {
@@ -92,7 +110,9 @@ export class Ending {
         continue
       }
       tally(this.#world.operations, `final get ${outcome.type}`)
-      if (through !== null) checkFinalRead(this.#world, key, host.name, startedAt, outcome)
+      if (through === null) continue
+      if (outcome.type !== 'value-lost') checkFinalRead(this.#world, key, host.name, startedAt, outcome)
+      else if (this.#world.isWatched) this.#observation.valueCopies.checkLost(key, host.name, startedAt)
     }
   }
 }

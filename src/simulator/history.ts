@@ -9,6 +9,7 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
 import { originOf } from '../core/causality/touch.ts'
+import { isReferenced } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
@@ -178,7 +179,8 @@ export class KeyHistory {
 
   /** The write that produced this version, or null if there is none. */
   writeOf(version: Version): WriteRecord | null {
-    if (version.content === null || isExpiryMarker(version)) return this.byDot.get(formatDot(originOf(version))) ?? null
+    if (version.content === null || isExpiryMarker(version) || isReferenced(version))
+      return this.byDot.get(formatDot(originOf(version))) ?? null
     const claim = claimOf(version.content.bytes)
     if (!claim || claim.bucket !== this.bucket || claim.key !== this.key) return null
     return this.find(claim.writeId) ?? null

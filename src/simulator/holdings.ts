@@ -48,7 +48,7 @@ export function readersOf(cluster: SimulatedCluster, key: KeyHistory): readonly 
   return latestRing(cluster)?.quorumsOf(key.partition).readers ?? []
 }
 
-function latestRing(cluster: SimulatedCluster): Ring | undefined {
+export function latestRing(cluster: SimulatedCluster): Ring | undefined {
   let latest: Ring | undefined
   for (const { node } of cluster.hosts) {
     const ring = node?.components?.membership.ring

@@ -5,6 +5,8 @@ import { formatDot } from '../core/causality/dot.ts'
 import type { Failure } from '../coordinator/operations.ts'
 import type { OutgoingWrite } from '../coordinator/replica-answers.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
+import type { Replica } from '../replica/replica.ts'
+import type { Storage } from '../storage/storage.ts'
 import { checkAvailability } from './checkers/availability.ts'
 import { isRecycled } from './checkers/bucket-deletion.ts'
 import { checkAnsweredContext, checkContextReached, checkSent, checkShownContext } from './checkers/context.ts'
@@ -23,12 +25,17 @@ import { checkReadReceipt, checkWriteReceipt } from './checkers/receipts.ts'
 import { checkRemoval } from './checkers/removals.ts'
 import { checkSiblings } from './checkers/siblings.ts'
 import { checkTouches, watchTouches } from './checkers/touch.ts'
+import { ValueCopies } from './checkers/value-copies.ts'
+import { ValueFilesChecker } from './checkers/value-files.ts'
 import { primariesOf } from './holdings.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from './observed.ts'
 import type { Host } from './simulated-cluster.ts'
 import { Stability } from './stability.ts'
 import { tally, type World } from './world.ts'
+
+/** The checks of values on disk read every record, so they skip most ticks while nothing is damaged. */
+const VALUES_EVERY_MS = 400
 
 export class Observation {
   readonly stability: Stability
@@ -37,6 +44,12 @@ export class Observation {
   readonly #hints: HintsKept
   readonly #purgeChecker: PurgeChecker
   readonly dots: DotsUnique
+  readonly valueCopies: ValueCopies
+  /** What has happened to values on disk, by its label in the report. */
+  readonly effects: Map<string, number> = new Map()
+  /** Those of the running nodes, in a plan with values on disk. */
+  readonly #valueFiles = new Map<Host, ValueFilesChecker>()
+  #valuesDueAt = 0
   readonly #world: World
 
   constructor(world: World) {
@@ -47,6 +60,8 @@ export class Observation {
     this.#hints = new HintsKept(world)
     this.#purgeChecker = new PurgeChecker(world)
     this.dots = new DotsUnique(world.violations)
+    this.valueCopies = new ValueCopies(world)
+    world.cluster.onEnd.push((host) => this.#valueFiles.delete(host))
   }
 
   /** Installs the observation hooks on a host that has begun to serve. */
@@ -56,11 +71,25 @@ export class Observation {
     this.#listenTo(components.replicas)
     if (!this.#world.isWatched) return
     watchTouches(this.#world, host.name, components.replica, components.storage)
-    host.disk.beforeRemoval = (name) => checkRemoval(this.#world, host, name)
+    if (this.#world.plan.valueLimits) this.#watchValues(host, components.storage, components.replica)
+    host.disk.beforeRemoval = (name) => {
+      checkRemoval(this.#world, host, name)
+      this.#valueFiles.get(host)?.checkRemoval(name)
+    }
     const leave = components.bootstrap.leave.bind(components.bootstrap)
     components.bootstrap.leave = (partition) => {
       checkDrop(this.#world, host, partition)
       return leave(partition)
+    }
+  }
+
+  #watchValues(host: Host, storage: Storage, replica: Replica): void {
+    this.#valueFiles.set(host, new ValueFilesChecker(this.#world, host, storage, this.effects))
+    host.disk.afterValueFault = () => this.valueCopies.check()
+    const whenWritten = replica.whenWritten.bind(replica)
+    replica.whenWritten = (bucket, lsn, result, options) => {
+      if (options.durable && storage.spillLag) tally(this.effects, 'writes that waited for spilling')
+      return whenWritten(bucket, lsn, result, options)
     }
   }
 
@@ -105,6 +134,12 @@ export class Observation {
     this.#hints.tick(isWhole)
     this.#purgeChecker.tick(isWhole)
     checkPlacements(this.#world)
+    const { plan, cluster } = this.#world
+    if (plan.valueLimits === null) return
+    const isDue = cluster.time.now >= this.#valuesDueAt
+    if (isDue) this.#valuesDueAt = cluster.time.now + VALUES_EVERY_MS
+    if (isDue) for (const checker of this.#valueFiles.values()) checker.check()
+    if (isDue || this.valueCopies.hasDamage) this.valueCopies.check()
   }
 
   /** Takes a snapshot of the key's state before an operation begins. */
@@ -197,7 +232,10 @@ export class Observation {
     const certainty = 'outcome' in outcome && kind !== 'get' ? ` ${outcome.outcome}` : ''
     tally(this.#world.operations, `${kind} ${outcome.type}${certainty}`)
     if (write) finalize(write, isCertain(outcome) ? 'void' : 'unknown', endedAt)
-    checkAvailability(this.#world, this.stability, failure)
+    const { key, host, startedAt } = failure
+    if (outcome.type === 'value-lost' && this.#world.isWatched) this.valueCopies.checkLost(key, host, startedAt)
+    const isDamaged = (): boolean => !this.#world.isWatched || this.valueCopies.wasDamaged(key, startedAt)
+    checkAvailability(this.#world, this.stability, failure, isDamaged)
     checkWritable(this.#world, this.stability, failure)
   }
 

@@ -28,7 +28,7 @@ export class Report {
       ),
       ...table('faults', [...(results.length > 1 ? [NO_FAULTS] : []), ...results.map(({ faults }) => faults)]),
       ...table(
-        'effects of faults',
+        'effects',
         results.map(({ effects }) => effects),
       ),
       `${results.length} seeds, ${sum((r) => r.operationCount)} operations, ${sum((r) => r.faultCount)} faults, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,

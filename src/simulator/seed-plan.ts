@@ -11,7 +11,9 @@ import {
   type NodeLimits,
   type NodeTimings,
 } from '../node/options.ts'
+import type { ValueLimits } from '../storage/value-store.ts'
 import { SeededRandom } from './seeded-random.ts'
+import { VALUE_DAMAGE_KINDS, VALUE_KINDS, withValuesOnDisk } from './value-plan.ts'
 
 /**
  * How a client uses contexts. A `session` client sends the union of all contexts it has received, on reads too, and
@@ -104,6 +106,8 @@ export type FaultKind = (
   | typeof BUCKET_KINDS
   | typeof DELETION_KINDS
   | typeof CLOCK_KINDS
+  | typeof VALUE_KINDS
+  | typeof VALUE_DAMAGE_KINDS
 )[number]
 
 export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
@@ -114,6 +118,8 @@ export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...CLOCK_KINDS,
   ...EVICTION_KINDS,
   ...VOLATILE_KINDS,
+  ...VALUE_KINDS,
+  ...VALUE_DAMAGE_KINDS,
 ])
 
 /** Faults that destroy copies. At most W − 1 of them occur between two completed repairs. */
@@ -175,6 +181,8 @@ export interface SeedPlan {
   /** Timings that vary between seeds. */
   readonly timings: Partial<NodeTimings>
   readonly files: Pick<NodeLimits, 'segmentBytesMax' | 'checkpointBytesMin'>
+  /** Null for the defaults, with which values move to disk only if `bytesMax` is small. */
+  readonly valueLimits: ValueLimits | null
   /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
   /**
@@ -190,6 +198,11 @@ export interface SeedPlan {
 }
 
 export function planOf(seed: number): SeedPlan {
+  return withValuesOnDisk(basePlanOf(seed))
+}
+
+/** The plan without the limits and faults for values on disk. The other workloads start from it. */
+export function basePlanOf(seed: number): SeedPlan {
   const random = new SeededRandom(`plan ${seed}`)
   const nodes = random.pick([3, 3, 4, 5, 5, 5, 6, 7, 9])
   const memory = random.chance(0.12)
@@ -248,6 +261,7 @@ export function planOf(seed: number): SeedPlan {
     pipelined,
     endedActorsMax: random.fork('lives').pick([-1000, -1000, 0, 1000]),
     valueBytesMax: random.pick([60, 300, 3000]),
+    valueLimits: null,
     ...constantsOf(random.fork('constants')),
   }
 }

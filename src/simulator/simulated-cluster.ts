@@ -141,6 +141,7 @@ export class SimulatedCluster {
   cloneOf({ name, disk }: Host): Host {
     const clone = this.#machine(`${name}-twin-${++this.#clones}`, name)
     clone.disk.restore(disk.syncedImage())
+    for (const file of disk.damagedValueFiles) clone.disk.damagedValueFiles.add(file)
     return clone
   }
 

@@ -16,6 +16,8 @@ export interface DiskFaults {
   readonly capacityBytes: number
   /** Mean milliseconds of an operation; a sync takes ten times as long. */
   readonly meanMs: number
+  /** Mean milliseconds that a read or sync of a value file takes on top of that. */
+  readonly valueFileMs: number
 }
 
 export const NO_DISK_FAULTS: DiskFaults = {
@@ -23,6 +25,7 @@ export const NO_DISK_FAULTS: DiskFaults = {
   syncError: 0,
   capacityBytes: Infinity,
   meanMs: 0.02,
+  valueFileMs: 0,
 }
 
 export interface DiskCounters {
@@ -51,6 +54,8 @@ export interface Corruption {
   readonly position: number
 }
 
+const VALUE_FILE_IO = /^(read|sync) .*values-\d+$/
+
 type NameChange = (names: Map<string, SimulatedFile>) => void
 
 export class SimulatedDisk {
@@ -68,6 +73,9 @@ export class SimulatedDisk {
   }
   /** Covers every append. */
   readonly ioHash: IoHash = new IoHash()
+  /** The value files that a fault has hit, and the number of such faults. They destroy no record. */
+  readonly damagedValueFiles: Set<string> = new Set()
+  valueFaults = 0
   faults: DiskFaults = NO_DISK_FAULTS
   /** Called before each operation takes effect, which is where a fault can crash the host. */
   beforeOperation: ((what: string) => void) | null = null
@@ -75,6 +83,8 @@ export class SimulatedDisk {
   afterOperation: ((what: string) => void) | null = null
   /** Called before a file is removed, for checkers. */
   beforeRemoval: ((name: string) => void) | null = null
+  /** Called after a fault has hit a value file, for checkers. */
+  afterValueFault: (() => void) | null = null
   readonly #random: SeededRandom
   readonly #trace: (event: string) => void
   #names = new Map<string, SimulatedFile>()
@@ -218,6 +228,27 @@ export class SimulatedDisk {
     return null
   }
 
+  /** Flips one bit of a value file. */
+  rotValue(name: string, position: number): void {
+    this.#names.get(name)?.flip(position, 1 << this.#random.integer(0, 8))
+    this.#trace(`disk rot ${name} ${position}`)
+    this.#noteValueFault(name)
+  }
+
+  /** Deletes a value file for good. A process that has it open can still use it. */
+  loseValues(name: string): void {
+    this.#change((names) => names.delete(name))
+    this.#commit(this.#changes.length)
+    this.#trace(`disk lost ${name}`)
+    this.#noteValueFault(name)
+  }
+
+  #noteValueFault(name: string): void {
+    this.valueFaults++
+    this.damagedValueFiles.add(name)
+    this.afterValueFault?.()
+  }
+
   /** How often synced data was destroyed or could not be read. */
   get dataLosses(): number {
     return this.counters.wipes + this.counters.rollbacks + this.corruptions
@@ -342,7 +373,9 @@ export class SimulatedDisk {
   #operate<T>(process: SimulatedProcess, what: string, cost: number, act: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       if (!process.alive) return
-      process.after(this.#random.exponential(this.faults.meanMs * cost), () => {
+      const { meanMs, valueFileMs } = this.faults
+      const extraMs = valueFileMs > 0 && VALUE_FILE_IO.test(what) ? valueFileMs : 0
+      process.after(this.#random.exponential(meanMs * cost + extraMs), () => {
         this.#trace(`disk ${process.name} ${what}`)
         this.beforeOperation?.(what)
         if (!process.alive) return

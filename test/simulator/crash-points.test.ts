@@ -9,7 +9,7 @@ import { Judge, replayOf, tableOf, WORKLOADS } from '../../src/simulator/crash-p
 
 const SAMPLES: Readonly<Record<string, number>> = {
   ...{ records: 200, busy: 120, hints: 200, large: 60, filling: 20 },
-  ...{ 'records-tiny-files': 120, 'hints-tiny-files': 150 },
+  ...{ 'records-tiny-files': 120, 'hints-tiny-files': 150, values: 200 },
   ...{ joining: 8, leaving: 8, staying: 8, replacing: 8, 'beside-a-replacement': 8 },
   ...{ delivering: 8, receiving: 8 },
 }
@@ -40,6 +40,9 @@ describe('crash points', () => {
       process.stdout.write(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations\n`)
       expect(operations.length).toBeGreaterThan(100)
       if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
+      if (workload === 'values')
+        for (const metric of ['bytes spilled', 'bytes compacted', 'value files removed'])
+          expect(metrics[metric]).toBeGreaterThan(5)
       if (OF_MEMBERS.has(workload)) return
       // The workload must be substantial and include every kind of disk operation.
       expect(operations.length).toBeGreaterThan(200)

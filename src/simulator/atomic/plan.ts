@@ -3,7 +3,7 @@
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../node/options.ts'
-import { type FaultKind, planOf, type SeedPlan } from '../seed-plan.ts'
+import { basePlanOf, type FaultKind, type SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
 
 export const ATOMIC_BUCKET = 'atomic'
@@ -49,7 +49,7 @@ export function atomicPlanOf(seed: number): SeedPlan {
   const sometimes = (chance: number, kinds: readonly FaultKind[]): readonly FaultKind[] =>
     random.chance(chance) ? kinds : []
   return {
-    ...planOf(seed),
+    ...basePlanOf(seed),
     nodes,
     partitions: 8,
     memory,

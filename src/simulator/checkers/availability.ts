@@ -19,7 +19,13 @@ const FINAL_REFUSALS: ReadonlySet<string> = new Set([
 ])
 const FULL = 'refused:storage-full'
 
-export function checkAvailability(world: World, stability: Stability, failure: ObservedFailure): void {
+/** `isDamaged` says whether a copy of one of the key's values was damaged during the operation. */
+export function checkAvailability(
+  world: World,
+  stability: Stability,
+  failure: ObservedFailure,
+  isDamaged: () => boolean = () => false,
+): void {
   const { key, outcome, options, kind } = failure
   if (outcome.type !== 'quorum-not-met' && outcome.type !== 'not-serving') return
   if (!world.disksTrusted || options.timeoutMs < 1000) return
@@ -72,7 +78,8 @@ export function checkAvailability(world: World, stability: Stability, failure: O
     'precondition' in options
   const readable = !readNeeded || complete >= r
   const writable = kind === 'get' || accepting >= w
-  if (readable && writable) {
+  // A primary with a damaged copy cannot answer until another one supplies the value, or all have said that they cannot.
+  if (readable && writable && !(readNeeded && isDamaged())) {
     world.violations.add(
       'G11',
       `a ${kind} of ${key.name} through ${failure.host} failed (${failure.startedAt.toFixed(1)}–${failure.endedAt.toFixed(1)}) though ${clear.join()} are reachable: ${JSON.stringify(outcome)}`,

@@ -7,6 +7,8 @@ const PENDING_BYTES_MAX = 3 << 19
 const IN_FLIGHT_MAX = 150
 const CLOCK_INTERVALS_MAX = 200
 const FILES_MAX = 12
+/** Beside the files that are open for reading: those being appended to, and those being closed. */
+const VALUE_FILES_BEYOND_LIMIT = 4
 /**
  * Per peer: the link, a duplicate link and pending connection attempts. A paused process is exempt, because unaccepted
  * connections pile up there.
@@ -19,7 +21,8 @@ export function checkBounds(world: World): void {
     const components = node?.components
     if (!components) continue
     const { files = 0, connections = 0 } = process?.open ?? {}
-    if (files > FILES_MAX) violations.add('G14', `${name} has ${files} files open`)
+    const valueFilesMax = plan.valueLimits ? plan.valueLimits.openValueFilesMax + VALUE_FILES_BEYOND_LIMIT : 0
+    if (files > FILES_MAX + valueFilesMax) violations.add('G14', `${name} has ${files} files open`)
     if (connections > CONNECTIONS_MAX * (cluster.hosts.length - 1) && !process?.paused)
       violations.add('G14', `${name} has ${connections} connections open`)
     const { hints, partitions } = { hints: components.storage.hints, partitions: components.storage.partitions() }

@@ -14,6 +14,7 @@ import type { Version } from '../../core/causality/version.ts'
 import { FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
 import type { GetOutcome } from '../../coordinator/operations.ts'
 import type { BucketState } from '../../node/api.ts'
+import { loadedFrom } from '../stored-values.ts'
 import type { World } from '../world.ts'
 
 export const RECYCLED = 'recycled'
@@ -122,12 +123,13 @@ export class DeletionLedger {
 
   /** Describes the first deleted value that a node stores in `generationMin` or later, or returns null. */
   findLeftover(generationMin = 0): string | null {
-    for (const { name, node } of this.#world.cluster.hosts) {
+    for (const { name, node, disk } of this.#world.cluster.hosts) {
       const memtable = node?.components?.storage.memtable
       for (const partition of memtable?.partitions() ?? [])
         for (const { bucket, bytes } of memtable?.scan(partition, null) ?? []) {
           if (!isRecycled(bucket) || parseStoredName(bucket).generation < generationMin) continue
-          const value = valuesOf(decodeRecord(bytes).versions).find((one) => this.#isDeleted(one, this.#deletedBefore))
+          const versions = decodeRecord(bytes).versions.flatMap((version) => loadedFrom(disk, version) ?? [])
+          const value = valuesOf(versions).find((one) => this.#isDeleted(one, this.#deletedBefore))
           if (value !== undefined) return `${name} still stores the deleted value "${value}"`
         }
     }

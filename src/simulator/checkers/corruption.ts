@@ -17,7 +17,8 @@ export async function checkCorruptionReported(
   const random = new SeededRandom(`damage ${plan.seed}`)
   const { name: host, disk } = random.pick(cluster.hosts)
   const image = disk.syncedImage()
-  const files = disk.syncedNames().filter((name) => disk.bytesBeforeLastSync(name) > 0)
+  // Recovery does not read value files.
+  const files = disk.syncedNames().filter((name) => disk.bytesBeforeLastSync(name) > 0 && !numberOf('values', name))
   const newest = files.findLast((name) => numberOf('segment', name) !== null)
   if (newest === undefined) return
   const file = random.chance(0.5) ? newest : random.pick(files)

@@ -5,12 +5,12 @@
 import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
 import type { GetOutcome } from '../../coordinator/operations.ts'
 import { isDataType } from '../data-types/plan.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
 import type { KeyHistory } from '../history.ts'
 import type { Observation } from '../observation.ts'
+import { loadedFrom, versionsIn } from '../stored-values.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { describe, judge } from './inclusion.ts'
@@ -65,21 +65,17 @@ export function checkFinalRead(
   }
 }
 
-/** Checks every version in every running node's memtable. */
+/** Checks every version in every running node's memtable. `value-copies.ts` judges those whose value is damaged. */
 export function checkStored(world: World, observation: Observation): void {
-  for (const { name, node } of world.cluster.hosts) {
+  for (const { name, node, disk } of world.cluster.hosts) {
     const storage = node?.components?.storage
-    if (!storage) continue
-    for (const partition of storage.partitions()) {
-      for (const entry of storage.memtable.scan(partition, null)) {
-        if (isRecycled(entry.bucket) || entry.bucket.startsWith(ATOMIC_BUCKET) || isDataType(entry.bucket)) continue
-        const key = world.history.of(entry.bucket, entry.key)
-        for (const version of decodeRecord(entry.bytes).versions) {
-          if (isExpiryMarker(version)) continue
-          checkIntact(world, key, version, `${name}'s store`)
-          observation.dots.note(key, version)
-        }
-      }
+    for (const stored of storage ? versionsIn(storage) : []) {
+      if (isRecycled(stored.bucket) || stored.bucket.startsWith(ATOMIC_BUCKET) || isDataType(stored.bucket)) continue
+      const key = world.history.of(stored.bucket, stored.key)
+      const version = loadedFrom(disk, stored.version)
+      if (version === null || isExpiryMarker(version)) continue
+      checkIntact(world, key, version, `${name}'s store`)
+      observation.dots.note(key, version)
     }
   }
 }

@@ -2,6 +2,7 @@
 // write was not reported as not applied.
 
 import { formatDot } from '../../core/causality/dot.ts'
+import { isReferenced } from '../../core/causality/value-ref.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { KeyHistory } from '../history.ts'
 import { claimOf } from '../values.ts'
@@ -10,6 +11,8 @@ import type { World } from '../world.ts'
 export function checkIntact(world: World, key: KeyHistory, version: Version, where: string): void {
   if (version.content === null) return
   const dot = formatDot(version.dot)
+  if (isReferenced(version))
+    return world.violations.add('G21', `${where} of ${key.name} gives ${dot} without its value`)
   const claim = claimOf(version.content.bytes)
   if (!claim) return world.violations.add('G13', `${where} of ${key.name} gives corrupt bytes as ${dot}`)
   if (claim.bucket !== key.bucket || claim.key !== key.key) {

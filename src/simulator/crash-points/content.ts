@@ -1,10 +1,16 @@
 // Renders a storage's records, clocks, catalog entries and hints as comparable text. If two texts are equal, the layers
 // above storage cannot tell the two storages apart.
 
-import { whole } from '../../core/bytes.ts'
+import { type Split, whole } from '../../core/bytes.ts'
 import { hash } from 'node:crypto'
+import { crc32 } from 'node:zlib'
 import { encodeKeyState } from '../../core/causality/key-state.ts'
+import { decodeRecord, splitRecord } from '../../core/causality/record.ts'
+import { NO_FILE, refOf, valueLengthOf, withValue } from '../../core/causality/value-ref.ts'
 import type { Storage } from '../../storage/storage.ts'
+
+/** The only bucket whose values move to disk. The records of the others may be arbitrary bytes. */
+export const VALUE_BUCKET = 'values'
 
 export function contentOf(storage: Storage): string {
   return linesOf(storage).join('\n')
@@ -15,7 +21,9 @@ function linesOf(storage: Storage): string[] {
   for (const partition of storage.partitions()) {
     lines.push(`${partition} clock ${storage.clockOf(partition)}`)
     for (const { bucket, key, bytes } of storage.memtable.scan(partition, null))
-      lines.push(`${partition} ${bucket}/${key} ${shown(whole(bytes))}`)
+      lines.push(
+        `${partition} ${bucket}/${key} ${shown(whole(bucket === VALUE_BUCKET ? withoutPlaces(bytes) : bytes))}`,
+      )
   }
   for (const name of storage.catalogNames('')) lines.push(`catalog ${name} ${shown(storage.catalog(name) ?? NOTHING)}`)
   for (const target of storage.hints.targets()) {
@@ -24,6 +32,16 @@ function linesOf(storage: Storage): string[] {
       lines.push(`for ${target} ${partition} ${bucket}/${key} ${conflict} ${shown(encodeKeyState(keyState))}`)
   }
   return lines
+}
+
+/** Replaces each value with its length and checksum, so that moving it does not change the text. */
+function withoutPlaces(bytes: Uint8Array | Split): Uint8Array | Split {
+  const record = decodeRecord(bytes)
+  const versions = record.versions.map((version) => {
+    const checksum = refOf(version)?.checksum ?? crc32(version.content?.bytes ?? NOTHING)
+    return withValue(version, { file: NO_FILE, offset: 0, length: valueLengthOf(version.content), checksum })
+  })
+  return splitRecord({ ...record, versions })
 }
 
 /** Summarizes the lines that only one of the two contents has. */

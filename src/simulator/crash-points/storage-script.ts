@@ -5,13 +5,14 @@
 import type { Disk } from '../../ports/disk.ts'
 import { SILENT_LOGGER } from '../../telemetry/log.ts'
 import { Storage } from '../../storage/storage.ts'
+import type { ValueLimits } from '../../storage/value-store.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { SimulatedDisk } from '../simulated-disk.ts'
 import { SimulatedProcess } from '../simulated-process.ts'
 import { VirtualTime } from '../virtual-clock.ts'
 import { contentOf } from './content.ts'
 
-export interface StorageLimits {
+export interface StorageLimits extends Partial<ValueLimits> {
   readonly segmentBytesMax: number
   readonly checkpointBytesMin: number
 }
@@ -37,6 +38,8 @@ export class ScriptStage {
   identity: string | null = null
   /** Checkpoints written by runs that have ended. */
   checkpoints = 0
+  /** The bytes of values that those runs spilled and compacted. */
+  readonly moved: { spilled: number; compacted: number } = { spilled: 0, compacted: 0 }
   readonly #limits: StorageLimits
   #process: SimulatedProcess | null = null
   #storage: Storage | null = null
@@ -121,6 +124,8 @@ export class ScriptStage {
   #end(): void {
     this.#process?.kill()
     this.checkpoints += this.#storage?.stats.checkpoints ?? 0
+    this.moved.spilled += this.#storage?.valueStats.spilledBytes ?? 0
+    this.moved.compacted += this.#storage?.valueStats.compactedBytes ?? 0
     this.#storage = null
   }
 }

@@ -3,6 +3,7 @@
 // - `busy` writes without waiting for fsync while multi-block checkpoints are being written.
 // - `large` writes large values.
 // - `hints` adds, merges, delivers and drops hints.
+// - `values`, in `value-script.ts`, moves values between memory and files.
 //
 // Each spans several WAL segments, checkpoints and restarts. The `tiny-files` variants start a new file at nearly every
 // change.
@@ -14,6 +15,7 @@ import { type KeyState, writeKeyState } from '../../core/causality/key-state.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { ScriptStage, StorageScript } from './storage-script.ts'
+import { VALUE_SCRIPT } from './value-script.ts'
 
 const PARTITIONS = [3, 17, 511, 1023] as const
 const ACTORS = ['a1b2c3d4e5f60718', '0011223344556677'] as const
@@ -26,6 +28,7 @@ export const STORAGE_SCRIPTS: readonly StorageScript[] = [
   { name: 'large', limits: { segmentBytesMax: 600 << 10, checkpointBytesMin: 900 << 10 }, run: large },
   { name: 'records-tiny-files', limits: { segmentBytesMax: 5 << 10, checkpointBytesMin: 8 << 10 }, run: records },
   { name: 'hints-tiny-files', limits: { segmentBytesMax: 2 << 10, checkpointBytesMin: 3 << 10 }, run: hints },
+  VALUE_SCRIPT,
 ]
 
 async function records(stage: ScriptStage): Promise<void> {

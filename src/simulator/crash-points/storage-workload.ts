@@ -1,12 +1,13 @@
 // Crashes a storage script at a chosen disk operation and checks recovery. The recovered state must be one that
 // existed, and no older than the last acknowledged one. Recovery must report no corruption and leave no stray files,
-// and the storage must keep working.
+// every reference must lead to its value, and the storage must keep working.
 
 import type { Storage } from '../../storage/storage.ts'
 import { crashEffectOf, variantsAt } from './crash-effect.ts'
 import { contentOf, differenceOf } from './content.ts'
 import { type CrashPoint, type Moment, nameOf, type Baseline, type Workload } from './points.ts'
 import { ScriptStage, type StorageScript } from './storage-script.ts'
+import { findLostValue, findWrongFormat } from './value-script.ts'
 
 /** In simulated time. The scripts take a few hundred milliseconds. */
 const TIMEOUT_MS = 600_000
@@ -36,6 +37,11 @@ export class StorageWorkload implements Workload {
         writes: count(/^append/),
         'syncs of the directory': count(/^sync-directory/),
         reads: count(/^read/),
+        ...(stage.moved.spilled > 0 && {
+          'bytes spilled': stage.moved.spilled,
+          'bytes compacted': stage.moved.compacted,
+          'value files removed': count(/^remove values-/),
+        }),
       },
       variantsAt: (operation: number, moment: Moment) => variantsAt(stage.operations[operation - 1] ?? '', moment),
       judge: (point) => this.#judge(point, contents),
@@ -101,6 +107,7 @@ export class StorageWorkload implements Workload {
 
   async #resume(stage: ScriptStage, contents: readonly string[]): Promise<string | null> {
     const { time } = stage
+    const image = stage.disk.snapshot()
     const storage = await time.runToCompletion(stage.start(), TIMEOUT_MS)
     const found = contentOf(storage)
     // The last change may have been made and not been counted yet.
@@ -112,7 +119,10 @@ export class StorageWorkload implements Workload {
     }
     if (stage.promised < 0 && found !== '') return `a storage that was never open holds ${differenceOf(found, '')}`
     if (stage.identity !== null && storage.identity !== stage.identity) return 'the storage identity changed'
-    const wrong = recoveryProblem(stage, storage)
+    const wrong =
+      recoveryProblem(stage, storage) ??
+      findWrongFormat(image, storage, stage.operations) ??
+      (await time.runToCompletion(findLostValue(storage), TIMEOUT_MS))
     if (wrong !== null) return wrong
     await time.runToCompletion(work(storage), TIMEOUT_MS)
     const expected = contentOf(storage)
@@ -122,7 +132,7 @@ export class StorageWorkload implements Workload {
     if (!again.recovery.wasClean) return 'the start after a clean close reports an unclean shutdown'
     const after = contentOf(again)
     if (after !== expected) return `after more writes and a restart: ${differenceOf(after, expected)}`
-    const late = recoveryProblem(stage, again)
+    const late = recoveryProblem(stage, again) ?? (await time.runToCompletion(findLostValue(again), TIMEOUT_MS))
     stage.crash('nothing')
     return late && `after more writes and a restart: ${late}`
   }

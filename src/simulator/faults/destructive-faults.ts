@@ -5,8 +5,9 @@
 import { sameTokenTombstones } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import type { KeyRecord } from '../../core/causality/record.ts'
+import { refOf } from '../../core/causality/value-ref.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
-import { numberOf } from '../../storage/file-header.ts'
+import { numberOf, valuesName } from '../../storage/file-header.ts'
 import { PackedMemtable } from '../../storage/packed-memtable.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { KeyHistory } from '../history.ts'
@@ -137,6 +138,10 @@ export class DestructiveFaultKinds {
     this.#context.note('lost-record', `${key.name} at ${host.name}`)
     losses.note(host.name)
     losses.suspend([key])
+    // The removal is not logged, so a restart can bring the record back after its value files have gone.
+    for (const ref of recordAt(components.storage, key)?.versions.map(refOf) ?? [])
+      if (ref) host.disk.damagedValueFiles.add(valuesName(ref.file))
+    host.disk.valueFaults++
     components.storage.memtable.remove(key.partition, key.bucket, key.key)
     components.indexes.forget(key.partition)
   }

@@ -20,6 +20,13 @@ export class DiskFaultKinds {
     await this.#degrade(this.#hostWithoutFault('meanMs'), 'slow-disk', ['meanMs', meanMs], durationMs)
   }
 
+  /** Widens the time between reading a value and moving it, and lets spilling fall behind the WAL. */
+  async slowValueFiles(durationMs: number): Promise<void> {
+    const meanMs = this.#context.random.pick([20, 100, 500])
+    const host = this.#hostWithoutFault('valueFileMs')
+    await this.#degrade(host, 'slow-value-files', ['valueFileMs', meanMs], 1000 + durationMs)
+  }
+
   async fill(durationMs: number): Promise<void> {
     const host = this.#hostWithoutFault('capacityBytes')
     if (!host) return

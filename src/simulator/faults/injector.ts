@@ -20,6 +20,7 @@ import type { Operator } from './operator.ts'
 import { ProcessFaultKinds } from './process-faults.ts'
 import { EvictionFaultKinds } from './eviction-faults.ts'
 import { CloneFaultKind } from './clone-fault.ts'
+import { ValueFaultKinds } from './value-faults.ts'
 
 /** Resolves when the fault has ended. A fault that is not possible right now returns at once and is not counted. */
 type Fault = (durationMs: number) => Promise<void>
@@ -124,6 +125,7 @@ function faultsWith(
   const buckets = new BucketFaultKinds(context)
   const eviction = new EvictionFaultKinds(context, network)
   const clones = new CloneFaultKind(context)
+  const values = new ValueFaultKinds(context)
   const lossy = { dropFrame: 0.02, duplicateFrame: 0.05, reorderFrame: 0.05, delayMsMax: 80 }
   return {
     kill: (ms) => processes.down('kill', 'reset', false, ms),
@@ -169,6 +171,11 @@ function faultsWith(
     'lost-record': () => destructive.loseRecord(),
     'old-disk': (ms) => destructive.oldDisk(ms),
     clone: () => clones.clone(),
+
+    'value-rot': (ms) => values.rot(ms),
+    'value-file-loss': (ms) => values.loseFile(ms),
+    'value-placement': () => values.place(),
+    'slow-value-files': (ms) => disks.slowValueFiles(ms),
 
     join: () => members.join(),
     leave: () => members.leave(),
