@@ -122,11 +122,13 @@ export class ValueStore {
       await this.#sweeper.run(signal)
     })
     this.#loop('scrub', async (signal) => {
-      if (references.count > 0 && (this.#sweeper.isHurried || clock.monotonic() >= due.scrubAt)) {
+      const { isHurried } = this.#sweeper
+      if (references.count > 0 && (isHurried || clock.monotonic() >= due.scrubAt)) {
         await this.#sweeper.scrub(signal)
         due.scrubAt = clock.monotonic() + EVERY_MS.scrub
       }
-      this.#sweeper.isHurried = false
+      // A pass that was hurried midway read its first values before the request, so a whole one follows it.
+      if (isHurried) this.#sweeper.isHurried = false
     })
   }
 

@@ -148,8 +148,8 @@ export class ValueSweeper {
     const wanted = Math.min(spareBytes / 2, references.bytes * PASS.liveShare)
     const victims = new Set<number>()
     let moving = 0
-    const take = (file: ValueFile): boolean => {
-      if (moving + live(file) > (moving === 0 ? freeBytes * PASS.deadShare : wanted)) return false
+    const take = (file: ValueFile, bytesMax = wanted): boolean => {
+      if (moving + live(file) > (moving === 0 ? freeBytes * PASS.deadShare : bytesMax)) return false
       moving += live(file)
       file.isSealed = true
       victims.add(file.number)
@@ -158,7 +158,8 @@ export class ValueSweeper {
     for (const number of repairs ? damaged : []) {
       const file = files.all.get(number)
       if (file === undefined || number === NO_FILE) victims.add(number)
-      else take(file)
+      // A file with a lost value is never emptied, so it must not take the turn of the other damaged files.
+      else take(file, freeBytes / 2)
     }
     const limit = Math.max(
       Math.min(references.bytes * DEAD.share, Math.max(references.bytes * DEAD.shareMin, spareBytes)),
