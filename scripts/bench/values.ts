@@ -151,7 +151,7 @@ await inSession(async (session) => {
       'Deleting half',
       each(keys, (index) => (index % 2 === 1 ? { ...reading(index, version), kind: 'delete' } : null)),
     )
-    const compacted = (): Promise<number> => metric(cluster.node(0), 'value_compacted_bytes_total')
+    const compacted = (): Promise<number> => metric(cluster.node(0), 'values_compacted_bytes_total')
     const before = await compacted()
     const [, , p99Ms = 0] = await sample(anyOf(keys, 2), {}, halfPeak)
     report(
