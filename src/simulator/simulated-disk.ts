@@ -18,6 +18,8 @@ export interface DiskFaults {
   readonly meanMs: number
   /** Mean milliseconds that a read or sync of a value file takes on top of that. */
   readonly valueFileMs: number
+  /** The same for an append to the WAL. */
+  readonly walMs: number
 }
 
 export const NO_DISK_FAULTS: DiskFaults = {
@@ -26,6 +28,7 @@ export const NO_DISK_FAULTS: DiskFaults = {
   capacityBytes: Infinity,
   meanMs: 0.02,
   valueFileMs: 0,
+  walMs: 0,
 }
 
 export interface DiskCounters {
@@ -373,8 +376,12 @@ export class SimulatedDisk {
   #operate<T>(process: SimulatedProcess, what: string, cost: number, act: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       if (!process.alive) return
-      const { meanMs, valueFileMs } = this.faults
-      const extraMs = valueFileMs > 0 && VALUE_FILE_IO.test(what) ? valueFileMs : 0
+      const { meanMs, valueFileMs, walMs } = this.faults
+      const extraMs = what.startsWith('append-synced')
+        ? walMs
+        : valueFileMs > 0 && VALUE_FILE_IO.test(what)
+          ? valueFileMs
+          : 0
       process.after(this.#random.exponential(meanMs * cost + extraMs), () => {
         this.#trace(`disk ${process.name} ${what}`)
         this.beforeOperation?.(what)

@@ -7,7 +7,7 @@ import type { PlannedBucket, SeedPlan } from './seed-plan.ts'
 import { SeededRandom } from './seeded-random.ts'
 
 /** Added in the seeds that have values on disk. */
-export const VALUE_KINDS = ['value-placement', 'slow-value-files', 'slow-value-files'] as const
+export const VALUE_KINDS = ['value-placement', 'slow-value-files', 'slow-value-files', 'slow-wal'] as const
 
 /** Added in most of those that have anti-entropy, which is all that replaces a damaged version that is out of date. */
 export const VALUE_DAMAGE_KINDS = ['value-rot', 'value-rot', 'value-file-loss', 'value-file-loss'] as const

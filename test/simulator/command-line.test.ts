@@ -17,6 +17,7 @@ test.for([
   [['--jobs', '0'], 'a whole number'],
   [['--no-such-option'], '--no-such-option'],
   [['--shrink'], '--shrink needs --seed'],
+  [['--on-disk', '--atomic'], '--on-disk does not go with --atomic'],
   [['--hours', '0'], '--hours takes'],
   [['--hours', '1', '--seeds', '1..2'], '--seeds does not go with --hours'],
   [['--seed', '1', '--seeds', '1..2'], '--seeds does not go with --seed'],

@@ -27,6 +27,18 @@ export class DiskFaultKinds {
     await this.#degrade(host, 'slow-value-files', ['valueFileMs', meanMs], 1000 + durationMs)
   }
 
+  /** Lets the work on value files get ahead of the WAL. Half of the time, a power cut then loses what was not synced. */
+  async slowWal(durationMs: number): Promise<void> {
+    const { random, operator } = this.#context
+    const host = this.#hostWithoutFault('walMs')
+    const [meanMs, isPlugPulled] = [random.pick([200, 1000]), random.chance(0.5)]
+    const slow = this.#degrade(host, 'slow-wal', ['walMs', meanMs], 1000 + durationMs)
+    await wait(this.#context.time, host ? 900 + durationMs : 0)
+    if (host?.serving && isPlugPulled && !operator.keepsDown(host) && this.#mayLosePower(host))
+      this.#context.end(host, 'silent', true)
+    await slow
+  }
+
   async fill(durationMs: number): Promise<void> {
     const host = this.#hostWithoutFault('capacityBytes')
     if (!host) return

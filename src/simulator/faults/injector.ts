@@ -176,6 +176,7 @@ function faultsWith(
     'value-file-loss': (ms) => values.loseFile(ms),
     'value-placement': () => values.place(),
     'slow-value-files': (ms) => disks.slowValueFiles(ms),
+    'slow-wal': (ms) => disks.slowWal(ms),
 
     join: () => members.join(),
     leave: () => members.leave(),
