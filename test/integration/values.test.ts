@@ -5,10 +5,14 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { configure } from '../../scripts/bench/parts/cluster.ts'
 import { Cluster } from '../../scripts/torture/cluster.ts'
-import { kvPath, problemCode } from '../../scripts/torture/http-client.ts'
+import { type Answer, kvPath, problemCode } from '../../scripts/torture/http-client.ts'
 import type { NodeProcess } from '../../scripts/torture/node-process.ts'
 import { until } from '../../scripts/torture/waiting.ts'
 import { smallFileSystem } from '../io/small-file-system.ts'
+
+interface Stats {
+  storage: { fullReason: string; values: Record<'onDisk' | 'liveBytes' | 'repaired' | 'unreadable', number> }
+}
 
 const WITHIN = { timeout: 240_000 }
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
@@ -24,15 +28,18 @@ function callsTo(cluster: Cluster) {
       headers: method === 'PUT' ? { 'quorate-context': 'latest' } : {},
       ...(body && { body }),
     })
-  const stats = async (node: NodeProcess) => (await cluster.json(node, '/v1/stats')).storage.values
-  const untilAll = (what: string, holds: (values) => boolean) =>
+  const stats = async (node: NodeProcess) => (await cluster.json<Stats>(node, '/v1/stats')).storage.values
+  const untilAll = (what: string, holds: (values: Stats['storage']['values']) => boolean) =>
     until(what, async () => (await Promise.all(cluster.nodes.map(stats))).every(holds), WITHIN.timeout, 200)
   return { call, stats, untilAll }
 }
 
 function flip(node: NodeProcess, key: number): void {
   for (const file of filesOf(node))
-    writeFileSync(file, readFileSync(file, 'latin1').replace(`<${key}>`, `[${key}>`), { encoding: 'latin1', flag: 'r+' })
+    writeFileSync(file, readFileSync(file, 'latin1').replace(`<${key}>`, `[${key}>`), {
+      encoding: 'latin1',
+      flag: 'r+',
+    })
 }
 
 test('damaged and deleted value files are repaired from peers, and delete nothing', WITHIN, async () => {
@@ -40,7 +47,8 @@ test('damaged and deleted value files are repaired from peers, and delete nothin
   const { call, stats, untilAll } = callsTo(cluster)
   const [a, b, c] = cluster.nodes
   const readsAll = async (node: NodeProcess, from = 0): Promise<void> => {
-    for (const key of range(40).slice(from)) expect((await call(node, 'GET', key)).body.toString()).toBe(`${valueOf(key)}`)
+    for (const key of range(40).slice(from))
+      expect((await call(node, 'GET', key)).body.toString()).toBe(`${valueOf(key)}`)
   }
   await configure(cluster, { values: 'disk' }, 'files')
   for (const key of range(40)) await call(a, 'PUT', key, valueOf(key))
@@ -53,7 +61,11 @@ test('damaged and deleted value files are repaired from peers, and delete nothin
   await cluster.startNodes([b])
   await cluster.whole()
   for (const node of [a, b]) await readsAll(node)
-  await until('both have repaired', async () => (await stats(a)).repaired === 1 && (await stats(b)).repaired === 40, 60_000)
+  await until(
+    'both have repaired',
+    async () => (await stats(a)).repaired === 1 && (await stats(b)).repaired === 40,
+    60_000,
+  )
 
   // A file that is deleted while it is open is rewritten too.
   for (const file of filesOf(c)) rmSync(file)
@@ -77,32 +89,45 @@ test('damaged and deleted value files are repaired from peers, and delete nothin
 
 const { path, mounted } = smallFileSystem('96m')
 
-test.skipIf(!mounted)('a disk that values have filled serves reads, and recovers through deletes (needs mount)', WITHIN, async () => {
-  await using cluster = await Cluster.start({ nodes: 1, dirOf: () => join(path, 'data'), args: ['--memory-bytes-max', '128MiB'] })
-  const { call, stats } = callsTo(cluster)
-  const node = cluster.node(0)
-  const SIZE = 50_000
-  let [stored, refusals] = [0, 0]
-  // The first refusals may end once a checkpoint has freed the WAL.
-  await until(
-    'the disk stays full',
-    async () => {
-      let answer
-      while ((answer = await call(node, 'PUT', stored, valueOf(stored, SIZE))).status === 201) [stored, refusals] = [stored + 1, 0]
-      expect([answer.status, problemCode(answer)]).toEqual([507, 'storage-full'])
-      return ++refusals > 10
-    },
-    WITHIN.timeout,
-    200,
-  )
-  expect((await stats(node)).liveBytes).toBeGreaterThan(40 << 20)
-  expect((await cluster.json(node, '/v1/stats')).storage.fullReason).toBe('disk')
-  for (const key of range(stored)) {
-    expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
-    if (key % 4 === 0) expect((await call(node, 'DELETE', key)).status).toBe(204)
-  }
-  for (const key of range(100))
-    await until('a write is accepted', async () => (await call(node, 'PUT', stored + key, valueOf(key, SIZE))).status === 201, 60_000)
-  for (const key of range(stored))
-    if (key % 4 > 0) expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
-})
+test.skipIf(!mounted)(
+  'a disk that values have filled serves reads, and recovers through deletes (needs mount)',
+  WITHIN,
+  async () => {
+    await using cluster = await Cluster.start({
+      nodes: 1,
+      dirOf: () => join(path, 'data'),
+      args: ['--memory-bytes-max', '128MiB'],
+    })
+    const { call, stats } = callsTo(cluster)
+    const node = cluster.node(0)
+    const SIZE = 50_000
+    let [stored, refusals] = [0, 0]
+    // The first refusals may end once a checkpoint has freed the WAL.
+    await until(
+      'the disk stays full',
+      async () => {
+        let answer: Answer
+        while ((answer = await call(node, 'PUT', stored, valueOf(stored, SIZE))).status === 201)
+          [stored, refusals] = [stored + 1, 0]
+        expect([answer.status, problemCode(answer)]).toEqual([507, 'storage-full'])
+        return ++refusals > 10
+      },
+      WITHIN.timeout,
+      200,
+    )
+    expect((await stats(node)).liveBytes).toBeGreaterThan(40 << 20)
+    expect((await cluster.json<Stats>(node, '/v1/stats')).storage.fullReason).toBe('disk')
+    for (const key of range(stored)) {
+      expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
+      if (key % 4 === 0) expect((await call(node, 'DELETE', key)).status).toBe(204)
+    }
+    for (const key of range(100))
+      await until(
+        'a write is accepted',
+        async () => (await call(node, 'PUT', stored + key, valueOf(key, SIZE))).status === 201,
+        60_000,
+      )
+    for (const key of range(stored))
+      if (key % 4 > 0) expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
+  },
+)

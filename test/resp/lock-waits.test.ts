@@ -2,6 +2,7 @@
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { GET } from '../../src/core/atomic/steps.ts'
+import type { Receiver } from '../../src/core/receiver.ts'
 import { LOCK_WAIT_MS } from '../../src/resp/limits.ts'
 import { LockWaits } from '../../src/resp/lock-waits.ts'
 
@@ -13,14 +14,14 @@ afterEach(() => void vi.restoreAllMocks())
 function connection(freeAtAttempt: number) {
   const state = { attempts: 0, isAlone: true }
   const waits = new LockWaits(() => state.isAlone)
-  const submit = (_target, _operation, receiver) => {
+  const submit = (_target: unknown, _operation: unknown, receiver: Receiver<object[]>) => {
     now += 10
     receiver.resolve([{ status: ++state.attempts >= freeAtAttempt ? 'done' : 'exists', content: null }])
   }
   const execution = { queues: { submit }, shared: { node: { largestValueBytes: 1 << 16 } } }
   const set = (token: string) => {
     const steps = [{ ...GET, op: 'put', condition: 'absent', content: { bytes: Buffer.from(token) } }]
-    const plan = { operations: [{ key: 'lock', steps }], reply: ([{ status }]) => status }
+    const plan = { operations: [{ key: 'lock', steps }], reply: ([{ status }]: { status: string }[]) => status }
     return new Promise((resolve, reject) => waits.around(plan, {}).run(execution, { resolve, reject }))
   }
   return { state, set }

@@ -9,7 +9,11 @@ import { isReferenced, NO_FILE, refOf, withValue } from '../../src/core/causalit
 import { CrashDisk } from './crash-disk.ts'
 import { ACTOR, CLOCK, keyStateOf, openStorage } from './fixture.ts'
 
-const FAST = { ...CLOCK, monotonic: () => performance.now() * 200, after: (ms, run) => CLOCK.after(ms / 200, run) }
+const FAST = {
+  ...CLOCK,
+  monotonic: () => performance.now() * 200,
+  after: (ms: number, run: () => void) => CLOCK.after(ms / 200, run),
+}
 const PARTITION = 19
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
 const bytesOf = (key: number, version: number, length = 1000): Buffer => Buffer.alloc(length, `${key}/${version} `)
@@ -18,7 +22,12 @@ const eventually = (check: () => void): Promise<void> => vi.waitFor(check, { tim
 let counter = 0
 
 async function open(disk: CrashDisk, place: string, options = {}) {
-  const storage = await openStorage(disk, { clock: FAST, valueFileBytesMin: 32_000, checkpointBytesMin: 20_000, ...options })
+  const storage = await openStorage(disk, {
+    clock: FAST,
+    valueFileBytesMin: 32_000,
+    checkpointBytesMin: 20_000,
+    ...options,
+  })
   onTestFinished(() => storage.close().catch(() => {}))
   const peer = { place, copy: (_key: string): unknown => 'lost' }
   storage.values?.begin({ placeOf: () => peer.place, fetchCopy: async ({ name }) => peer.copy(name.key) })
@@ -44,7 +53,8 @@ async function open(disk: CrashDisk, place: string, options = {}) {
 }
 
 const valueFiles = (disk: CrashDisk): string[] => [...disk.names.keys()].filter((name) => name.startsWith('values-'))
-const fileBytes = (disk: CrashDisk): number => valueFiles(disk).reduce((sum, name) => sum + disk.names.get(name).size, 0)
+const fileBytes = (disk: CrashDisk): number =>
+  valueFiles(disk).reduce((sum, name) => sum + disk.names.get(name).size, 0)
 const formatOf = (disk: CrashDisk): number => Buffer.from(disk.image().get('manifest')).readUInt32LE(8)
 
 describe('values on disk', { timeout: 60_000 }, () => {
@@ -77,7 +87,8 @@ describe('values on disk', { timeout: 60_000 }, () => {
   it('fill the budget in the end with their keys', async () => {
     const { storage, put } = await open(new CrashDisk(), 'auto', { bytesMax: 50_000 })
     let keys = 0
-    for (; keys < 5000 && !storage.isFull; keys++) await storage.synced(put(keys, bytesOf(keys, 1, 100))).then(() => storage.spillLag)
+    for (; keys < 5000 && !storage.isFull; keys++)
+      await storage.synced(put(keys, bytesOf(keys, 1, 100))).then(() => storage.spillLag)
     await eventually(() => expect(storage.valueStats.values).toBe(keys))
     expect(keys).toBeLessThan(5000)
   })
