@@ -21,7 +21,7 @@ function connection(freeAtAttempt: number) {
   const execution = { queues: { submit }, shared: { node: { largestValueBytes: 1 << 16 } } }
   const set = (token: string) => {
     const steps = [{ ...GET, op: 'put', condition: 'absent', content: { bytes: Buffer.from(token) } }]
-    const plan = { operations: [{ key: 'lock', steps }], reply: ([{ status }]: { status: string }[]) => status }
+    const plan = { operations: [{ key: 'lock', steps }], reply: (results: { status: string }[]) => results[0]?.status }
     return new Promise((resolve, reject) => waits.around(plan, {}).run(execution, { resolve, reject }))
   }
   return { state, set }
