@@ -5,7 +5,7 @@
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import type { KeyHistory } from '../history.ts'
 import { runSeed, type SeedResult, type Stage } from '../run.ts'
-import { planOf, type SeedPlan } from '../seed-plan.ts'
+import { basePlanOf, type SeedPlan } from '../seed-plan.ts'
 import type { World } from '../world.ts'
 import { MergeClient } from './merge-client.ts'
 import { canonical, type Json, MergeFailed, type MergeFunction } from './merge-function.ts'
@@ -133,7 +133,7 @@ class MergeRun {
  * `huge-values`, because the user's module determines the values.
  */
 export function planFor(seed: number): SeedPlan {
-  const plan = planOf(seed)
+  const plan = basePlanOf(seed)
   const sloppy = plan.buckets[0]?.settings.sloppy ?? true
   return {
     ...plan,
