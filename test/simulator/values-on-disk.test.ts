@@ -53,6 +53,10 @@ function spoil({ host, ref }: Copy): void {
   bytes?.fill(0)
 }
 
+function textOfG21(violations: SeedResult['violations']): string {
+  return violations.flatMap(({ guarantee, what }) => (guarantee === 'G21' ? what : [])).join('\n')
+}
+
 describe('values on disk', { timeout: 60_000 }, () => {
   test('are in about a third of the seeds, and not in those that other tests name', () => {
     const hasThem = (seed: number): boolean => planOf(seed).valueLimits !== null
@@ -93,9 +97,7 @@ describe('values on disk', { timeout: 60_000 }, () => {
 
   test('must not be damaged without a fault', async () => {
     const { violations } = await withCopies((copies) => copies.slice(0, 1).forEach(spoil))
-    expect(violations).toContainEqual(
-      expect.objectContaining({ guarantee: 'G21', what: expect.stringContaining('where the value is not synced') }),
-    )
+    expect(textOfG21(violations)).toContain('where the value is not synced')
   })
 
   test('must not be reported as lost if a node has discarded the last intact copy', async () => {
@@ -104,9 +106,7 @@ describe('values on disk', { timeout: 60_000 }, () => {
       const values = first?.host.node?.components?.storage.values
       if (values) values.reader.read = () => Promise.resolve(null)
     })
-    expect(violations).toContainEqual(
-      expect.objectContaining({ guarantee: 'G21', what: expect.stringContaining('answers value-lost') }),
-    )
+    expect(textOfG21(violations)).toContain('answers value-lost')
   })
 
   test('are repaired in a second damaged file while the first holds a lost value', async () => {
