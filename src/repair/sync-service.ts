@@ -155,12 +155,10 @@ export class SyncService {
         const isAtomic = inForce?.settings.conflict === 'atomic' && inForce.version !== NOT_FINALIZED
         const { bucket, key } = entry
         if (held.versions.some(isReferenced)) {
-          // A value that no replica supplies is sent as lost. Leaving it out would present it as deleted.
-          const loading = storage.load(
-            { partition, bucket, key },
-            decodeRecord(kept(entry.bytes)).versions,
-            'best-effort',
-          )
+          // A value that no replica supplies is sent as lost. Leaving it out would present it as deleted. During a
+          // membership change the sync waits for every primary instead, because one may be about to drop the last copy.
+          const recourse = clusterView()?.ring.pending ? 'conclusive' : 'best-effort'
+          const loading = storage.load({ partition, bucket, key }, decodeRecord(kept(entry.bytes)).versions, recourse)
           const loaded = loading.then((versions) => ({ bucket, key, keyState: encodeKeyState({ ...held, versions }) }))
           loaded.catch(() => {})
           records.push(loaded)

@@ -32,7 +32,7 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
   }
   const asked = view.ring
     .primaries(name.partition)
-    .filter((member) => member !== view.self)
+    .filter((member) => member !== view.self && view.participants.includes(member))
     .map(ask)
   const all = Promise.all(asked).then(
     (answers) => answers.find((one) => typeof one !== 'string') ?? (answers.includes('unknown') ? 'unknown' : 'lost'),
