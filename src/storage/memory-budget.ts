@@ -146,7 +146,9 @@ export class MemoryBudget {
     else this.#isFull &&= !this.canSpill()
     this.#dataMax = this.#isFull ? Math.max(this.#dataMax, data) : 0
     const isBeyond = this.#sample.resident > this.#near
-    if (!isBeyond) this.#wasWithin = true
+    // Where the floor does not fit beside the overhead, a collection helps only for a moment, and discards compiled code.
+    const isCramped = this.#overhead + this.#floor > this.#limit
+    if (!isBeyond && !isCramped) this.#wasWithin = true
     const isGiven = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
     if (isBeyond || isGiven) this.#collectGarbage(now, isGiven)
     return this.#isFull
