@@ -8,7 +8,7 @@ const FIXED = ['n', 'conflict', 'durability', 'eviction']
 export const SETTING_NAMES: readonly string[] = [
   ...FIXED,
   ...['r', 'w', 'sloppy', 'ttlSeconds', 'ttlJitter', 'maxBytes'],
-  ...['staleWhileRevalidateSeconds', 'negativeTtlSeconds', 'localCacheMs', 'values', 'preset'],
+  ...['staleWhileRevalidateSeconds', 'negativeTtlSeconds', 'localCacheMs', 'values', 'ordered', 'changesSeconds', 'preset'],
 ]
 export const FIXED_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
   ['sessions', { conflict: 'siblings', durability: 'durable' }],
@@ -31,7 +31,7 @@ export function canonicalSettings(given: unknown): Fields {
 }
 
 function valueOf(name: string, text: string): unknown {
-  if (name === 'sloppy' || name === 'eviction')
+  if (name === 'sloppy' || name === 'eviction' || name === 'ordered')
     return /^(true|\??1|yes|on)$/.test(text) || (/^(false|\??0|no|off)$/.test(text) ? false : text)
   if (/^(\d+|\d*\.\d+)$/.test(text)) return Number(text)
   const isNone = text === 'none' || text === 'null'

@@ -225,12 +225,16 @@ export interface BucketSettings {
   readonly localCacheMs?: number
   /** When values move to disk. A node leaves it out while it is `'auto'`, which moves them once memory runs short. */
   readonly values?: 'auto' | 'disk' | 'memory'
+  /** Whether keys can be listed in byte order and by range. A node leaves it out while it is false. */
+  readonly ordered?: boolean
+  /** How long a consumer of the change feed may be away. A node leaves it out while it is 0, which means no feed. */
+  readonly changesSeconds?: number
 }
 
 export interface BucketChanges extends Partial<
   Omit<
     BucketSettings,
-    'ttlSeconds' | 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSeconds' | 'localCacheMs'
+    'ttlSeconds' | 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSeconds' | 'localCacheMs' | 'changesSeconds'
   >
 > {
   /** Settings to start from. */
@@ -242,6 +246,7 @@ export interface BucketChanges extends Partial<
   readonly staleWhileRevalidateSeconds?: Duration
   readonly negativeTtlSeconds?: Duration
   readonly localCacheMs?: Duration
+  readonly changesSeconds?: Duration
 }
 
 export interface CreateBucketOptions extends WaitOptions {

@@ -2,7 +2,13 @@
 // request body allows unknown properties.
 
 import { type Static, Type } from 'typebox'
-import { type BucketSettings, type Preset, PRESETS, VALUE_PLACES } from '../core/membership/bucket-settings.ts'
+import {
+  type BucketSettings,
+  CHANGES_SECONDS_MAX,
+  type Preset,
+  PRESETS,
+  VALUE_PLACES,
+} from '../core/membership/bucket-settings.ts'
 import { optional, text, flag, number, integer, texts, listOf, rows, orNull, oneOf, only } from '../schemas/parts.ts'
 import {
   BUCKET_BYTES_MAX,
@@ -81,6 +87,15 @@ export const BucketJson = only({
       VALUE_PLACES,
       'When values move from memory to disk: `auto` (the default, which is not shown) when the node would otherwise soon refuse writes, `disk` soon after they are written, `memory` never. Applies to durable `siblings` and `lww` buckets without eviction.',
     ),
+  ),
+  ordered: optional(flag('Whether keys can be listed in byte order and by range. Shown only if it is true.')),
+  changesSeconds: optional(
+    Type.Number({
+      minimum: 0,
+      maximum: CHANGES_SECONDS_MAX,
+      description:
+        'How long a consumer of the change feed may be away. With 0 (the default, which is not shown) there is no feed. Not with `eviction`.',
+    }),
   ),
 })
 

@@ -18,6 +18,7 @@ import { quote } from '../terminal-text.ts'
 
 const PROPERTIES = [...Object.keys(DEFAULT_BUCKET), 'preset']
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
+const LISTED_IN_USE = ['values', 'ordered', 'changesSeconds'] as const
 /** Subcommands in other tools. Here they are bucket names. */
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
 const USAGE =
@@ -97,8 +98,8 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promi
   if (node.isJson) return printJson(io, Object.fromEntries(body))
   const buckets = objectsAt(body, 'buckets')
   const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
-  const hasValues = buckets.some((one) => settingsOf(one).has('values'))
-  const listed = [...LISTED, ...(hasEviction ? ['eviction', 'maxBytes'] : []), ...(hasValues ? ['values'] : [])]
+  const inUse = LISTED_IN_USE.filter((name) => buckets.some((one) => settingsOf(one).has(name)))
+  const listed = [...LISTED, ...(hasEviction ? ['eviction', 'maxBytes'] : []), ...inUse]
   const rows = buckets.map((one) => {
     const settings = withValues(settingsOf(one))
     return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...listed.map((name) => cell(settings.get(name)))]
@@ -146,7 +147,7 @@ function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, u
 
 /** Converts known spellings. Other text is passed on for the node to validate. */
 function parseProperty(name: string, text: string): unknown {
-  if (name === 'sloppy' || name === 'eviction') return parseBoolean(text) ?? text
+  if (name === 'sloppy' || name === 'eviction' || name === 'ordered') return parseBoolean(text) ?? text
   if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
   const isNone = text === 'none' || text === 'null'
   if (name === 'maxBytes') {

@@ -24,6 +24,8 @@ const DEFAULTS: Draft = {
   negativeTtlSeconds: '0',
   localCacheMs: '0',
   values: 'auto',
+  ordered: 'false',
+  changesSeconds: '0',
 }
 /** The values of the node's `cache` and `locks` presets. */
 const STARTS: Partial<Record<Kind, Partial<Draft>>> = {
@@ -47,7 +49,9 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   const canSpill = (kind === 'siblings' || kind === 'lww') && draft.durability === 'durable'
   const hidden: readonly Field[] = [
     ...(canSpill ? [] : (['values'] as const)),
-    ...(kind === 'cache' ? [] : (['maxBytes', 'staleWhileRevalidateSeconds', 'negativeTtlSeconds'] as const)),
+    ...(kind === 'cache'
+      ? (['changesSeconds'] as const)
+      : (['maxBytes', 'staleWhileRevalidateSeconds', 'negativeTtlSeconds'] as const)),
     ...(kind === 'atomic' ? (['localCacheMs', 'durability', 'r', 'w'] as const) : []),
   ]
   const field = (which: Field) => ({
@@ -147,6 +151,13 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
               {...field('ttlSeconds')}
             />
             <TextField label="TTL jitter" hint="From 0 to 1. Spreads expiries." {...field('ttlJitter')} />
+            {kind !== 'cache' && (
+              <TextField
+                label="Change feed"
+                hint="How long a consumer may be away, such as 1d. 0 turns it off."
+                {...field('changesSeconds')}
+              />
+            )}
             {kind === 'cache' && (
               <>
                 <TextField
@@ -176,6 +187,12 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
               onChange={(isOn) => setEdits({ ...edits, sloppy: String(isOn) })}
             />
           )}
+          <CheckField
+            label="Ordered keys"
+            hint="An index in memory lists keys in order and by range."
+            value={draft.ordered === 'true'}
+            onChange={(isOn) => setEdits({ ...edits, ordered: String(isOn) })}
+          />
         </details>
         <Submit action={action} onCancel={onClose}>
           {existing ? 'Save settings' : 'Create bucket'}

@@ -30,7 +30,14 @@ export type ValuePlace = (typeof VALUE_PLACES)[number]
 export interface Level2Settings {
   /** When values move to disk: once memory runs short, soon after they are written, or never. See `placeOfValues`. */
   readonly values: ValuePlace
+  /** Whether replicas keep an index of the keys in byte order, which ordered listings need. */
+  readonly ordered: boolean
+  /** How long a consumer of the change feed may be away; 0 for no feed. Tombstones are kept at least this long. */
+  readonly changesSeconds: number
 }
+
+/** Thirty days. Tombstones stay in memory for up to twice as long. */
+export const CHANGES_SECONDS_MAX = 2_592_000
 
 export interface BucketSettings extends CacheSettings, Level2Settings {
   /** Replication factor, 1..15. The effective N is the smaller of this and the number of members. */
@@ -58,6 +65,8 @@ const CACHE_SETTINGS = Object.keys(DEFAULT_CACHE) as readonly (keyof CacheSettin
 
 const DEFAULT_LEVEL_2: Level2Settings = {
   values: 'auto',
+  ordered: false,
+  changesSeconds: 0,
 }
 
 const LEVEL_2_SETTINGS = Object.keys(DEFAULT_LEVEL_2) as readonly (keyof Level2Settings)[]
@@ -97,6 +106,8 @@ export const FREE_SETTINGS = [
   'negativeTtlSeconds',
   'localCacheMs',
   'values',
+  'ordered',
+  'changesSeconds',
 ] as const
 
 /** The first cache setting that differs from its default, if there is one. */
@@ -156,6 +167,8 @@ export function whyContradictory(settings: BucketSettings): string | null {
     return 'conflict "atomic" needs durability to be durable (got "memory"): a replica must not forget its votes'
   if (settings.conflict === 'atomic' && settings.localCacheMs > 0)
     return `conflict "atomic" needs localCacheMs to be 0 (got ${settings.localCacheMs}): a cached read is not linearizable`
+  if (settings.eviction && settings.changesSeconds > 0)
+    return 'changesSeconds needs eviction to be false: a cache drops keys without a tombstone, so a feed would miss that'
   if (settings.eviction)
     return settings.conflict === 'lww' ? null : `eviction needs conflict to be lww (got "${settings.conflict}")`
   const orphan = cacheSettingIn({ ...settings, localCacheMs: DEFAULT_CACHE.localCacheMs })
@@ -313,6 +326,8 @@ function parseSettings(text: string): Parsed {
     negativeTtlSeconds: read('negativeTtlSeconds', amount),
     localCacheMs: read('localCacheMs', amount),
     values: read('values', (value): value is ValuePlace => VALUE_PLACES.some((one) => one === value)),
+    ordered: read('ordered', boolean),
+    changesSeconds: read('changesSeconds', amount),
   }
   return given.has('reservation') ? { settings, reservation: read('reservation', count) } : { settings }
 }
