@@ -23,6 +23,7 @@ const ENGINE = [
   'atomic',
   'data-types',
   'cache',
+  'watch',
   'cluster',
   'repair',
   'link',
@@ -48,6 +49,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   atomic: { values: ['coordinator', ...LOWER], types: ['replica', 'storage'] },
   'data-types': { values: ['coordinator', ...LOWER], types: ['replica'] },
   cache: { values: ['coordinator', ...LOWER], types: ['link'] },
+  watch: { values: ['coordinator', ...LOWER] },
   repair: { values: ['replica', 'storage', 'link', ...LOWER] },
   node: { values: ENGINE, types: ['schemas'] },
   service: {

@@ -134,9 +134,9 @@ export class HotKeys {
   }
 
   /** Null unless the read may use the local cache. An explanation is about replicas, so such a read asks them. */
-  #validityOf({ bucket, r, w, explain }: Omit<GetOptions, 'key'>): Validity | null {
+  #validityOf({ bucket, r, w, explain, isFresh }: Omit<GetOptions, 'key'>): Validity | null {
     const inForce = this.#deps.clusterView()?.settingsOf(bucket)
-    if (!inForce?.settings.localCacheMs || inForce.version === NOT_FINALIZED || explain) return null
+    if (!inForce?.settings.localCacheMs || inForce.version === NOT_FINALIZED || explain || isFresh) return null
     const { settings, version } = inForce
     const level = r ?? settings.r
     // A read ignores W, except that the coordinator refuses one that cannot be met.

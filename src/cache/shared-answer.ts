@@ -24,6 +24,7 @@ export type SharedOptions = Listed<{
   times: 'per caller'
   timeoutMs: 'per caller'
   explain: 'per caller'
+  isFresh: 'per caller'
   expectConflict: 'per caller'
   context: 'per caller'
 }>

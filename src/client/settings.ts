@@ -8,7 +8,15 @@ const FIXED = ['n', 'conflict', 'durability', 'eviction']
 export const SETTING_NAMES: readonly string[] = [
   ...FIXED,
   ...['r', 'w', 'sloppy', 'ttlSeconds', 'ttlJitter', 'maxBytes'],
-  ...['staleWhileRevalidateSeconds', 'negativeTtlSeconds', 'localCacheMs', 'values', 'ordered', 'changesSeconds', 'preset'],
+  ...[
+    'staleWhileRevalidateSeconds',
+    'negativeTtlSeconds',
+    'localCacheMs',
+    'values',
+    'ordered',
+    'changesSeconds',
+    'preset',
+  ],
 ]
 export const FIXED_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
   ['sessions', { conflict: 'siblings', durability: 'durable' }],

@@ -1,4 +1,4 @@
-// Encodes the position of a listing in hash space as an opaque cursor that is valid for one bucket and prefix.
+// Encodes the position of a listing in hash space as an opaque cursor that is valid for one bucket, prefix and order.
 //
 // Invariant: any position that `decode` returns belongs to this listing and is safe to send to a peer.
 
@@ -27,8 +27,8 @@ const HEAD_BYTES = CHECKSUM_CHARS + HASH_CHARS
 export class ListingCursors {
   readonly #checksum: string
 
-  constructor(bucket: string, prefix: string) {
-    this.#checksum = hexOf(hashOfFields(['cursor', bucket, prefix])).slice(0, CHECKSUM_CHARS)
+  constructor(bucket: string, prefix: string, order?: string) {
+    this.#checksum = hexOf(hashOfFields([order ?? 'cursor', bucket, prefix])).slice(0, CHECKSUM_CHARS)
   }
 
   encode({ hash, key }: ListPosition): string {

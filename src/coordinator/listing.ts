@@ -1,8 +1,8 @@
-// Lists a bucket in (hash, key) order. One round (`scan-round.ts`) usually fills a page. A key on which the replicas
+// Lists a bucket in (hash, key) order, or an ordered one in key order. One round (`scan-round.ts`) usually fills a page. A key on which the replicas
 // disagree is resolved by a quorum read.
 //
 // Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
-// position in hash space, so membership changes do not move it.
+// position in that order, so membership changes do not move it.
 
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
@@ -57,20 +57,32 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const why = deps.notServing()
   if (!clusterView || why !== null)
     return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
-  const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix)
+  const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix, options.order)
   const start = options.fromOffset === undefined ? null : positionAt(options.fromOffset)
   const after = options.cursor === null ? start : cursors.decode(options.cursor)
   if (after === undefined) return { type: 'bad-cursor' }
   const { settings, version } = clusterView.settingsOf(options.bucket)
+  if (options.order !== undefined && !settings.ordered) return { type: 'not-ordered' }
   const n = clusterView.ring.effectiveN(settings.n)
   const asked = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
   if (asked === 'bad-quorum')
     return { type: 'bad-quorum', detail: `R=${options.r} cannot be met: the effective N is ${n}` }
   const required = settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
   const { bucket, prefix, timeoutMs } = options
+  const range = options.order && {
+    start: options.start ?? '',
+    end: options.end ?? null,
+    isDescending: options.order === 'desc',
+  }
   const plan: ScanPlan = {
     view: clusterView,
-    question: { bucket, prefix, membersDigest: clusterView.membersDigest, settingsVersion: version },
+    question: {
+      bucket,
+      prefix,
+      membersDigest: clusterView.membersDigest,
+      settingsVersion: version,
+      ...(range && { range }),
+    },
     required,
     halfTimeAt: deps.clock.monotonic() + timeoutMs / 2,
     slow: new Set(),

@@ -41,6 +41,8 @@ export interface GetOptions extends KeyOptions {
   readonly context?: CausalContext
   /** How many equal reads this one counts as in the key's rate; 1 if omitted. */
   readonly times?: number
+  /** The answer must not come from the coordinator's memory. */
+  readonly isFresh?: boolean
 }
 
 /** In atomic buckets every write takes these. Elsewhere only a PUT takes the first. */
@@ -337,6 +339,10 @@ export interface ListOptions extends Pick<KeyOptions, 'expectConflict'> {
   readonly cursorPerKey?: boolean
   /** Without a cursor: starts at this offset in hash space (`listing-cursor.ts`), and gives the page a `next`. */
   readonly fromOffset?: number
+  /** Lists an ordered bucket in UTF-8 byte order. The range is from `start` up to, but not including, `end`, in both directions. */
+  readonly order?: 'asc' | 'desc' | undefined
+  readonly start?: string | undefined
+  readonly end?: string | undefined
 }
 
 export interface Page {
@@ -356,6 +362,7 @@ export type ListOutcome =
   | Page
   | WrongBucketMode
   | { readonly type: 'bad-cursor' }
+  | { readonly type: 'not-ordered' }
   | { readonly type: 'bad-quorum'; readonly detail: string }
   | {
       readonly type: 'quorum-not-met'

@@ -1,9 +1,10 @@
 // Reads a run of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first, then in
 // preference order, replacing any that fails or is slow. A member gets one request for all of its partitions, or one for each
-// if it is too old for that.
+// if it is too old for that. A listing in key order needs all partitions for any key.
 //
 // Invariant: a reply says nothing about what follows its end, so the result ends at the earliest end of any reply.
 
+import { compareUtf8 } from '../core/bytes.ts'
 import { hash64FromHex, hexOf } from '../core/hash64.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { compareText } from '../core/membership/identity.ts'
@@ -32,7 +33,7 @@ export interface ScanDeps {
 /** What the rounds of one page share. */
 export interface ScanPlan {
   readonly view: ClusterView
-  readonly question: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion'>
+  readonly question: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion' | 'range'>
   readonly required: number
   /** The monotonic time from which a few keys are better than waiting for more. */
   readonly halfTimeAt: number
@@ -88,6 +89,8 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
   readonly #older: readonly string[]
   readonly #overlap: number
   readonly #first: number
+  readonly #isRange: boolean
+  readonly #compare: Order
   /** From the first partition on. Those that a reply does not reach are dropped. */
   readonly #tallies: Tally[] = []
   /** The earliest end of a reply, if it is within the last of `#tallies`. */
@@ -111,8 +114,15 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     const { n, w } = settingsOf(plan.question.bucket).settings
     const effectiveN = ring.effectiveN(n)
     this.#overlap = readOverlapNeeded(effectiveN, plan.required, effectiveQuorum(w, effectiveN))
-    this.#first = partitionAt(after, ring.partitions)
-    const count = this.#older.some((member) => deps.replicas.reachable(member)) ? SINGLE_PARTITIONS_MAX : PARTITIONS_MAX
+    const { range } = plan.question
+    this.#isRange = range !== undefined
+    this.#compare = range ? keyOrder(range.isDescending) : comparePositions
+    this.#first = range ? 0 : partitionAt(after, ring.partitions)
+    const count = range
+      ? Infinity
+      : this.#older.some((member) => deps.replicas.reachable(member))
+        ? SINGLE_PARTITIONS_MAX
+        : PARTITIONS_MAX
     for (let partition = this.#first; partition < Math.min(ring.partitions, this.#first + count); partition++) {
       const id = partitionId(partition, n)
       const { readers } = ring.quorumsOf(id)
@@ -143,7 +153,7 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     // The refusal has made this node and the member exchange their tables.
     if (answer.type === 'refused' && isStale(answer) && !ask.isAgain) return this.ask(member, { ...ask, isAgain: true })
     const { partitions } = this.#plan.view.ring
-    const reply = answer.type === 'scan' && isValid(answer, ask.request, partitions) ? answer : null
+    const reply = answer.type === 'scan' && isValid(answer, ask.request, partitions, this.#compare) ? answer : null
     const [bootstrapping, resyncing] = [new Set(reply?.bootstrapping), new Set(reply?.resyncing)]
     for (const id of ask.request.partitions) {
       const tally = this.#tallies[partitionOf(id) - this.#first]
@@ -193,9 +203,9 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
       return
     }
     const isLost = this.#isExpired || first.open === 0
-    if (!isLost && !this.#hasEnoughBefore(first)) return
+    if (!isLost && (this.#isRange || !this.#hasEnoughBefore(first))) return
     tallies.length = short
-    this.#end = null
+    this.#end = this.#isRange ? { ...startOf(short, this.#plan.view.ring.partitions), key: this.#after.key } : null
     this.#finish(isLost ? first.answered : null)
   }
 
@@ -210,7 +220,8 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     const rankOf = (member: string): number => {
       let rank = ranks.get(member)
       if (rank !== undefined) return rank
-      rank = !this.#deps.replicas.reachable(member) ? -1 : slow.has(member) ? 2 : member === view.self ? 0 : 1
+      const isOut = !this.#deps.replicas.reachable(member) || (this.#isRange && this.#older.includes(member))
+      rank = isOut ? -1 : slow.has(member) ? 2 : member === view.self ? 0 : 1
       ranks.set(member, rank)
       return rank
     }
@@ -232,8 +243,8 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     for (const [member, ids] of wanted) {
       for (const partitions of this.#older.includes(member) ? ids.map((id) => [id]) : [ids]) {
         // Keys are spread evenly, so a page needs few of them from a member that has few partitions, and none of the first.
-        const skipped = partitionOf(partitions[0] as PartitionId) - this.#first
-        const share = 1 / (skipped + 1) + partitions.length / count
+        const skipped = this.#isRange ? 0 : partitionOf(partitions[0] as PartitionId) - this.#first
+        const share = (this.#isRange ? 0 : 1 / (skipped + 1)) + partitions.length / count
         const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
         const after = skipped === 0 ? this.#after : null
         const request = { type: 'scan', ...question, partitions, after, limit } as const
@@ -244,6 +255,8 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
   }
 
   #stopAt(end: ListPosition): void {
+    if (this.#isRange)
+      return void (this.#end = this.#end !== null && this.#compare(this.#end, end) < 0 ? this.#end : end)
     const isInside = end.key !== ''
     const length = partitionAt(end, this.#plan.view.ring.partitions) - this.#first + Number(isInside)
     if (length > this.#tallies.length) return
@@ -261,11 +274,11 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     const { partitions } = this.#plan.view.ring
     const next = this.#first + this.#tallies.length
     const end = this.#end ?? (next === this.#first ? this.#after : next < partitions ? startOf(next, partitions) : null)
-    const candidates = [...this.#found.values()].filter((found) => end === null || comparePositions(found, end) <= 0)
+    const candidates = [...this.#found.values()].filter((found) => end === null || this.#compare(found, end) <= 0)
     for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
     const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
     this.end()
-    this.#done({ candidates: candidates.sort(comparePositions), end, acknowledged, mayMissWrites })
+    this.#done({ candidates: candidates.sort(this.#compare), end, acknowledged, mayMissWrites })
   }
 }
 
@@ -278,12 +291,28 @@ export function partitionAt({ hash }: ListPosition, partitions: number): number 
   return partitionOfHash({ hi: Number.parseInt(hash.slice(0, 8), 16), lo: 0 }, partitions)
 }
 
+type Order = (a: ListPosition, b: ListPosition) => number
+
+/** The empty key comes first in both directions. */
+function keyOrder(isDescending: boolean): Order {
+  return (a, b) =>
+    isDescending && a.key !== '' && b.key !== '' ? compareUtf8(b.key, a.key) : compareUtf8(a.key, b.key)
+}
+
 function comparePositions(a: ListPosition, b: ListPosition): number {
   return compareText(a.hash, b.hash) || compareText(a.key, b.key)
 }
 
-/** The keys ascend from `after`, in partitions that were asked for. The end is the last key, or starts a later partition. */
-function isValid({ keys, end, bootstrapping }: ScanReply, request: ScanRequest, partitions: number): boolean {
+/**
+ * The keys follow `after` in order, in partitions that were asked for. In hash order the end is the last key, or starts a later
+ * partition.
+ */
+function isValid(
+  { keys, end, bootstrapping }: ScanReply,
+  request: ScanRequest,
+  partitions: number,
+  compare: Order,
+): boolean {
   if (keys.length === 0 && end === null) return true
   const listed = new Set(request.partitions.map(partitionOf))
   const [first = 0] = listed
@@ -291,10 +320,11 @@ function isValid({ keys, end, bootstrapping }: ScanReply, request: ScanRequest, 
   let previous = request.after ?? startOf(first, partitions)
   for (const entry of keys) {
     if (!hash64FromHex(entry.hash) || !listed.has(partitionAt(entry, partitions))) return false
-    if (comparePositions(previous, entry) >= 0) return false
+    if (compare(previous, entry) >= 0) return false
     previous = entry
   }
   if (end === null) return true
+  if (request.range) return compare(previous, end) < Number(keys.length > 0)
   return end.key === ''
     ? partitionAt(end, partitions) > partitionAt(previous, partitions)
     : keys.length > 0 && comparePositions(previous, end) === 0

@@ -21,6 +21,8 @@ import type {
   RingStatus,
   TransfersStatus,
 } from '../schemas/status.ts'
+import type { ChangesOptions, ChangesOutcome } from '../watch/feed.ts'
+import type { WatchListener } from '../watch/watches.ts'
 
 export interface NotServing {
   readonly type: 'not-serving'
@@ -41,7 +43,7 @@ export type MembersOutcome =
   | { readonly type: 'quorum-at-risk'; readonly partitions: number; readonly stays: string | null }
   | NotServing
 
-export type { BucketState, ScriptRequest }
+export type { BucketState, ChangesOptions, ChangesOutcome, ScriptRequest, WatchListener }
 
 export interface ListedBucket extends BucketState {
   readonly name: string
@@ -83,6 +85,14 @@ export interface NodeApi {
   readonly name: string
   readonly version: string
   readonly coordinator: Coordinator
+  /**
+   * Watches a key until the returned function is called. The listener is never called synchronously. It gets the outcome of a
+   * read that began after this call, and then each outcome that has another ETag or type than the last. Reads that fail are
+   * repeated.
+   */
+  watch(subject: { readonly bucket: string; readonly key: string }, listener: WatchListener): () => void
+  /** One page of a bucket's change feed. */
+  changes(options: ChangesOptions): Promise<ChangesOutcome>
   /** Runs `flush` after the I/O of this turn of the event loop, and before the links send. */
   endOfTurn(flush: () => void): void
   /** A power of two that no value on this node exceeds, and at least 64 KiB. */

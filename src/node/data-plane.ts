@@ -19,6 +19,7 @@ import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import { afterMicrotasks } from '../link/outbox.ts'
 import { RESYNC_LEVEL } from '../protocol/messages.ts'
+import { KeyIndexes } from '../replica/key-indexes.ts'
 import { listKeys } from '../replica/list.ts'
 import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
@@ -31,8 +32,9 @@ import { KEYS_PER_MEMBER_MAX } from './hot-key-report.ts'
 import type { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
+import { buildWatchLayer, type WatchLayer } from './watch-layer.ts'
 
-export interface DataPlane {
+export interface DataPlane extends WatchLayer {
   readonly replicas: Replicas
   readonly coordinator: Coordinator
   /** The part of `coordinator` that serves `siblings` and `lww` buckets, below the coalescing of reads. */
@@ -66,7 +68,8 @@ export function buildDataPlane(
     serving: lifecycle.serving,
     isResyncing: (partition) => below.resync.isResyncing(partition),
   })
-  const listDeps = { memtable: storage.memtable, bootstrap, service, clusterView, hybrid, clock }
+  const keyIndexes = new KeyIndexes(storage.memtable, clock, lifecycle.background.signal)
+  const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }
   const listHere = listKeys.bind(null, listDeps)
   const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= RESYNC_LEVEL
   registerReplicaHandlers(below.requests, { service, listHere, knowsResync })
@@ -169,9 +172,11 @@ export function buildDataPlane(
     onInFlight: (change) => void (lifecycle.inFlight += change),
   }
   const run = dispatcher({ ...deps, buckets, engines, hotKeys, leases, list: (options) => list(listing, options) })
+  const coordinator = coordinatorOf(onceFinalized(finalizing, run))
   return {
+    ...buildWatchLayer(options, lifecycle, { ...below, coordinator, replicas, listDeps }),
     replicas,
-    coordinator: coordinatorOf(onceFinalized(finalizing, run)),
+    coordinator,
     keyCoordinator: keys,
     hotKeys,
     leases,

@@ -32,6 +32,8 @@ import type {
   AllBuckets,
   BucketOutcome,
   BucketState,
+  ChangesOptions,
+  ChangesOutcome,
   DeleteBucketOutcome,
   DevLinks,
   KeyEstimate,
@@ -41,6 +43,7 @@ import type {
   NodeApi,
   Readiness,
   RevisionFloorOutcome,
+  WatchListener,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
 import { hotKeyReport } from './hot-key-report.ts'
@@ -83,6 +86,14 @@ export class QuorateNode implements NodeApi {
     const { coordinator } = this.#opened()
     const { tracer } = this.#options
     return tracer === undefined ? coordinator : (this.#traced ??= tracedCoordinator(coordinator, tracer, this.name))
+  }
+
+  watch(subject: { readonly bucket: string; readonly key: string }, listener: WatchListener): () => void {
+    return this.#opened().watches.watch(subject, listener)
+  }
+
+  changes(options: ChangesOptions): Promise<ChangesOutcome> {
+    return this.#opened().changes(options)
   }
 
   endOfTurn(flush: () => void): void {

@@ -45,6 +45,7 @@ export function buildRepairLayer(
     replica,
     indexes,
     reported: new ReportedClocks(),
+    floors: below.floors,
   }
 
   const rebuildTracker = new RebuildTracker({
@@ -132,7 +133,7 @@ export function buildRepairLayer(
   below.buckets.onDeleted(() => repairScheduler.onBucketDeleted())
   if (below.buckets.hasDeletions) repairScheduler.onBucketDeleted()
   registerRepairHandlers(below.requests, {
-    syncService: new SyncService(repair, knowsEviction),
+    syncService: new SyncService(repair, (member) => below.featureLevels.of(member)),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
     ballotFor: (member) => (below.featureLevels.of(member) >= 1 ? below.atomic.ballots.promises.highest : 0),

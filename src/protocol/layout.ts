@@ -10,7 +10,8 @@ export interface Field<T> {
   /** If absent, the value is written unchanged. */
   readonly pack?: (value: T) => unknown
   /**
-   * Only for a last field: it is left off unless its value is truthy, so peers that predate it can read the usual case.
+   * Only for the last fields: one is left off unless its value is truthy, so peers that predate it can read the usual case.
+   * Before a field that is present, it is null instead.
    */
   readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }
 }
@@ -102,21 +103,28 @@ export function slotsOf(layout: object): Slots {
 
 /** Appends the fields of `source` to `target`. */
 export function packFields(slots: Slots, source: object, target: unknown[]): readonly unknown[] {
+  let omitted = 0
   for (const { name, pack, optional } of slots) {
     const value = (source as Record<string, unknown>)[name]
-    if (value || !optional) target.push(pack ? pack(value) : value)
+    if (!value && optional) omitted++
+    else {
+      for (; omitted > 0; omitted--) target.push(null)
+      target.push(pack ? pack(value) : value)
+    }
   }
   return target
 }
 
 /** Reads the fields from `first` to the end of the array into `target`. */
 export function parseFields(slots: Slots, fields: Fields, first: number, target: Record<string, unknown>): object {
-  const end = first + slots.length
-  const isShort = slots.at(-1)?.optional?.isPresent(fields, end - 1) === false
-  exactly(fields, isShort ? end - 1 : end)
+  let end = first + slots.length
+  while (end > first && slots[end - first - 1]?.optional?.isPresent(fields, end - 1) === false) end--
+  exactly(fields, end)
   let at = first
   for (const { name, parse, optional } of slots) {
-    const value = at < fields.length ? parse(fields, at++) : optional?.otherwise
+    const isOmitted = at >= end || (optional !== undefined && at < end - 1 && fields[at] === null)
+    const value = isOmitted ? optional?.otherwise : parse(fields, at)
+    at++
     if (value !== undefined) target[name] = value
   }
   return target

@@ -18,6 +18,13 @@ export interface ListedKey extends ListPosition {
   readonly live: boolean
 }
 
+/** Keys in UTF-8 byte order, from `start` up to, but not including, `end`. */
+export interface KeyRange {
+  readonly start: string
+  readonly end: string | null
+  readonly isDescending: boolean
+}
+
 export interface ScanRequest {
   readonly type: 'scan'
   readonly bucket: string
@@ -29,6 +36,8 @@ export interface ScanRequest {
   readonly limit: number
   readonly membersDigest: string
   readonly settingsVersion: number
+  /** Lists all the partitions together in this order. Only the key of a position then counts, and `end` may be any key. */
+  readonly range?: KeyRange | undefined
 }
 
 export interface ScanReply {
@@ -42,7 +51,7 @@ export interface ScanReply {
   readonly resyncing: readonly PartitionId[]
 }
 
-export interface ListRequest extends Omit<ScanRequest, 'type' | 'partitions'> {
+export interface ListRequest extends Omit<ScanRequest, 'type' | 'partitions' | 'range'> {
   readonly type: 'list'
   readonly partition: PartitionId
 }

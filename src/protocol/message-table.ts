@@ -48,7 +48,7 @@ import {
   trueOr,
   tuple,
 } from './layout.ts'
-import type { ListedKey, ListPosition } from './listing-messages.ts'
+import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type {
   Bootstrapping,
   RefusalReason,
@@ -60,6 +60,7 @@ import type {
   WriteRequest,
 } from './messages.ts'
 import { VITALS } from './vitals-messages.ts'
+import { CHANGES, NUDGE, WATCH } from './watch-messages.ts'
 
 // Enumerations travel as their position in these lists: append only.
 const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
@@ -108,6 +109,7 @@ const BATCH = {
 }
 const POSITION = nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY }))
 const LISTING = { prefix: KEY_OR_EMPTY, after: POSITION, limit: INTEGER, membersDigest: LABEL, settingsVersion: AMOUNT }
+const KEY_RANGE = tuple<KeyRange>({ start: KEY_OR_EMPTY, end: nullable(KEY_OR_EMPTY), isDescending: BOOLEAN })
 const LISTED_KEYS = listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN }))
 
 const TRACED = { traces: listOf(textOf(TRACE_BYTES_MAX)) }
@@ -204,6 +206,7 @@ const MESSAGES: Table = {
       root: nullable(LABEL),
       bootstrapping: BOOLEAN,
       evicted: OPTIONAL_BINARY,
+      floors: OPTIONAL_BINARY,
     },
   },
   tree: {
@@ -277,9 +280,12 @@ const MESSAGES: Table = {
   },
   scan: {
     code: 80,
-    request: { bucket: BUCKET, partitions: listOf(INTEGER), ...LISTING },
+    request: { bucket: BUCKET, partitions: listOf(INTEGER), ...LISTING, range: optional(KEY_RANGE) },
     reply: { keys: LISTED_KEYS, end: POSITION, bootstrapping: listOf(INTEGER), resyncing: listOf(INTEGER) },
   },
+  watch: { code: 81, ...WATCH },
+  nudge: { code: 82, ...NUDGE },
+  changes: { code: 83, ...CHANGES },
   increment: { code: 90, ...INCREMENT },
 }
 

@@ -25,6 +25,14 @@ import type {
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
 import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
+import type {
+  ChangesReply,
+  ChangesRequest,
+  NudgeReply,
+  NudgeRequest,
+  WatchReply,
+  WatchRequest,
+} from './watch-messages.ts'
 
 /** Both sides of a link use the lower of their two protocol versions. */
 export const PROTOCOL_VERSION = 9
@@ -273,6 +281,9 @@ export type Request =
   | CommandRequest
   | FloorRequest
   | IncrementRequest
+  | WatchRequest
+  | NudgeRequest
+  | ChangesRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -360,6 +371,8 @@ export interface SyncReply {
    * requester lacks (repair/evicted-writes.ts).
    */
   readonly evicted?: Uint8Array
+  /** From feature level 2 on: the sender's purge floors after it read the records (replica/purge-floors.ts). */
+  readonly floors?: Uint8Array
 }
 
 export interface TreeReply {
@@ -465,6 +478,9 @@ export type Reply =
   | CommandReply
   | FloorReply
   | IncrementReply
+  | WatchReply
+  | NudgeReply
+  | ChangesReply
   | Refusal
 
 /** Requests and replies by their type. A request is answered by the reply of its own type, or by a `Refusal`. */

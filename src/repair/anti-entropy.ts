@@ -378,6 +378,8 @@ export class AntiEntropy {
     })
     if (reply.syncId !== syncId)
       throw new QuorateError('protocol', 'the sync reply has a different sync id than the request')
+    // The page may lack what the peer has purged, and this node is about to adopt that.
+    if (reply.floors) this.#deps.floors?.merge(partition, reply.floors)
     return reply
   }
 

@@ -26,7 +26,9 @@ import type {
   TreeRequest,
 } from '../protocol/messages.ts'
 import type { Sender } from '../protocol/peer-requests.ts'
+import { WATCH_LEVEL } from '../protocol/watch-messages.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
+import type { PurgeFloors } from '../replica/purge-floors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ScanPosition } from '../storage/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -42,6 +44,7 @@ export interface SyncServiceDeps {
   readonly replica: Replica
   readonly indexes: PartitionIndexes
   readonly reported: ReportedClocks
+  readonly floors?: PurgeFloors
 }
 
 type SyncedRecord = SyncReply['records'][number]
@@ -49,11 +52,11 @@ type Requester = Pick<Sender, 'name' | 'storage'>
 
 export class SyncService {
   readonly #deps: SyncServiceDeps
-  readonly #knowsEviction: (member: string) => boolean
+  readonly #levelOf: (member: string) => number
 
-  constructor(deps: SyncServiceDeps, knowsEviction: (member: string) => boolean = () => true) {
+  constructor(deps: SyncServiceDeps, levelOf: (member: string) => number = () => Infinity) {
     this.#deps = deps
-    this.#knowsEviction = knowsEviction
+    this.#levelOf = levelOf
   }
 
   async compare(from: Requester, request: CompareRequest, budgetMs?: number): Promise<CompareReply> {
@@ -99,7 +102,7 @@ export class SyncService {
     // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
     const skipsRecords = bootstrapping && !request.bootstrapping
     const missed = (): Marks =>
-      leaves || bootstrapping || !this.#knowsEviction(from.name)
+      leaves || bootstrapping || this.#levelOf(from.name) < 1
         ? new Map()
         : marksMissedBy(replica.evictor, partition, theirs, !request.bootstrapping)
     // The peer drops every record of these buckets that it is not sent.
@@ -113,6 +116,7 @@ export class SyncService {
         )
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
     const marks = page.next === null ? missed() : null
+    const floors = this.#levelOf(from.name) < WATCH_LEVEL ? undefined : this.#deps.floors?.encode(partition)
     await replica.waits.synced(storage.lastLsn, null, budgetMs)
     return {
       type: 'exchange',
@@ -123,6 +127,7 @@ export class SyncService {
       root: isFirst ? root : null,
       bootstrapping,
       ...(marks?.size ? { evicted: encodeMarks(marks) } : {}),
+      ...(floors && { floors }),
     }
   }
 

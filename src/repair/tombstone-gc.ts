@@ -20,6 +20,7 @@ import { LEAVES } from '../core/merkle/merkle-tree.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { DueLeaves } from '../replica/due-leaves.ts'
 import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
+import type { PurgeFloors } from '../replica/purge-floors.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { MemtableEntry, RecordTest } from '../storage/memtable.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
@@ -44,11 +45,14 @@ interface Pass {
   /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
   readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
   readonly clusterView: ClusterView
+  readonly floorOf: (bucket: string) => ReturnType<PurgeFloors['of']>
 }
 
 interface BucketRules extends PruneCriteria {
   readonly bucket: string
   readonly hasRegisters: boolean
+  /** In a bucket with a purge floor, a record that has to wait is due again only when that may have risen. */
+  readonly heldUntilMs: number | undefined
 }
 
 /** Starting a scan costs about as much as passing over this many records, so a small partition is scanned whole. */
@@ -98,16 +102,18 @@ export class TombstoneGc {
     turns: TimeSlicer,
     signal: AbortSignal,
   ): Promise<void> {
-    const { replica, reported, storage, indexes, steadyNow, clockBoundMs, isClockOff } = this.#deps
+    const { replica, reported, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
     if (replica.isBootstrapping(partition) || storage.memtable.count(partition) === 0 || isClockOff()) return
     // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
     // forward.
     const nowMs = steadyNow()
     const spentBeforeMs = nowMs - 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)
-    if (due.isIdle(spentBeforeMs)) return
+    if (due.isIdle(spentBeforeMs) && !floors?.due(partition, nowMs).length) return
     const own = await replica.syncedClock(partition)
     const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
+    floors?.advance(partition, stable, steadyNow())
+    const floorOf: Pass['floorOf'] = (bucket) => floors?.of(bucket, partition)
     const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
     const afterPull = { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - 2 * clockBoundMs }
     const mayMark = this.#deps.mayMark()
@@ -121,7 +127,7 @@ export class TombstoneGc {
       const last = isWhole ? LEAVES - 1 : first
       // Whatever is noted during the scan is kept.
       due.reset(first, last, Infinity)
-      for (const work of this.#scan(partition, first, last, { due, criteria, afterPull, clusterView })) {
+      for (const work of this.#scan(partition, first, last, { due, criteria, afterPull, clusterView, floorOf })) {
         if (!turns.isOver(work)) continue
         await turns.next(signal)
         if (this.#isOutdated(partition, clusterView, signal)) return due.reset(first, last, -Infinity)
@@ -157,7 +163,8 @@ export class TombstoneGc {
           ? this.#pruneRegister(entry, partition, rules)
           : replica.prune(entry, partition, rules)
         this.#purged += pruned.purged
-        if (pruned.isWaiting) due.markWaiting(leaf)
+        if (pruned.isWaiting && rules.heldUntilMs === undefined) due.markWaiting(leaf)
+        else if (pruned.isWaiting) due.note(leaf, (rules.heldUntilMs ?? 0) - 2 * this.#deps.clockBoundMs)
         due.note(leaf, pruned.againAtMs)
       }
       yield (entry === null ? 0 : WORK.pruned) + passedOver * WORK.passedOver
@@ -190,13 +197,16 @@ export class TombstoneGc {
   }
 }
 
-function rulesOf(bucket: string, { criteria, afterPull, clusterView }: Pass): BucketRules {
+function rulesOf(bucket: string, { criteria, afterPull, clusterView, floorOf }: Pass): BucketRules {
   const { settings, version } = clusterView.settingsOf(bucket)
   const policy = policyOf(settings)
   const isFinalized = version !== NOT_FINALIZED
+  const bounds = { ...criteria, ...(policy.purgesAfterPull && afterPull) }
+  const held = floorOf(bucket)
   return {
-    ...criteria,
-    ...(policy.purgesAfterPull && afterPull),
+    ...bounds,
+    stable: held ? bounds.stable.intersect(held.floor) : bounds.stable,
+    heldUntilMs: held?.nextAtMs,
     mode: settings.conflict,
     mayMark: criteria.mayMark && isFinalized,
     bucket,

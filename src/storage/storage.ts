@@ -69,6 +69,14 @@ export interface StorageOptions extends Partial<ValueLimits> {
   readonly collectGarbage?: (() => void) | undefined
 }
 
+export type RecordListener = (
+  partition: PartitionId,
+  bucket: string,
+  key: string,
+  change: 'created' | 'replaced' | 'removed',
+  received: readonly Dot[],
+) => void
+
 export interface RecoveryReport {
   /** The directory held no storage, so this one starts empty with a new identity. */
   readonly isNew: boolean
@@ -103,6 +111,8 @@ export class Storage {
   /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
   readonly identity: string
   readonly recovery: RecoveryReport
+  /** Called after `putRecord`. A value that moves to or from disk is no change. */
+  onRecord: RecordListener = () => {}
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #listeners: ((error: Error) => void)[] = []
@@ -309,7 +319,17 @@ export class Storage {
     received: readonly Dot[],
     seen: DotSet | null = null,
   ): Lsn {
-    return this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1)
+    const { memtable } = this.#state
+    const keys = memtable.totalKeys
+    const lsn = this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1)
+    this.onRecord(
+      partition,
+      bucket,
+      key,
+      record === null ? 'removed' : memtable.totalKeys > keys ? 'created' : 'replaced',
+      received,
+    )
+    return lsn
   }
 
   /** A read of the record waits until `durableAt` is synced. */

@@ -1,0 +1,116 @@
+// Builds what follows the changes of records: the indexes of ordered buckets, watches and the change feed.
+
+import { setMaxListeners } from 'node:events'
+import type { Coordinator } from '../coordinator/calls.ts'
+import type { Replicas } from '../coordinator/replicas.ts'
+import { storedNameOf } from '../core/bucket-generation.ts'
+import { QuorateError } from '../errors.ts'
+import { changesHere } from '../replica/changes.ts'
+import type { ListDeps } from '../replica/list.ts'
+import { PurgeFloors } from '../replica/purge-floors.ts'
+import { RecentChanges } from '../replica/recent-changes.ts'
+import { changes, type ChangesOptions, type ChangesOutcome, type FeedDeps } from '../watch/feed.ts'
+import { Interests } from '../watch/interests.ts'
+import { Subscriptions } from '../watch/subscriptions.ts'
+import { Watches } from '../watch/watches.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
+import type { NodeOptions } from './options.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+export interface WatchLayer {
+  readonly watches: Watches
+  readonly changes: (options: ChangesOptions) => Promise<ChangesOutcome>
+  readonly floors: PurgeFloors
+}
+
+interface Below extends StorageLayer, ControlPlane {
+  readonly coordinator: Coordinator
+  readonly replicas: Replicas
+  readonly listDeps: ListDeps
+}
+
+export function buildWatchLayer(options: NodeOptions, lifecycle: NodeLifecycle, below: Below): WatchLayer {
+  const { clock, name: self } = options
+  const { storage, buckets, requests, replicas, replica, indexes, listDeps } = below
+  const { keyIndexes } = listDeps
+  const { signal } = lifecycle.background
+  // Every waiting consumer listens for the shutdown.
+  setMaxListeners(0, signal)
+  const shared = {
+    ...{ clock, signal, replicas, budgetMs: options.timings.repairBudgetMs, get: below.coordinator.get.bind(null) },
+    levelOf: (member: string): number => below.featureLevels.of(member),
+    storedNameOf: (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket)),
+  }
+  const subscriptions = new Subscriptions({
+    ...shared,
+    clusterView: below.clusterViewCache.current,
+    registerHere: (request) => interests.register(self, request),
+  })
+  const interests: Interests = new Interests({
+    ...{ ...shared, self },
+    synced: () => storage.synced(storage.lastLsn),
+    nudgeSelf: (subjects) => subscriptions.nudge(subjects),
+  })
+  const floors = new PurgeFloors(storage, (bucket) => buckets.settingsOf(bucket))
+  const recent = new RecentChanges(storage, indexes.partitions)
+  const here = changesHere.bind(null, {
+    ...listDeps,
+    storage,
+    floors,
+    recent,
+    isLeaving: (one) => replica.isLeaving(one),
+  })
+
+  storage.onRecord = (partition, bucket, key, change, received) => {
+    if (change !== 'replaced') keyIndexes.update(partition, bucket, key, change === 'created')
+    if (change !== 'removed') recent.add(partition, bucket, key, received)
+    interests.changed(bucket, key)
+  }
+  const follow = (): void => {
+    const all = [...buckets.configured].map(
+      ([name, entry]) => [storedNameOf(name, entry.generation), entry.settings] as const,
+    )
+    const withFeed = new Set(all.filter(([, { changesSeconds }]) => changesSeconds > 0).map(([stored]) => stored))
+    keyIndexes.follow(new Map(all.filter(([, { ordered }]) => ordered)))
+    recent.follow(withFeed)
+    try {
+      floors.follow(withFeed)
+    } catch (error) {
+      // A failed storage stops the node through its own listener.
+      if (!(error instanceof QuorateError)) throw error
+    }
+  }
+  let followed = buckets.configured
+  follow()
+  buckets.onChange((bucket) => {
+    if (followed !== (followed = buckets.configured)) follow()
+    subscriptions.renew(bucket)
+  })
+  below.membershipChanges.subscribe(() => subscriptions.renew())
+  below.links.onChange((_member, reachable) => {
+    if (reachable) subscriptions.renew()
+  })
+
+  requests.register('watch', (from, request) => interests.register(from.name, request))
+  requests.register('nudge', (_from, { subjects }) => {
+    subscriptions.nudge(subjects)
+    return { type: 'nudge' }
+  })
+  requests.registerGuarded('changes', async (_from, request, budgetMs) => {
+    const reply = await here(request, budgetMs)
+    return reply.type === 'refused' ? requests.refuse(reply.reason) : reply
+  })
+  const feed: FeedDeps = {
+    ...{
+      ...shared,
+      subscriptions,
+      changesHere: here,
+      clusterView: below.clusterView,
+      notServing: lifecycle.whyNotServing,
+    },
+    clusterId: () => below.membership.table?.clusterId ?? '',
+    largestValueBytes: () => storage.memtable.largestValueBytes,
+  }
+  return { watches: new Watches({ ...shared, subscriptions }), changes: (asked) => changes(feed, asked), floors }
+}

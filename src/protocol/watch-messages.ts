@@ -1,0 +1,124 @@
+// The messages of watches and the change feed. All need feature level 2.
+
+import type { PartitionId } from '../core/ring/partition.ts'
+import { KEY_BYTES_MAX, LABEL_BYTES_MAX, STORED_NAME_BYTES_MAX } from './fields.ts'
+import { AMOUNT, BINARY, BOOLEAN, INTEGER, type Layout, listOf, nullable, textOf, tuple } from './layout.ts'
+
+export const WATCH_LEVEL = 2
+
+/** The bucket has its plain name. The empty key stands for all keys. */
+export interface Subject {
+  readonly bucket: string
+  readonly key: string
+}
+
+/** Asks the receiver for a nudge whenever one of these changes, for the next `leaseMs`. */
+export interface WatchRequest {
+  readonly type: 'watch'
+  readonly subjects: readonly Subject[]
+  readonly leaseMs: number
+}
+
+export interface WatchReply {
+  readonly type: 'watch'
+  /** For each subject: whether the receiver had no lease for it, so that the sender may have missed a change. */
+  readonly areNew: readonly boolean[]
+}
+
+export interface NudgeRequest {
+  readonly type: 'nudge'
+  readonly subjects: readonly Subject[]
+}
+
+export interface NudgeReply {
+  readonly type: 'nudge'
+}
+
+/** Where a consumer is in one partition. */
+export interface FeedPosition {
+  readonly partition: PartitionId
+  /** The encoded dots whose changes it has, or null if it has not finished its first pass. */
+  readonly seen: Uint8Array | null
+  /** Its pass continues after this key in (hash, key) order. Empty at the start of a pass. */
+  readonly after: string
+}
+
+/** Asks for the keys that have changed, partition by partition, until there are `limit`. With 0, asks only for the clocks. */
+export interface ChangesRequest {
+  readonly type: 'changes'
+  readonly bucket: string
+  readonly prefix: string
+  readonly positions: readonly FeedPosition[]
+  readonly limit: number
+  readonly membersDigest: string
+  readonly settingsVersion: number
+}
+
+export interface ChangedKey {
+  readonly key: string
+  /** The encoded dots that a read of the key must include. */
+  readonly dots: Uint8Array
+  /** In an atomic bucket: the revision that the replica holds, and whether it has a value. Otherwise 0 and false. */
+  readonly revision: number
+  readonly isLive: boolean
+}
+
+export interface ChangedPartition {
+  readonly partition: PartitionId
+  /** The replica's durable clock, taken before any record was read. */
+  readonly clock: Uint8Array
+  /** In (hash, key) order. */
+  readonly keys: readonly ChangedKey[]
+  readonly isComplete: boolean
+}
+
+export interface ChangesReply {
+  readonly type: 'changes'
+  /** How many positions the reply covers. Those that are in neither list have no changes. */
+  readonly examined: number
+  readonly changed: readonly ChangedPartition[]
+  /** The partitions of which the receiver is not a complete replica. */
+  readonly unavailable: readonly PartitionId[]
+  /** The replica may have purged a change that the consumer lacks. */
+  readonly isExpired: boolean
+}
+
+const [BUCKET, KEY] = [textOf(STORED_NAME_BYTES_MAX, 1), textOf(KEY_BYTES_MAX)]
+const SUBJECTS = listOf(tuple<Subject>({ bucket: BUCKET, key: KEY }))
+const CHANGED_KEY = tuple<ChangedKey>({
+  key: textOf(KEY_BYTES_MAX, 1),
+  dots: BINARY,
+  revision: AMOUNT,
+  isLive: BOOLEAN,
+})
+
+interface Layouts<Request, Reply> {
+  readonly request: Layout<Request>
+  readonly reply: Layout<Reply>
+}
+
+export const WATCH: Layouts<WatchRequest, WatchReply> = {
+  request: { subjects: SUBJECTS, leaseMs: INTEGER },
+  reply: { areNew: listOf(BOOLEAN) },
+}
+
+export const NUDGE: Layouts<NudgeRequest, NudgeReply> = { request: { subjects: SUBJECTS }, reply: {} }
+
+export const CHANGES: Layouts<ChangesRequest, ChangesReply> = {
+  request: {
+    bucket: BUCKET,
+    prefix: KEY,
+    positions: listOf(tuple<FeedPosition>({ partition: INTEGER, seen: nullable(BINARY), after: KEY })),
+    limit: INTEGER,
+    membersDigest: textOf(LABEL_BYTES_MAX),
+    settingsVersion: AMOUNT,
+  },
+  reply: {
+    examined: INTEGER,
+    changed: listOf(
+      tuple<ChangedPartition>({ partition: INTEGER, clock: BINARY, keys: listOf(CHANGED_KEY), isComplete: BOOLEAN }),
+    ),
+    unavailable: listOf(INTEGER),
+    isExpired: BOOLEAN,
+  },
+}

@@ -1,0 +1,111 @@
+// A set of keys in byte order, outside the JavaScript heap. It is a list of pages, each of which holds consecutive keys back to
+// back, with a two-byte length before each.
+//
+// Invariant: every page but a sole one holds at least one key.
+
+const PAGE_BYTES = 4096
+const LENGTH_BYTES = 2
+
+interface Page {
+  readonly buffer: Buffer
+  used: number
+}
+
+export class SortedKeys {
+  readonly #pages: Page[] = [newPage()]
+
+  get bytes(): number {
+    return this.#pages.length * PAGE_BYTES
+  }
+
+  /** A key has at most a quarter of a page. */
+  add(key: Uint8Array): void {
+    const number = this.#pageOf(key)
+    const page = this.#pages[number] as Page
+    const at = seek(page, key)
+    if (at < page.used && compareAt(page, at, key) === 0) return
+    const size = LENGTH_BYTES + key.length
+    if (page.used + size > PAGE_BYTES) {
+      this.#split(number)
+      return this.add(key)
+    }
+    page.buffer.copyWithin(at + size, at, page.used)
+    page.buffer.writeUInt16LE(key.length, at)
+    page.buffer.set(key, at + LENGTH_BYTES)
+    page.used += size
+  }
+
+  delete(key: Uint8Array): void {
+    const number = this.#pageOf(key)
+    const page = this.#pages[number] as Page
+    const at = seek(page, key)
+    if (at === page.used || compareAt(page, at, key) !== 0) return
+    page.buffer.copyWithin(at, endOf(page, at), page.used)
+    page.used -= LENGTH_BYTES + key.length
+    const first = Math.max(0, number - 1)
+    const [left, right] = this.#pages.slice(first, first + 2) as [Page, Page?]
+    if (right === undefined || (page.used > 0 && left.used + right.used > PAGE_BYTES / 2)) return
+    left.used += right.buffer.copy(left.buffer, left.used, 0, right.used)
+    this.#pages.splice(first + 1, 1)
+  }
+
+  /** The keys from `from` up to, but not including, `to`. They alias the pages, and the set must not change meanwhile. */
+  *range(from: Uint8Array, to: Uint8Array, isDescending: boolean): Generator<Buffer> {
+    const [first, last] = [this.#pageOf(from), this.#pageOf(to)]
+    for (let done = 0; done <= last - first; done++) {
+      const number = isDescending ? last - done : first + done
+      const page = this.#pages[number] as Page
+      const end = number === last ? seek(page, to) : page.used
+      const starts: number[] = []
+      for (let at = number === first ? seek(page, from) : 0; at < end; at = endOf(page, at)) starts.push(at)
+      for (const at of isDescending ? starts.reverse() : starts)
+        yield page.buffer.subarray(at + LENGTH_BYTES, endOf(page, at))
+    }
+  }
+
+  /** The last page whose first key is not above `key`, or else the first. */
+  #pageOf(key: Uint8Array): number {
+    let [low, high] = [0, this.#pages.length - 1]
+    while (low < high) {
+      const middle = (low + high + 1) >> 1
+      if (compareAt(this.#pages[middle] as Page, 0, key) <= 0) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
+  #split(number: number): void {
+    const [page, next] = [this.#pages[number] as Page, newPage()]
+    let at = 0
+    while (at < page.used / 2) at = endOf(page, at)
+    next.used = page.buffer.copy(next.buffer, 0, at, page.used)
+    page.used = at
+    this.#pages.splice(number + 1, 0, next)
+  }
+}
+
+function newPage(): Page {
+  return { buffer: Buffer.allocUnsafeSlow(PAGE_BYTES), used: 0 }
+}
+
+function endOf({ buffer }: Page, at: number): number {
+  return at + LENGTH_BYTES + ((buffer[at] as number) | ((buffer[at + 1] as number) << 8))
+}
+
+/** The offset of the first key that is not below `key`. */
+function seek(page: Page, key: Uint8Array): number {
+  let at = 0
+  while (at < page.used && compareAt(page, at, key) < 0) at = endOf(page, at)
+  return at
+}
+
+/** For short keys a loop is faster than `Buffer.compare`. */
+function compareAt(page: Page, at: number, key: Uint8Array): number {
+  const from = at + LENGTH_BYTES
+  const length = endOf(page, at) - from
+  for (let i = 0; i < length && i < key.length; i++) {
+    const difference = (page.buffer[from + i] as number) - (key[i] as number)
+    if (difference !== 0) return difference
+  }
+  return length - key.length
+}

@@ -1,0 +1,121 @@
+// The change feed of a bucket: the latest state of every key that has changed since a cursor, at least once. The consumer acts
+// as one more replica. README.md has the rules.
+
+import type { Failure, Found, NotFound } from '../coordinator/operations.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { partitionId } from '../core/ring/partition.ts'
+import { sleep } from '../ports/clock.ts'
+import { decodeCursor, encodeCursor, type FeedCursor, type FeedIdentity, newCursor } from './feed-cursor.ts'
+import { FeedPage, type FeedPageDeps } from './feed-page.ts'
+import type { Subscriptions } from './subscriptions.ts'
+
+export interface ChangesOptions {
+  readonly bucket: string
+  /** Null starts with all keys, and `now` skips them. */
+  readonly cursor: string | null
+  readonly prefix: string
+  /** Takes the partitions whose number leaves `index` when divided by `count`. */
+  readonly shard: { readonly index: number; readonly count: number } | null
+  readonly limit: number
+  /** How long to wait for a first change. */
+  readonly waitMs: number
+  /** For each request to the replicas. */
+  readonly timeoutMs: number
+  /** Ends the wait. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface Changes {
+  readonly type: 'changes'
+  readonly changes: readonly { readonly key: string; readonly outcome: Found | NotFound }[]
+  readonly cursor: string
+  /** False if the consumer has every strict write that was acknowledged before it asked. */
+  readonly more: boolean
+}
+
+export type ChangesOutcome =
+  | Changes
+  | { readonly type: 'cursor-expired' }
+  | { readonly type: 'bad-cursor' }
+  | { readonly type: 'no-feed' }
+  | { readonly type: 'not-serving'; readonly detail: string }
+  | (Failure & { readonly key?: string })
+
+export interface FeedDeps extends FeedPageDeps {
+  readonly signal: AbortSignal
+  readonly clusterView: () => ClusterView
+  readonly clusterId: () => string
+  readonly notServing: () => string | null
+  readonly storedNameOf: (bucket: string) => string
+  readonly subscriptions: Subscriptions
+}
+
+/** A waiting consumer looks at least this often, and several times in `changesSeconds`, to keep ahead of the purge floor. */
+const IDLE_MS_MAX = 10_000
+/** The pause after a page that brought nothing although something has changed, for example outside the prefix. */
+const PAUSE_MS = 50
+/** How long a page that is stuck is tried again, however short the wait. */
+const STUCK_MS = 500
+
+export async function changes(deps: FeedDeps, options: ChangesOptions): Promise<ChangesOutcome> {
+  const { clock, subscriptions } = deps
+  const { bucket, prefix, waitMs, timeoutMs, signal } = options
+  const why = deps.notServing()
+  if (why !== null) return { type: 'not-serving', detail: why }
+  const stored = deps.storedNameOf(bucket)
+  const { index, count } = options.shard ?? { index: 0, count: 1 }
+  const { ring, settingsOf } = deps.clusterView()
+  const { n } = settingsOf(stored).settings
+  const partitions = Array.from({ length: Math.ceil(Math.max(0, ring.partitions - index) / count) }, (_, at) =>
+    partitionId(index + at * count, n),
+  )
+  const identity: FeedIdentity = {
+    question: [bucket, prefix, `${index}/${count}`],
+    source: [deps.clusterId(), stored],
+    partitions: partitions.length,
+  }
+  let isSkipping = options.cursor === 'now'
+  let cursor = options.cursor === null || isSkipping ? newCursor(identity) : decodeCursor(options.cursor, identity)
+  if (typeof cursor === 'string') return { type: cursor }
+  const startedAt = clock.monotonic()
+  let woken = new AbortController()
+  const wake = (): void => woken.abort()
+  const unsubscribe = waitMs > 0 ? subscriptions.subscribe({ bucket, key: '' }, wake) : null
+  signal?.addEventListener('abort', wake)
+  deps.signal.addEventListener('abort', wake)
+  try {
+    for (let wasNudged = false; ;) {
+      const view = deps.clusterView()
+      const { changesSeconds } = view.settingsOf(stored).settings
+      if (deps.storedNameOf(bucket) !== stored) return { type: 'cursor-expired' }
+      if (changesSeconds === 0) return { type: 'no-feed' }
+      woken = new AbortController()
+      const limit: number = isSkipping ? 0 : options.limit
+      const page: FeedPage = new FeedPage(deps, { view, stored, prefix, limit, timeoutMs, partitions }, cursor)
+      await page.fill()
+      if (page.isExpired || deps.storedNameOf(bucket) !== stored) return { type: 'cursor-expired' }
+      const waitedMs = clock.monotonic() - startedAt
+      const isEnded = signal?.aborted === true || deps.notServing() !== null
+      const isStuck = page.more && (page.failure !== null || isSkipping || page.isStalled)
+      const isOver = isEnded || waitedMs >= (isStuck ? STUCK_MS : waitMs)
+      if (page.changes.size > 0) return resultOf(page, cursor, identity)
+      if (isOver && isStuck && (page.failure !== null || isSkipping))
+        return page.failure ?? { type: 'not-serving', detail: 'the replicas did not report their clocks in time' }
+      if (isOver) return resultOf(page, cursor, identity)
+      if (isSkipping && page.more) cursor = newCursor(identity)
+      else isSkipping = false
+      if (isStuck || wasNudged) await sleep(clock, PAUSE_MS, signal)
+      if (!page.more) await sleep(clock, Math.min(waitMs - waitedMs, IDLE_MS_MAX, changesSeconds * 250), woken.signal)
+      wasNudged = woken.signal.aborted
+    }
+  } finally {
+    unsubscribe?.()
+    signal?.removeEventListener('abort', wake)
+    deps.signal.removeEventListener('abort', wake)
+  }
+}
+
+function resultOf({ changes: all, more }: FeedPage, cursor: FeedCursor, identity: FeedIdentity): Changes {
+  const items = [...all].map(([key, outcome]) => ({ key, outcome }))
+  return { type: 'changes', changes: items, cursor: encodeCursor(cursor, identity), more }
+}

@@ -1,0 +1,118 @@
+// The coordinator's side of a watch: it keeps leases with the primary replicas of each watched key, and tells the subscribers
+// whenever the key may have changed.
+//
+// Invariant: the subscribers are called after any time during which a reachable primary had no lease. A member that refuses
+// one, or is too old, thus turns the watch into polling.
+
+import type { Replicas } from '../coordinator/replicas.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { type Clock, sleep } from '../ports/clock.ts'
+import { type Subject, WATCH_LEVEL, type WatchReply, type WatchRequest } from '../protocol/watch-messages.ts'
+import { LEASE_MS, SUBJECTS_PER_MESSAGE } from './interests.ts'
+
+export interface SubscriptionsDeps {
+  readonly clock: Clock
+  readonly signal: AbortSignal
+  readonly clusterView: () => ClusterView | null
+  readonly replicas: Pick<Replicas, 'call' | 'reachable'>
+  readonly budgetMs: number
+  readonly levelOf: (member: string) => number
+  /** The bucket's stored name in its current generation. */
+  readonly storedNameOf: (bucket: string) => string
+  readonly registerHere: (request: WatchRequest) => WatchReply
+}
+
+interface Subscription extends Subject {
+  /** One without any stays until the next renewal, since a long poll usually comes back. */
+  readonly listeners: Set<() => void>
+}
+
+const RETRY_MS = 1000
+
+export class Subscriptions {
+  readonly #deps: SubscriptionsDeps
+  readonly #all = new Map<string, Subscription>()
+  /** The subscriptions to register. A member has an entry while some are on their way to it. */
+  readonly #unsent = new Map<string, Set<Subscription>>()
+
+  constructor(deps: SubscriptionsDeps) {
+    this.#deps = deps
+  }
+
+  /** Returns the function that ends the subscription. */
+  subscribe({ bucket, key }: Subject, listener: () => void): () => void {
+    const known = this.#all.get(idOf({ bucket, key }))
+    const subscription = known ?? { bucket, key, listeners: new Set<() => void>() }
+    if (known === undefined) {
+      if (this.#all.set(idOf(subscription), subscription).size === 1) void this.#keepRenewing()
+      this.#register(subscription)
+    }
+    subscription.listeners.add(listener)
+    return () => void subscription.listeners.delete(listener)
+  }
+
+  nudge(subjects: Iterable<Subject>): void {
+    for (const subject of subjects) for (const listener of this.#all.get(idOf(subject))?.listeners ?? []) listener()
+  }
+
+  /** Call when the members or their links have changed. With `bucket`, call when its settings or generation have. */
+  renew(bucket?: string): void {
+    const due = [...this.#all.values()].filter((one) => bucket === undefined || one.bucket === bucket)
+    for (const subscription of due) this.#register(subscription)
+    if (bucket !== undefined) this.nudge(due)
+  }
+
+  async #keepRenewing(): Promise<void> {
+    const { clock, signal } = this.#deps
+    while (this.#all.size > 0 && !signal.aborted) {
+      await sleep(clock, LEASE_MS / 3, signal)
+      for (const [id, { listeners }] of this.#all) if (listeners.size === 0) this.#all.delete(id)
+      this.renew()
+    }
+  }
+
+  #register(subscription: Subscription): void {
+    const { clusterView, storedNameOf } = this.#deps
+    const view = clusterView()
+    if (view === null) return
+    const { ring, settingsOf } = view
+    const [stored, key] = [storedNameOf(subscription.bucket), subscription.key]
+    const members =
+      key === '' ? ring.members : ring.primaries(ring.partitionIdOf(stored, key, settingsOf(stored).settings.n))
+    for (const member of members) {
+      const unsent = this.#unsent.get(member)
+      if (unsent) unsent.add(subscription)
+      else void this.#send(member, new Set([subscription]))
+    }
+  }
+
+  async #send(member: string, unsent: Set<Subscription>): Promise<void> {
+    const { clock, signal, replicas } = this.#deps
+    this.#unsent.set(member, unsent)
+    // The caller may have more to add.
+    await Promise.resolve()
+    while (unsent.size > 0 && !signal.aborted && replicas.reachable(member)) {
+      const subjects = unsent.values().take(SUBJECTS_PER_MESSAGE).toArray()
+      for (const subject of subjects) unsent.delete(subject)
+      const areNew = await this.#ask(member, { type: 'watch', subjects, leaseMs: LEASE_MS })
+      this.nudge(subjects.filter((_, at) => areNew?.[at] !== false))
+      if (areNew !== null) continue
+      for (const subject of subjects) if (this.#all.get(idOf(subject)) === subject) unsent.add(subject)
+      await sleep(clock, RETRY_MS, signal)
+    }
+    this.#unsent.delete(member)
+  }
+
+  async #ask(member: string, request: WatchRequest): Promise<readonly boolean[] | null> {
+    const { clusterView, replicas, budgetMs, levelOf, registerHere } = this.#deps
+    if (member === clusterView()?.self) return registerHere(request).areNew
+    if (levelOf(member) < WATCH_LEVEL) return null
+    return await new Promise((resolve) => {
+      replicas.call(member, request, { budgetMs }, (reply) => resolve(reply.type === 'watch' ? reply.areNew : null))
+    })
+  }
+}
+
+export function idOf({ bucket, key }: Subject): string {
+  return `${bucket.length}:${bucket}${key}`
+}

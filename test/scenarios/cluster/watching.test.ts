@@ -1,0 +1,146 @@
+// Ranges, watches and the change feed on whole nodes.
+
+import { describe, expect, test } from 'vitest'
+import type { GetOutcome, ListOptions } from '../../../src/coordinator/operations.ts'
+import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
+import type { Host } from '../../../src/simulator/simulated-cluster.ts'
+import type { ChangesOptions, ChangesOutcome } from '../../../src/watch/feed.ts'
+import { nodeOf, Scenario } from './scenario.ts'
+
+const bucket = 'kitchen'
+const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
+const textOf = (outcome: GetOutcome): string =>
+  outcome.type === 'found'
+    ? outcome.versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString()).join()
+    : outcome.type
+
+async function begin(settings: Partial<BucketSettings>) {
+  const scenario = await Scenario.begin({ partitions: 16, bucket: settings })
+  const { time } = scenario.cluster
+  const run = <T>(work: Promise<T>): Promise<T> => time.runToCompletion(work)
+  const through = (host: Host = scenario.r0) => nodeOf(host).coordinator
+  return {
+    scenario,
+    time,
+    run,
+    async put(key: string, text: string, more: object = {}): Promise<void> {
+      const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(text) }
+      const outcome = await run(through().put({ bucket, key, content, context: 'latest', timeoutMs: 5000, ...more }))
+      expect(outcome.type).toBe('stored')
+    },
+    remove: (key: string) => run(through().delete({ bucket, key, timeoutMs: 5000 })),
+  }
+}
+
+describe('an ordered bucket', () => {
+  const KEYS = [...range(60).map((at) => `k${String(at).padStart(2, '0')}`), 'z\uffff', 'z😀']
+
+  async function list({ cluster }: Scenario, options: Partial<ListOptions>): Promise<string[]> {
+    const keys: string[] = []
+    const hosts = cluster.hosts.filter(({ node }) => node)
+    for (let page = 0, cursor: string | null = null; page === 0 || cursor !== null; page++) {
+      const asked: ListOptions = { bucket, prefix: '', limit: 7, cursor, timeoutMs: 3000, order: 'asc', ...options }
+      const outcome = await cluster.time.runToCompletion(nodeOf(hosts[page % hosts.length]!).coordinator.list(asked))
+      if (outcome.type !== 'page') return [outcome.type]
+      keys.push(...outcome.keys)
+      cursor = outcome.cursor
+    }
+    return keys
+  }
+
+  test('lists ranges in byte order through any node, also keys from before the setting and a restart', async () => {
+    const { scenario, run, put, remove, time } = await begin({})
+    for (const key of [...KEYS, 'gone']) await put(key, 'value')
+    await remove('gone')
+    expect(await list(scenario, {})).toEqual(['not-ordered'])
+    await run(nodeOf(scenario.r0).putBucket(bucket, { ordered: true }))
+    await time.runFor(1500)
+    expect(await list(scenario, {})).toEqual(KEYS)
+    await scenario.kill(scenario.r1, scenario.r2)
+    expect(await list(scenario, {})).toEqual(['quorum-not-met'])
+    await scenario.restart(scenario.r1)
+    expect(await list(scenario, { order: 'desc' })).toEqual(KEYS.toReversed())
+    expect(await list(scenario, { start: 'k10', end: 'k31' })).toEqual(KEYS.slice(10, 31))
+    expect(await list(scenario, { order: 'desc', prefix: 'k2', start: 'k1', end: 'k29' })).toEqual(
+      KEYS.slice(20, 29).reverse(),
+    )
+    expect(await list(scenario, { start: 'k5', end: 'k4' })).toEqual([])
+    expect((await list(scenario, { order: undefined, prefix: 'k3' })).sort()).toEqual(KEYS.slice(30, 40))
+  })
+})
+
+describe.each(['siblings', 'lww', 'atomic'] as const)('in a bucket with conflict %s', (conflict) => {
+  test('a watcher hears of writes, expiry, a write that it was cut off from, and a clear', async () => {
+    const { scenario, time, run, put } = await begin({ conflict })
+    const heard: string[] = []
+    const end = nodeOf(scenario.last).watch({ bucket, key: 'kettle' }, (outcome) => heard.push(textOf(outcome)))
+    await time.runFor(200)
+    await put('kettle', 'one', { ttlMs: 3000 })
+    await time.runFor(200)
+    expect(heard).toEqual(['not-found', 'one'])
+    await time.runFor(3500)
+    expect(heard.splice(0)).toEqual(['not-found', 'one', 'not-found'])
+    await scenario.cutOff(scenario.last)
+    await time.runFor(90_000)
+    await put('kettle', 'two')
+    await scenario.reunite()
+    await time.runFor(2000)
+    expect(heard.at(-1)).toBe('two')
+    await run(nodeOf(scenario.r0).clearBucket(bucket))
+    await time.runFor(2000)
+    expect(heard.at(-1)).toBe('not-found')
+    end()
+    await put('kettle', 'three')
+    await time.runFor(2000)
+    expect(heard.at(-1)).toBe('not-found')
+  })
+
+  test('a consumer follows through any node, falls silent, and expires only when it stays away', async () => {
+    const { scenario, time, run, put, remove } = await begin({ conflict, changesSeconds: 30 })
+    const ask = (host: Host, cursor: string | null, more: Partial<ChangesOptions> = {}): Promise<ChangesOutcome> =>
+      nodeOf(host).changes({ bucket, cursor, prefix: '', shard: null, limit: 5, waitMs: 0, timeoutMs: 5000, ...more })
+    let cursor: string | null = null
+    async function catchUp(): Promise<string[]> {
+      const items: string[] = []
+      const hosts = scenario.cluster.hosts.filter(({ node }) => node)
+      for (let page = 0, more = true; more; page++) {
+        const outcome: ChangesOutcome = await run(ask(hosts[page % hosts.length]!, cursor))
+        if (outcome.type !== 'changes') return [outcome.type]
+        items.push(...outcome.changes.map(({ key, outcome: one }) => `${key}=${textOf(one)}`))
+        ;({ cursor, more } = outcome)
+      }
+      return [...new Set(items)].sort()
+    }
+    for (const at of range(40)) await put(`k${at}`, 'one')
+    expect(await catchUp()).toEqual(
+      range(40)
+        .map((at) => `k${at}=one`)
+        .sort(),
+    )
+    const early = cursor
+    await scenario.kill(scenario.r1)
+    await put('k1', 'two')
+    await remove('k2')
+    expect(await catchUp()).toEqual(['k1=two', 'k2=not-found'])
+    await scenario.restart(scenario.r1)
+    for (const round of range(10)) {
+      await time.runFor(20_000)
+      // The sweep of an atomic key is one more change.
+      expect((await catchUp()).filter((item) => conflict !== 'atomic' || round > 5 || !/^k[12]=/.test(item))).toEqual(
+        [],
+      )
+    }
+    expect((await run(ask(scenario.f, early))).type).toBe('cursor-expired')
+    expect((await run(ask(scenario.f, cursor, { prefix: 'k' }))).type).toBe('bad-cursor')
+
+    const waiting = ask(scenario.last, 'now', { waitMs: 60_000 })
+    await time.runFor(1000)
+    await put('k3', 'late')
+    const from = time.now
+    expect(await run(waiting)).toMatchObject({ changes: [{ key: 'k3' }] })
+    expect(time.now - from).toBeLessThan(500)
+    await run(nodeOf(scenario.r0).clearBucket(bucket))
+    await time.runFor(2000)
+    expect(await catchUp()).toEqual(['cursor-expired'])
+  })
+})
