@@ -22,11 +22,12 @@ import { addBodyExamples } from './body-examples.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { endUnread, keepsAlive } from './connections.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
+import { EventStreams } from './event-stream.ts'
 import { problemOfError } from './failures.ts'
 import { callerOf, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
-import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, pathOf } from './key-target.ts'
-import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
+import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './key-target.ts'
+import { CHANGES_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits, WATCHERS_SHARE } from './limits.ts'
 import { MemberPorts } from './member-ports.ts'
 import { answerHalfClosed } from './node-internals.ts'
 import { NODE_EVENT_LOOP, overloadResponder } from './overload.ts'
@@ -38,6 +39,7 @@ import { answerConnect, answerParserError } from './raw-errors.ts'
 import { refusalOfHead } from './request-head.ts'
 import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
+import { CHANGES_PATH, CHANGES_ROUTE, changesRoutes } from './routes/changes.ts'
 import { revisionFloorRoutes } from './routes/revision-floor.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { devLinksRoutes } from './routes/dev-links.ts'
@@ -46,6 +48,7 @@ import { memberRoutes } from './routes/members.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
 import { processRoutes } from './routes/process.ts'
+import { watchRoute } from './routes/watch.ts'
 import { ProblemJson } from './schemas.ts'
 import type { ServerCertificate } from './tls-termination.ts'
 import { compileValidator } from './validation.ts'
@@ -82,6 +85,8 @@ export interface HttpApp {
   readonly bodies: BodyBudget
   /** Why a request will be refused before its body is read, or null. */
   readonly refusalOf: (request: IncomingMessage) => Refusal | null
+  /** Ends all long polls and streams, and refuses new ones. */
+  readonly endWatchers: () => void
 }
 
 /** The application without the connection handling of `createHttpServer`, for fastify's `inject`. */
@@ -93,13 +98,21 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const { node, logger, access = new AccessControl(null), traffic = new TrafficMeter() } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
-  const service = new KvService(node, limits, access, admission)
+  const { watchersMax = Math.floor(limits.connectionsMax * WATCHERS_SHARE) } = limits
+  const service = new KvService(node, { ...limits, watchersMax }, access, admission)
   const watch = watchEventLoop()
   const metrics = createMetrics(node, watch.metrics, () => admission.stats(), options.ownCertificate, traffic.redis)
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
   const responses = new BodyBudget(limits.responseBytesMax, limits.smallBodyBytesMax)
+  const streams = new EventStreams(limits, responses)
+  const countWatchResponse = metrics.watchers(() => ({
+    open: service.watchers.counts,
+    max: watchersMax,
+    streams: streams.open,
+    dropped: streams.dropped,
+  }))
   const scheduler = new BatchScheduler(limits.valueBytesMax)
   const guard = new BrowserGuard(options.allowedHosts ?? null)
   const refusalOf = (request: IncomingMessage): Refusal | null =>
@@ -194,12 +207,21 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.decorateRequest('principal')
   app.addHook('onRoute', documentPermission)
   /** By route, then by method. */
-  const latencies = new Map<string, Map<string, RouteLatency>>()
+  const latencies = new Map<string, Map<string, Pick<RouteLatency, 'observe'>>>()
   app.addHook('onRoute', ({ url, method }) => {
     allow.add(url, method)
-    const byMethod = latencies.get(url) ?? new Map<string, RouteLatency>()
+    const byMethod = latencies.get(url) ?? new Map<string, Pick<RouteLatency, 'observe'>>()
     for (const one of [method].flat()) {
       const latency = metrics.route(one, url)
+      if (url === WATCH_ROUTE || url === CHANGES_ROUTE) {
+        // A wait is not latency, and the end of all watches at a shutdown is not an outage. Only a 500 reaches the alerts.
+        const observe = (status: number): void => {
+          countWatchResponse(url === WATCH_ROUTE ? 'watch' : 'changes', status)
+          if (status === 500) latency.observe(status, 0)
+        }
+        byMethod.set(one, { observe })
+        continue
+      }
       const kind = trafficKindOf(one, url)
       // A listing scans partitions, so one of them would hide the latency of all requests on keys.
       if (kind !== null) traffic.include(kind, latency, url !== '/v1/kv/:bucket')
@@ -244,6 +266,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.setNotFoundHandler(answerUnmatched)
   app.addHook('onClose', (_app, done) => {
     watch.stop()
+    done()
+  })
+  app.addHook('preClose', (done) => {
+    service.watchers.drain()
     done()
   })
   const sendOverloaded = overloadResponder(node)
@@ -309,6 +335,14 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   await app.register((scope, _options, done) => {
+    takeJsonBody(scope, CHANGES_BODY_BYTES_MAX)
+    const onSent = (request: FastifyRequest, status: number): void =>
+      record(request, request.routeOptions.url ?? '', status)
+    watchRoute(scope, { node, service, streams, onSent })
+    changesRoutes(scope, { node, service, streams, onSent, responses, problemOf })
+    done()
+  })
+  await app.register((scope, _options, done) => {
     takeJsonBody(scope, limits.valueBytesMax)
     if (access.isEnabled)
       scope.addHook('preHandler', (request, _reply, next) => next(refusalAfterBody(access, request) ?? undefined))
@@ -328,7 +362,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   await app.ready()
-  return { app, bodies, refusalOf }
+  return { app, bodies, refusalOf, endWatchers: () => service.watchers.drain() }
 }
 
 let requestIds = 0
@@ -342,7 +376,8 @@ const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
 
 /** Only these routes are subject to admission control, so health checks, metrics and administration always work. */
 function isForService(request: FastifyRequest): boolean {
-  return (request.url.startsWith('/v1/kv/') || pathOf(request.url) === BATCH_ROUTE) && !request.is404
+  const { url } = request
+  return (url.startsWith('/v1/kv/') || url.startsWith(CHANGES_PATH) || pathOf(url) === BATCH_ROUTE) && !request.is404
 }
 
 function trafficKindOf(method: string, route: string): TrafficKind | null {

@@ -21,6 +21,17 @@ export class BodyBudget {
     return this.#bytes + bytes <= this.#bytesMax + extra
   }
 
+  /** For a response that sends many bodies in turn. The caller must `release` what it took. */
+  take(bytes: number): boolean {
+    const fits = this.fits(bytes)
+    if (fits) this.#bytes += bytes
+    return fits
+  }
+
+  release(bytes: number): void {
+    this.#bytes -= bytes
+  }
+
   /** Returns a function that reserves bytes for the request of `response`, or returns false and reserves none. */
   openFor(response: ServerResponse): (bytes: number) => boolean {
     let reserved = 0

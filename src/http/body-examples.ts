@@ -10,6 +10,7 @@ const EXAMPLES: Readonly<Record<string, object>> = {
       { op: 'get', bucket: 'greetings', key: 'hello' },
     ],
   },
+  readChanges: { cursor: 'now' },
   putBucket: { conflict: 'lww' },
   planMembers: { join: [{ name: 'node-9' }] },
   leaveCluster: { name: 'the-name-of-this-node' },

@@ -5,10 +5,10 @@ import type { Failure, ListOutcome, UpgradeRequired, WrongBucketMode } from '../
 import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
 import { OVERLOADED } from '../service/admission.ts'
-import type { LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
+import type { ChangesFailure, LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
 import { whyPreconditionFailed } from './conditions.ts'
-import { type Problem, type ProblemCode, Refusal } from './problems.ts'
-import { quoted } from './wording.ts'
+import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
+import { bucketCommand, quoted } from './wording.ts'
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../core/data-types/collection.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
@@ -24,6 +24,7 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'not-ready': 'not-ready',
   'deadline-passed': 'deadline-passed',
   overloaded: 'overloaded',
+  'too-many-watchers': 'too-many-watchers',
   'bad-option': 'bad-request',
   'bad-context': 'bad-context',
   'bad-lease-token': 'bad-lease-token',
@@ -36,6 +37,10 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
 /** An error is expensive to create, and under overload most requests get this one. */
 const SHED = overloaded(OVERLOADED.detail)
 
+export const NO_ROOM: Refusal = overloaded(
+  'this node is already sending as many bytes of values as it can buffer; retry',
+)
+
 export function refusalOfRejected({ reason, detail, nowMs }: Rejected): Refusal {
   if (reason === 'overloaded') return SHED
   const code = REJECTIONS[reason]
@@ -44,12 +49,17 @@ export function refusalOfRejected({ reason, detail, nowMs }: Rejected): Refusal 
   if (reason === 'forbidden') return new Refusal(code, `${detail}; GET /v1/whoami lists its scopes`)
   if (reason === 'not-ready') return new Refusal(code, detail, notReady(detail))
   if (reason === 'deadline-passed') return new Refusal(code, detail, { fields: { outcome: 'not-applied', nowMs } })
+  if (reason === 'too-many-watchers') return new Refusal(code, detail, { headers: RETRY })
   if (reason === 'metadata-too-large') return new Refusal(code, `Quorate-Meta-*: ${detail}`)
   if (reason !== 'bad-context') return new Refusal(code, detail)
   return new Refusal(
     code,
     'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)',
   )
+}
+
+export function refusalOfWatcher(refusal: Rejected | WrongBucketMode): Refusal {
+  return refusal.type === 'rejected' ? refusalOfRejected(refusal) : refusalOf(wrongBucketMode(refusal))
 }
 
 export function throwIfRejected(rejected: Rejected | null): void {
@@ -203,15 +213,20 @@ export function upgradeRequired({ feature, members }: UpgradeRequired): Problem 
   }
 }
 
-export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 'page' }>): Problem {
+export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 'page' }>, bucket: string): Problem {
   switch (outcome.type) {
+    case 'not-ordered':
+      return {
+        code: 'not-ordered',
+        detail: `order, start and end need a bucket with ordered=true; turn it on with: ${bucketCommand(bucket, 'ordered=true')}`,
+      }
     case 'wrong-bucket-mode':
       return wrongBucketMode(outcome)
     case 'bad-cursor':
       return {
         code: 'bad-cursor',
         detail:
-          'the cursor is altered, or comes from a listing of another bucket or prefix; send it unchanged with the same bucket and prefix',
+          'the cursor is altered, or comes from a listing of another bucket, prefix or order; send it unchanged with the same bucket, prefix and order',
       }
     case 'bad-quorum':
       return { code: 'bad-quorum', detail: outcome.detail }
@@ -226,6 +241,32 @@ export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 
     }
     case 'not-serving':
       return notReady(outcome.detail)
+  }
+}
+
+export function problemOfChanges(failure: ChangesFailure, bucket: string): Problem {
+  switch (failure.type) {
+    case 'no-feed':
+      return {
+        code: 'no-feed',
+        detail: `the bucket has no change feed; turn it on, with how long a consumer may be away: ${bucketCommand(bucket, 'changesSeconds=1d')}`,
+      }
+    case 'cursor-expired':
+      return {
+        code: 'cursor-expired',
+        detail:
+          'the cursor is older than the bucket’s changesSeconds, comes from another cluster, or the bucket was cleared or deleted; discard the copy and start again without a cursor',
+      }
+    case 'bad-cursor':
+      return {
+        code: 'bad-cursor',
+        detail:
+          'the cursor is altered, or comes from another bucket, prefix or shard; send it unchanged with the same bucket, prefix and shard',
+      }
+    default: {
+      const problem = problemOfFailure(failure, {})
+      return 'key' in failure ? { ...problem, fields: { ...problem.fields, key: failure.key } } : problem
+    }
   }
 }
 

@@ -60,19 +60,30 @@ export function arrivedBeforeDrain(request: IncomingMessage): boolean {
 }
 
 /**
- * Aborts when the client has gone. A client that has only closed its sending side looks the same, so a response should
- * still be sent.
+ * Calls `listener` once, when the client has gone or the response has ended. A client that has only closed its sending
+ * side looks gone, so a response should still be sent.
  */
-export function whileConnected({ socket }: IncomingMessage, response: ServerResponse): AbortSignal {
-  if (socket.destroyed || socket.readableEnded) return AbortSignal.abort()
-  const controller = new AbortController()
-  const abort = (): void => {
-    socket.off('end', abort)
-    controller.abort()
+export function whenGone({ socket }: IncomingMessage, response: ServerResponse, listener: () => void): void {
+  if (socket.destroyed || socket.readableEnded) return listener()
+  const onGone = (): void => {
+    socket.off('end', onGone)
+    response.off('close', onGone)
+    listener()
   }
-  socket.once('end', abort)
-  response.once('close', abort)
+  socket.on('end', onGone)
+  response.on('close', onGone)
+}
+
+/** Aborts as `whenGone` calls. */
+export function whileConnected(request: IncomingMessage, response: ServerResponse): AbortSignal {
+  const controller = new AbortController()
+  whenGone(request, response, () => controller.abort())
   return controller.signal
+}
+
+/** One write may answer thousands of long polls. Their connections must not queue up to be read, as under overload. */
+export function exemptFromPacing(request: IncomingMessage): void {
+  if (request instanceof IncomingRequest) request.isForService = false
 }
 
 export function callerOf(request: IncomingMessage): IncomingRequest | undefined {

@@ -20,7 +20,7 @@ import type { ProblemCode } from './problems.ts'
 type Options<Shape extends RouteGenericInterface> = RouteOptions<Server, IncomingMessage, ServerResponse, Shape>
 
 export interface JsonRoute<Shape extends RouteGenericInterface>
-  extends Omit<FastifySchema, 'response' | 'tags'>, Pick<Options<Shape>, 'preValidation'> {
+  extends Omit<FastifySchema, 'response' | 'tags'>, Pick<Options<Shape>, 'preValidation' | 'exposeHeadRoute'> {
   /** Returns the JSON of the answer, or else `reply` after sending another response. */
   readonly handler: (request: FastifyRequest<Shape>, reply: FastifyReply) => unknown
   readonly operationId: string
@@ -49,21 +49,22 @@ const BODY_PROBLEMS: readonly ProblemCode[] = [
 /** `tag` is the section of the API reference in which the routes appear. */
 export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
   const add = (method: HTTPMethods, url: string, route: JsonRoute<RouteGenericInterface>): void => {
-    const { permission, permissionWithoutChange, answer, problems = [], handler, preValidation, ...schema } = route
+    const { permission, permissionWithoutChange, answer, problems = [], handler, ...rest } = route
+    const { preValidation, exposeHeadRoute, ...schema } = rest
     const implied = [...(schema.querystring ? ['bad-query' as const] : []), ...(schema.body ? BODY_PROBLEMS : [])]
     const response = {
       [answer.type === 'null' ? 204 : 200]: answer,
       ...problemDocs(...COMMON_PROBLEMS, ...implied, ...problems),
     }
     const config = { permission, ...(permissionWithoutChange && { permissionWithoutChange }) }
-    const hooks = preValidation && { preValidation }
+    const options = { ...(preValidation && { preValidation }), ...(exposeHeadRoute === false && { exposeHeadRoute }) }
     app.route({
       method,
       url,
       config,
       schema: { ...schema, tags: [tag], response },
       handler: answering(handler),
-      ...hooks,
+      ...options,
     })
   }
   // A route's shape is a claim about what its schemas let through.

@@ -1,5 +1,6 @@
 // Formats the outcome of an operation on a key as an HTTP response. Every response carries the coordinator's receipt.
 
+import type { FastifyReply } from 'fastify'
 import type { Failure, Incremented, RenewOutcome } from '../coordinator/operations.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import { jsonInteger } from '../core/data-types/counter.ts'
@@ -7,11 +8,13 @@ import type { NodeApi } from '../node/api.ts'
 import type {
   DeletedResult,
   FoundResult,
+  KeyState,
   LeaseResult,
   NotFoundResult,
   StoredResult,
   TouchedResult,
   UpdatedResult,
+  WatchResult,
 } from '../service/requests.ts'
 import { selectRange } from './byte-range.ts'
 import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
@@ -62,6 +65,20 @@ export function getResponse(
     default:
       return problemResponse(headers, problemOfFailure(outcome, request.headers))
   }
+}
+
+/** The answer of a long poll is that of a GET. */
+export function watchResponse(node: NodeApi, request: HttpKeyRequest, result: WatchResult): KeyResponse {
+  if (result.type !== 'found') return getResponse(node, request, result)
+  const { context, receipt } = result
+  return getResponse(node, request, context === null ? { type: 'context-too-large', receipt } : { ...result, context })
+}
+
+/** The answer of a long poll whose wait is over. */
+export function unchangedResponse(node: NodeApi, request: HttpKeyRequest, state: KeyState): KeyResponse {
+  const headers = commonHeaders(node, request, state)
+  if (state.type === 'found') headers.push('etag', `"${state.etag}"`)
+  return { status: 304, headers, body: null }
 }
 
 function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResult, headers: HeaderList): KeyResponse {
@@ -244,4 +261,22 @@ function problemResponse(headers: HeaderList, problem: Problem): KeyResponse {
   if (problem.headers !== undefined) headers.push(...Object.entries(problem.headers).flat())
   headers.push('content-type', PROBLEM_TYPE)
   return { status: PROBLEMS[problem.code].status, headers, body: problemBody(problem) }
+}
+
+/**
+ * Node sends a Latin-1 string in one write with the headers. For small bodies that is cheaper than a vectored write.
+ */
+const STRING_BODY_BYTES_MAX = 4096
+
+/**
+ * Writes to Node's response directly: `reply.send` would copy the headers into an object first, and cannot send a
+ * Latin-1 string.
+ */
+export function sendKeyResponse(reply: FastifyReply, { status, headers, body }: KeyResponse): void {
+  if (status !== 204 && status !== 304) headers.push('content-length', String(body?.length ?? 0))
+  const response = reply.raw.writeHead(status, headers)
+  reply.hijack()
+  if (body === null) response.end()
+  else if (body.length > STRING_BODY_BYTES_MAX) response.end(body)
+  else response.end(body.toString('latin1'), 'latin1')
 }

@@ -11,8 +11,9 @@ export const TOUCH_ROUTE: string = `${KEY_ROUTE}/touch`
 export const LEASE_ROUTE: string = `${KEY_ROUTE}/lease`
 export const INCREMENT_ROUTE: string = `${KEY_ROUTE}/increment`
 export const UPDATE_ROUTE: string = `${KEY_ROUTE}/update`
+export const WATCH_ROUTE: string = `${KEY_ROUTE}/watch`
 /** The last segments of the routes below a key. */
-const ACTIONS: readonly (string | null | undefined)[] = ['touch', 'increment', 'update', 'lease']
+const ACTIONS: readonly (string | null | undefined)[] = ['touch', 'increment', 'update', 'lease', 'watch']
 
 export interface KeyParams {
   readonly bucket: string
@@ -21,7 +22,7 @@ export interface KeyParams {
 
 export interface KeyRoute {
   Params: KeyParams
-  Querystring: OptionQuery & { readonly explain?: string; readonly sibling?: string }
+  Querystring: OptionQuery & Readonly<Partial<Record<'explain' | 'sibling' | 'after' | 'wait', string>>>
 }
 
 export type HttpKeyRequest = FastifyRequest<KeyRoute>

@@ -1,6 +1,6 @@
 // The limits of the HTTP front end and their defaults. Those that apply to every protocol are in service/limits.ts.
 
-import { SERVICE_LIMITS } from '../service/limits.ts'
+import { CHANGES_CURSOR_CHARS_MAX, SERVICE_LIMITS } from '../service/limits.ts'
 
 /** `valueBytesMax` also limits JSON bodies. */
 export const HTTP_LIMITS = {
@@ -30,13 +30,17 @@ export const HTTP_LIMITS = {
    * Further bytes for bodies of at most `SMALL_BODY_BYTES`, so that large, slow uploads cannot lock out small writes.
    */
   smallBodyBytesMax: 16 * 1024 * 1024,
-  /** The values in all responses to batches and listings that are not sent yet, in bytes. */
+  /** The values in all responses to batches, listings and feeds, and in events, that are not sent yet, in bytes. */
   responseBytesMax: 128 * 1024 * 1024,
   /**
    * Client connections that are served. It also bounds the requests in progress, because each connection has one at a
    * time. Clients occupy at most `CONNECTION_DESCRIPTORS_EXTRA` file descriptors more than this.
    */
   connectionsMax: 10_000,
+  /** How long a stream of events waits for a reader that takes nothing. */
+  streamStallMs: 15_000,
+  /** How often a stream sends a comment, which keeps proxies from closing it and finds readers that have vanished. */
+  streamCommentMs: 15_000,
 }
 export type HttpLimits = Readonly<typeof HTTP_LIMITS>
 
@@ -44,6 +48,15 @@ export type HttpLimits = Readonly<typeof HTTP_LIMITS>
 export const SURPLUS_CONNECTIONS_MAX = 32
 export const SURPLUS_CONNECTION_MS = 2000
 export const CONNECTION_DESCRIPTORS_EXTRA: number = SURPLUS_CONNECTIONS_MAX + 1
+
+/** The share of `connectionsMax` that watchers may occupy. The rest stays free for other requests. */
+export const WATCHERS_SHARE = 0.8
+/** How long a long poll waits: by default for a key, and at most. */
+export const WATCH_WAIT_MS = 30_000
+export const WAIT_MS_MAX = 600_000
+export const STREAM_SLICE_BYTES: number = 64 * 1024
+/** Besides its cursor, the body of a request for changes has a prefix, which JSON may escape. */
+export const CHANGES_BODY_BYTES_MAX: number = CHANGES_CURSOR_CHARS_MAX + 16 * 1024
 
 export const SMALL_BODY_BYTES: number = 64 * 1024
 

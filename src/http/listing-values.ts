@@ -10,10 +10,10 @@ import { OPERATION_TIMEOUT_MS } from '../service/limits.ts'
 import type { GetResult, ListRequest } from '../service/requests.ts'
 import { endingInList } from './batch/formats.ts'
 import type { BatchScheduler } from './batch/scheduler.ts'
-import { overloaded, problemOfFailure, refusalOfRejected } from './failures.ts'
-import { ITEM_VALUE_BYTES_MAX, PAGE_BYTES_MAX } from './limits.ts'
+import { NO_ROOM, problemOfFailure, refusalOfRejected } from './failures.ts'
+import { itemJson } from './items.ts'
+import { PAGE_BYTES_MAX } from './limits.ts'
 import type { Problem } from './problems.ts'
-import { describeSiblings, onlyLive } from './version-reply.ts'
 
 export interface ListingValuesDeps {
   readonly service: KvService
@@ -27,8 +27,6 @@ type Read = Buffer | 'gone' | Problem
 
 /** Nothing is known about the size of the values yet, and a page holds only a few large ones. */
 const WINDOW_INITIAL = 4
-
-const NO_ROOM = overloaded('this node is already sending as many bytes of values as it can buffer; retry')
 
 /** `page` must have `cursors`. `beganAtMs` is when the request began, by `performance.now()`. Returns the JSON body. */
 export async function pageWithValues(
@@ -90,8 +88,7 @@ function itemOf(bucket: string, key: string, outcome: GetResult): Read {
   if (outcome.type === 'not-found') return 'gone'
   if (outcome.type === 'rejected') return refusalOfRejected(outcome)
   if (outcome.type !== 'found') return problemOfFailure(outcome, {})
-  const siblings = describeSiblings(bucket, key, onlyLive(outcome.versions), ITEM_VALUE_BYTES_MAX)
-  return Buffer.from(JSON.stringify({ key, context: outcome.context, etag: `"${outcome.etag}"`, siblings }))
+  return Buffer.from(itemJson(bucket, key, outcome))
 }
 
 function encodePage(fields: object, items: readonly Buffer[]): Buffer {

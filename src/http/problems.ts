@@ -39,6 +39,9 @@ export const PROBLEMS = {
   'not-an-integer': { status: 409, title: 'The value is not a 64-bit integer' },
   'integer-overflow': { status: 409, title: 'The sum does not fit in 64 bits' },
   'lease-unsupported': { status: 409, title: 'Leases need a bucket with eviction' },
+  'not-ordered': { status: 409, title: 'The bucket does not keep its keys in order' },
+  'no-feed': { status: 409, title: 'The bucket has no change feed' },
+  'cursor-expired': { status: 410, title: 'The feed no longer has all changes since the cursor' },
   'precondition-failed': { status: 412, title: 'A precondition failed' },
   'lease-lost': { status: 412, title: 'The lease no longer applies' },
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
@@ -53,6 +56,7 @@ export const PROBLEMS = {
   'idempotency-mismatch': { status: 422, title: 'The idempotency key was used with another body' },
   'unknown-property': { status: 422, title: 'Unknown property' },
   overloaded: { status: 429, title: 'The node is overloaded' },
+  'too-many-watchers': { status: 429, title: 'The node has too many watchers' },
   'meta-too-large': { status: 431, title: 'The Quorate-Meta-* headers exceed their limit' },
   'headers-too-large': { status: 431, title: 'The request line and headers exceed their limit' },
   'value-lost': { status: 500, title: 'No intact copy of the value is left' },
@@ -96,6 +100,10 @@ export class Refusal extends Error implements Problem {
     this.fields = more.fields ?? {}
     this.headers = more.headers ?? {}
   }
+}
+
+export function refusalOf(problem: Problem): Refusal {
+  return new Refusal(problem.code, problem.detail, problem)
 }
 
 /** Serializes a problem as one line of JSON. */

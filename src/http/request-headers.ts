@@ -6,9 +6,12 @@ import type { Precondition } from '../coordinator/operations.ts'
 import { CONFLICT_MODES, type ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import { IDEMPOTENCY_KEY_MAX, LEASE_MS_MAX, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from '../service/limits.ts'
+import type { FeedRequest } from '../service/requests.ts'
+import { isShard, SHARD_WANTED } from '../service/watchers.ts'
 import { traceOf } from '../telemetry/trace-context.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from './conditions.ts'
 import { type HeaderName, matchesSchema, type OptionName } from './header-schemas.ts'
+import { WAIT_MS_MAX } from './limits.ts'
 import { BOOLEAN_SPELLINGS, parseBoolean, parseDurationMs, parseLevel } from './option-values.ts'
 import { Refusal } from './problems.ts'
 import { parseSfString } from './structured-fields.ts'
@@ -16,7 +19,7 @@ import { quoted } from './wording.ts'
 
 const META_PREFIX = 'quorate-meta-'
 
-export type OptionQuery = Readonly<Partial<Record<OptionName, string>>>
+export type OptionQuery = Readonly<Partial<Record<OptionName, string | undefined>>>
 
 const NO_QUERY: OptionQuery = {}
 
@@ -168,6 +171,37 @@ export const RESOLVE: Option<'newest'> = {
 
 export function readResolve(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): 'newest' | undefined {
   return readOption(RESOLVE, headers, query)
+}
+
+/** The event id, and the value of `after`, of a key without a live value. */
+export const NO_VALUE = 'none'
+
+/** Returns an ETag without its quotes, or `NO_VALUE`. A client that reconnects repeats its URL, so the header wins. */
+export function readAfter(headers: IncomingHttpHeaders, inQuery: string | undefined): string | undefined {
+  const inHeader = headers['last-event-id']?.toString() || undefined
+  const text = inHeader ?? inQuery
+  if (text === undefined) return undefined
+  const [, inQuotes, bare] = /^(?:(?:W\/)?"([!#-~]+)"|([!#-~]+))$/.exec(text) ?? []
+  if (inQuotes !== undefined || bare !== undefined) return inQuotes ?? bare
+  const [code, name] =
+    inHeader === undefined ? (['bad-query', 'after'] as const) : (['bad-header', 'last-event-id'] as const)
+  throw new Refusal(code, `${name} must be one ETag, or ${NO_VALUE} for a key without a value (got ${quoted(text)})`)
+}
+
+export function readWaitMs(given: string | number | undefined, code: 'bad-query' | 'bad-body'): number | undefined {
+  if (given === undefined) return undefined
+  const ms = typeof given === 'number' ? Math.round(given * 1000) : parseDurationMs(given, 1000)
+  if (ms !== undefined && ms >= 0 && ms <= WAIT_MS_MAX) return ms
+  const wanted = `from 0 to ${WAIT_MS_MAX / 1000} seconds, as a number or with a unit such as 500ms or 30s`
+  throw new Refusal(code, `wait must be ${wanted} (got ${quoted(given)})`)
+}
+
+export function readShard(text: string | undefined, code: 'bad-query' | 'bad-body'): FeedRequest['shard'] {
+  if (text === undefined) return undefined
+  const [, index, count] = /^(\d{1,9})\/(\d{1,9})$/.exec(text) ?? []
+  const shard = { index: Number(index), count: Number(count) }
+  if (isShard(shard)) return shard
+  throw new Refusal(code, `shard must be ${SHARD_WANTED} (got ${quoted(text)})`)
 }
 
 /** For a boolean that is only a header or only a query parameter. Absent is false. */

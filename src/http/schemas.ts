@@ -12,16 +12,18 @@ import {
 import { optional, text, flag, number, integer, texts, listOf, rows, orNull, oneOf, only } from '../schemas/parts.ts'
 import {
   BUCKET_BYTES_MAX,
+  CHANGES_LIMIT_MAX,
   CURSOR_CHARS_MAX,
   KEY_BYTES_MAX,
   LIST_LIMIT_DEFAULT,
   LIST_LIMIT_MAX,
   LOCAL_CACHE_MS_MAX,
   MAX_BYTES_MIN,
+  SHARDS_MAX,
   TTL_SECONDS_MAX,
 } from '../service/limits.ts'
 import { OPTIONS } from './header-schemas.ts'
-import { PAGE_BYTES_MAX } from './limits.ts'
+import { PAGE_BYTES_MAX, WAIT_MS_MAX, WATCH_WAIT_MS } from './limits.ts'
 import { PROBLEMS } from './problems.ts'
 
 const LevelJson = Type.Union([
@@ -146,8 +148,47 @@ export const GetQuery = Type.Object({
   resolve,
 })
 
+const waitOf = (byDefault: string): string =>
+  `How long to wait for a change: seconds, or a number with a unit (\`30s\`); at most ${WAIT_MS_MAX / 1000} s. Default: ${byDefault}. A stream ignores it.`
+
+export const WatchQuery = Type.Object({
+  after: optional(text('The ETag that the client has, or `none` for no value. Without it, the answer comes at once.')),
+  wait: optional(text(waitOf(`${WATCH_WAIT_MS / 1000} s`))),
+  resolve,
+})
+
+const prefix = optional(text(`Only keys that begin with this: at most ${KEY_BYTES_MAX} bytes of UTF-8.`))
+const FEED_CURSOR = 'The cursor of the last page. Without one the feed starts with all keys, and `now` skips them.'
+const feedOptions = {
+  prefix,
+  shard: optional(text(`One of at most ${SHARDS_MAX} disjoint parts of the bucket, counted from 0, as in \`3/16\`.`)),
+  limit: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: CHANGES_LIMIT_MAX,
+      description: `The maximum number of changes in a page. Default: ${CHANGES_LIMIT_MAX}.`,
+    }),
+  ),
+}
+
+export const ChangesQuery = Type.Object({
+  cursor: optional(text(FEED_CURSOR)),
+  ...feedOptions,
+  wait: optional(text(waitOf('0'))),
+  timeout,
+})
+
+export const ChangesBody = only({
+  cursor: optional(orNull(text(), FEED_CURSOR)),
+  ...feedOptions,
+  wait: optional(Type.Union([number(), text()], { description: waitOf('0') })),
+})
+
 export const ListQuery = Type.Object({
-  prefix: optional(text(`Only keys that begin with this: at most ${KEY_BYTES_MAX} bytes of UTF-8.`)),
+  prefix,
+  order: optional(oneOf(['asc', 'desc'], 'Lists keys in byte order. With `start` or `end`, the default is `asc`.')),
+  start: optional(text('Only this key and greater ones, whatever the order.')),
+  end: optional(text('Only keys that are less than this one, whatever the order. Empty means no bound.')),
   limit: optional(
     Type.Integer({
       minimum: 1,
@@ -159,7 +200,7 @@ export const ListQuery = Type.Object({
   cursor: optional(
     Type.String({
       maxLength: CURSOR_CHARS_MAX,
-      description: 'The cursor from the previous page. The bucket and prefix must be the same.',
+      description: 'The cursor from the previous page. The bucket, prefix and order must be the same.',
     }),
   ),
   r,
@@ -178,6 +219,9 @@ export const VERSION_FIELDS = {
   lastModified: Type.String({ format: 'date-time' }),
   expires: optional(Type.String({ format: 'date-time' })),
   meta: Type.Record(text(), text()),
+  metaBase64: optional(
+    Type.Record(text(), text(), { description: 'The bytes of those values of `meta` that are not valid UTF-8.' }),
+  ),
   text: optional(text('The value, if it is valid UTF-8.')),
   base64: optional(text('The value in base64, if it is not valid UTF-8.')),
 }
@@ -189,6 +233,25 @@ export const SiblingsJson = Type.Object({
   siblings: listOf(SiblingJson),
 })
 
+const ITEM_FIELDS = {
+  key: text(),
+  context: text(),
+  etag: text(),
+  revision: optional(integer('In atomic buckets.')),
+  siblings: listOf(SiblingJson),
+}
+
+export const ChangesJson = Type.Object({
+  changes: listOf(
+    Type.Union([
+      Type.Object({ ...ITEM_FIELDS, context: orNull(text(), 'Null if it would exceed 4 KiB.') }),
+      Type.Object({ key: text(), deleted: Type.Literal(true) }),
+    ]),
+  ),
+  cursor: text('Where the next request goes on. Keep it even if there are no changes.'),
+  more: flag('False if the consumer has caught up.'),
+})
+
 export const PageJson = Type.Object({
   keys: texts(),
   cursor: orNull(text()),
@@ -196,12 +259,7 @@ export const PageJson = Type.Object({
   resyncing: optional(flag('The page relies on a replica that may have lost writes in a crash.')),
   items: optional(
     rows(
-      {
-        key: text(),
-        context: text(),
-        etag: text(),
-        siblings: listOf(SiblingJson),
-      },
+      ITEM_FIELDS,
       `With \`values\`: one item for each of \`keys\`. The page ends before the item that would take it beyond ${PAGE_BYTES_MAX} bytes, but always holds the first.`,
     ),
   ),

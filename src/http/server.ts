@@ -15,11 +15,12 @@ import { closeAfter, Connections } from './connections.ts'
 import { tlsRequired, tooManyConnections } from './failures.ts'
 import { IncomingRequest } from './incoming-request.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
-import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
+import { CHANGES_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { listen, resolveListenAddresses } from './listeners.ts'
 import { NODE_EVENT_LOOP } from './overload.ts'
 import { Refusal } from './problems.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
+import { CHANGES_PATH } from './routes/changes.ts'
 import { terminateTls, type TlsOptions } from './tls-termination.ts'
 import { quoted } from './wording.ts'
 
@@ -59,7 +60,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   const { host, port, logger, allowedHosts = [], tls = null, admission = new Admission(NODE_EVENT_LOOP) } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const addresses = await resolveListenAddresses(host)
-  const { app, bodies, refusalOf } = await assembleHttpApp({
+  const { app, bodies, refusalOf, endWatchers } = await assembleHttpApp({
     ...options,
     admission,
     ownCertificate: () => tls?.certificate() ?? null,
@@ -104,8 +105,9 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     const target = normalTarget(request.url ?? '/')
     const isBatch = target.split('?', 1)[0] === BATCH_ROUTE
     const exceedsBudget = !bodies.fits(length) && (isBatch || isKeyTarget(target))
-    if (length > (isBatch ? BATCH_BYTES_MAX : limits.valueBytesMax) || exceedsBudget || refusalOf(request) !== null)
-      closeAfter(response)
+    const isFeed = target.startsWith(CHANGES_PATH)
+    const bytesMax = isBatch ? BATCH_BYTES_MAX : isFeed ? CHANGES_BODY_BYTES_MAX : limits.valueBytesMax
+    if (length > bytesMax || exceedsBudget || refusalOf(request) !== null) closeAfter(response)
     else request.awaitsContinue = true
     route(request, response)
   }
@@ -120,7 +122,10 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   app.server.on('checkExpectation', accept(refuseExpectation))
   const finish = (withinMs: number): Promise<boolean> => {
     isDraining = true
-    return connections.end(withinMs)
+    const ended = connections.end(withinMs)
+    // By now their responses are marked to close their connections.
+    endWatchers()
+    return ended
   }
   const warnOfListener = rateLimitedWarning(logger, 'the client port could not accept connections')
   const listeners = await listen(app, addresses, port, (err) => warnOfListener({ err }))

@@ -18,3 +18,9 @@ export function printable(text: string): string {
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 }
+
+/** The command that changes a bucket's setting, for a POSIX shell. */
+export function bucketCommand(bucket: string, setting: string): string {
+  const name = /^[\w.:@-]+$/.test(bucket) ? bucket : `'${printable(bucket).replaceAll("'", "'\\''")}'`
+  return `quorate bucket ${bucket.startsWith('-') ? '-- ' : ''}${name} ${setting}`
+}

@@ -40,6 +40,7 @@ export class AccessControl {
   readonly #authentication: Authentication | null
   /** By hash. A client cannot choose the hash of its guess, so the time of a look-up tells it nothing about a token. */
   #tokens: ReadonlyMap<string, { readonly principal: Principal; readonly scopes: Scopes }> = new Map()
+  readonly #listeners: (() => void)[] = []
 
   /** With null, authentication is off and everything is allowed. Otherwise no token is valid until `setTokens`. */
   constructor(authentication: Authentication | null) {
@@ -58,6 +59,12 @@ export class AccessControl {
         { principal: { name, credential: hash }, scopes: new Scopes(scopes) },
       ]),
     )
+    for (const listener of this.#listeners) listener()
+  }
+
+  /** Calls the listener after each `setTokens`, so that requests that stay open can be authorized again. */
+  onTokens(listener: () => void): void {
+    this.#listeners.push(listener)
   }
 
   /** Never fails: a missing or wrong token gives a principal that `authorize` refuses. */

@@ -46,6 +46,11 @@ export function checkPrefix(prefix: string): Rejected | null {
   return checkText('prefix', prefix, KEY_BYTES_MAX)
 }
 
+/** Checks an end of a range of keys, which like a prefix need not be a valid key. */
+export function checkBound(which: 'start' | 'end', bound: string): Rejected | null {
+  return checkText(`range's ${which}`, bound, KEY_BYTES_MAX)
+}
+
 /** Checks the elements of a set, or the field names of a map. */
 export function checkElements(names: readonly string[]): Rejected | null {
   for (const name of names) {

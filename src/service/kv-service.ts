@@ -15,11 +15,13 @@ import { readAndWait } from './lease-reads.ts'
 import { SERVICE_LIMITS, type ServiceLimits } from './limits.ts'
 import { isPlain, METHODS, type MethodDeps, type RequestOf, type ResultOf } from './methods.ts'
 import type { KeyRequest, LeaseReadRequest, LeaseReadResult, Rejected } from './requests.ts'
+import { Watchers, type WatchersNode } from './watchers.ts'
 
-export type ServiceDeps = IntakeNode & Pick<NodeApi, 'clusterId' | 'sealer'>
+export type ServiceDeps = IntakeNode & WatchersNode & Pick<NodeApi, 'clusterId' | 'sealer'>
 
 export class KvService {
   readonly access: AccessControl
+  readonly watchers: Watchers
   readonly #deps: MethodDeps
   /** The only way to the coordinator. */
   readonly #intake: Intake
@@ -34,6 +36,7 @@ export class KvService {
     this.access = access
     this.#deps = { node, limits, access }
     this.#intake = new Intake(node, this.#deps, admission)
+    this.watchers = new Watchers(node, this.#deps)
   }
 
   /** Null if the node serves requests now. */

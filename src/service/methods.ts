@@ -26,6 +26,7 @@ import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
 import {
   applyDeadline,
+  checkBound,
   checkBudget,
   checkContent,
   checkElements,
@@ -326,19 +327,25 @@ function readResult(outcome: GetOutcome, request: KeyRequest, deps: MethodDeps):
 
 function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | ListResult {
   const { bucket, prefix = '', limit = LIST_LIMIT_DEFAULT, cursor = '', timeoutMs = OPERATION_TIMEOUT_MS, r } = request
+  const { start = '', end = '', order = start || end ? 'asc' : undefined } = request
   const rejection =
     checkNames(bucket) ??
     checkReady(node) ??
     checkPrefix(prefix) ??
+    checkBound('start', start) ??
+    checkBound('end', end) ??
     checkRange('the limit', limit, LIST_LIMIT_MAX) ??
     checkTimeout(timeoutMs)
   if (rejection !== null) return rejection
   const { fromOffset = 0 } = request
   const isOffset = Number.isInteger(fromOffset) && fromOffset >= 0 && fromOffset < LIST_OFFSETS
   if (cursor.length > CURSOR_CHARS_MAX || !isOffset) return { type: 'bad-cursor' }
-  // The coordinator decodes the cursor, which is a position in its hash space.
+  // The coordinator decodes the cursor, which is a position in the order of the listing.
   const options: Mutable<ListOptions> = { bucket, prefix, limit, cursor: cursor === '' ? null : cursor, timeoutMs }
   if (r !== undefined) options.r = r
+  if (order !== undefined) options.order = order
+  if (start !== '') options.start = start
+  if (end !== '') options.end = end
   if (typeof request.trace === 'string') options.trace = request.trace
   if (request.fromOffset !== undefined) options.fromOffset = fromOffset
   if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
@@ -420,8 +427,8 @@ function prepareContext(
 }
 
 /** Null if there is no context, or if its token would exceed 4 KiB. */
-function seal(
-  { bucket, key, ignoresContext }: KeyRequest,
+export function seal(
+  { bucket, key, ignoresContext }: Pick<KeyRequest, 'bucket' | 'key' | 'ignoresContext'>,
   context: CausalContext | null,
   deps: MethodDeps,
 ): string | null {

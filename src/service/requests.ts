@@ -23,6 +23,7 @@ import type { Step } from '../core/atomic/steps.ts'
 import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
+import type { NodeApi } from '../node/api.ts'
 import type { Principal } from './access-control.ts'
 
 /** The party that waits for an outcome. All operations of one batch have the same caller. */
@@ -141,12 +142,30 @@ export interface ListRequest extends BucketRequest {
   readonly fromOffset?: number | undefined
   readonly trace?: string | null | undefined
   readonly prefix?: string | undefined
+  /** Undefined means hash order, or `asc` if there is a `start` or an `end`. */
+  readonly order?: 'asc' | 'desc' | undefined
+  /** The range includes `start` and excludes `end`, in both directions. Undefined or empty leaves that side open. */
+  readonly start?: string | undefined
+  readonly end?: string | undefined
   readonly limit?: number | undefined
   /** From the previous page. Undefined or empty starts at the beginning. */
   readonly cursor?: string | undefined
   /** Whether the page has a cursor for each key, so that the caller can end it early. */
   readonly cursorPerKey?: boolean | undefined
   readonly r?: Level | undefined
+  readonly timeoutMs?: number | undefined
+}
+
+export interface WatchRequest extends BucketRequest {
+  readonly key: string
+}
+
+export interface FeedRequest extends BucketRequest {
+  readonly prefix?: string | undefined
+  /** The index counts from 0. */
+  readonly shard?: { readonly index: number; readonly count: number } | undefined
+  readonly limit?: number | undefined
+  /** For each step of reading a page, not for the wait. */
   readonly timeoutMs?: number | undefined
 }
 
@@ -159,6 +178,7 @@ export type RejectReason =
   | 'not-ready'
   | 'deadline-passed'
   | 'overloaded'
+  | 'too-many-watchers'
   | 'bad-option'
   | 'bad-context'
   | 'bad-lease-token'
@@ -206,3 +226,17 @@ export type UpdatedResult = WithToken<Updated, string | null>
 export type UpdateResult = UpdatedResult | Failure | Rejected
 export type ExecuteResult = ExecuteOutcome | Rejected
 export type ListResult = ListOutcome | Rejected
+
+/** A context that is too large to seal is null here, because one such key must not stop a feed. */
+export type KeyState = WithToken<Found, string | null> | NotFoundResult
+export type WatchResult = KeyState | Failure
+
+export interface ChangesPage {
+  readonly type: 'changes'
+  readonly changes: readonly { readonly key: string; readonly state: KeyState }[]
+  readonly cursor: string
+  readonly more: boolean
+}
+
+export type ChangesFailure = Exclude<Awaited<ReturnType<NodeApi['changes']>>, { readonly type: 'changes' }>
+export type ChangesResult = ChangesPage | ChangesFailure | Rejected

@@ -30,6 +30,15 @@ export interface AdmissionMetrics {
   readonly shed: Readonly<Record<string, number>>
 }
 
+type WatcherKind = 'watch' | 'changes'
+
+export interface WatcherMetrics {
+  readonly open: Readonly<Record<WatcherKind, number>>
+  readonly max: number
+  readonly streams: number
+  readonly dropped: number
+}
+
 export interface Metrics {
   readonly contentType: string
   /** Returns the latency recorder of one route; the pattern becomes its label. */
@@ -38,6 +47,8 @@ export interface Metrics {
   countOverloaded(): void
   /** Returns the counter of batch results. The series of `operations` exist at zero from the start. */
   batchOperations(operations: readonly string[]): (operation: string, status: number) => void
+  /** Adds the metrics of watchers, and returns the counter of their responses. */
+  watchers(read: () => WatcherMetrics): (kind: WatcherKind, status: number) => void
   scrape(): Promise<string>
 }
 
@@ -67,6 +78,8 @@ export function createMetrics(
   let overloaded = 0
   /** By operation, then by the first digit of the status. */
   const batched = new Map<string, number[]>()
+  let readWatchers: (() => WatcherMetrics) | null = null
+  const watched: Record<WatcherKind, number[]> = { watch: [], changes: [] }
 
   return {
     contentType: runtime.contentType,
@@ -81,9 +94,12 @@ export function createMetrics(
       return (operation, status) => {
         let counts = batched.get(operation)
         if (counts === undefined) batched.set(operation, (counts = []))
-        const digit = Math.floor(status / 100)
-        counts[digit] = (counts[digit] ?? 0) + 1
+        countClass(counts, status)
       }
+    },
+    watchers: (read) => {
+      readWatchers = read
+      return (kind, status) => countClass(watched[kind], status)
     },
     scrape: async () => {
       const set = new MetricSet()
@@ -103,15 +119,40 @@ export function createMetrics(
       set.counter(
         'quorate_batch_operations_total',
         'Operations in batches, by the status class of their result.',
-        [...batched].flatMap(([op, counts]) =>
-          [2, 3, 4, 5].map((digit) => [{ op, class: `${digit}xx` }, counts[digit] ?? 0] as const),
-        ),
+        [...batched].flatMap(([op, counts]) => samplesByClass({ op }, counts)),
       )
+      if (readWatchers !== null) addWatchers(set, readWatchers(), watched)
       for (const add of [addHints, addPeers, addRepair, addPartitions]) ifStarted(() => add(set, source))
       addStatsMetrics(set, { ...ifStarted(() => source.stats()), process: readProcess?.() })
       return `${await runtime.metrics()}\n${await set.text()}`
     },
   }
+}
+
+/** `counts` is indexed by the first digit of the status. */
+function countClass(counts: number[], status: number): void {
+  const digit = Math.floor(status / 100)
+  counts[digit] = (counts[digit] ?? 0) + 1
+}
+
+function samplesByClass(labels: Sample[0], counts: readonly number[]): Sample[] {
+  return [2, 3, 4, 5].map((digit) => [{ ...labels, class: `${digit}xx` }, counts[digit] ?? 0])
+}
+
+function addWatchers(set: MetricSet, stats: WatcherMetrics, responses: Record<WatcherKind, number[]>): void {
+  set.gauge(
+    'quorate_watchers',
+    'Open long polls and streams, of keys and of change feeds.',
+    Object.entries(stats.open).map(([kind, count]) => [{ kind }, count]),
+  )
+  set.gauge('quorate_watchers_max', 'The limit on watchers of both kinds together.', stats.max)
+  set.gauge('quorate_watch_streams', 'Watchers that are streams of server-sent events.', stats.streams)
+  set.counter('quorate_watch_streams_dropped_total', 'Streams closed because their reader stalled.', stats.dropped)
+  set.counter(
+    'quorate_watch_responses_total',
+    'Responses to watches and change feeds, which the latency histogram leaves out.',
+    Object.entries(responses).flatMap(([kind, counts]) => samplesByClass({ kind }, counts)),
+  )
 }
 
 /** A node that is still starting throws when asked; the scrape then shows the metrics that do exist. */

@@ -82,7 +82,7 @@ test('the permissions follow from what a route touches', () => {
     expect.arrayContaining(['/metrics', '/v1/stats', '/v1/hints', '/v1/transfers', '/v1/repair']),
   )
   for (const { method, path, permission, operation } of routes) {
-    const isRead = method === 'GET' || method === 'HEAD'
+    const isRead = method === 'GET' || method === 'HEAD' || path === '/v1/changes/{bucket}'
     if (path.includes('{bucket}') && isRead) expect(permission, path).toBe('read')
     if (!isRead && path !== '/v1/batch') expect(permission, path).toBe(path.startsWith('/v1/kv/') ? 'write' : 'admin')
     expect(operation.security, path).toEqual(permission === 'open' ? [] : [{ token: [] }])

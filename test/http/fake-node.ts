@@ -55,6 +55,9 @@ interface Held {
   timestamp: HybridTime
 }
 
+type ChangesOptions = Parameters<NodeApi['changes']>[0]
+type ChangesOutcome = Awaited<ReturnType<NodeApi['changes']>>
+
 const bucketOf = (id: string): string => (JSON.parse(id) as [string, string])[0]
 
 export class FakeNode implements NodeApi, Coordinator {
@@ -72,6 +75,8 @@ export class FakeNode implements NodeApi, Coordinator {
   nextPut: PutOutcome | null = null
   nextDelete: DeleteOutcome | null = null
   nextList: ListOutcome | null = null
+  nextChanges: ChangesOutcome | null = null
+  lastChanges: ChangesOptions | null = null
   readonly away: Set<string> = new Set()
   nextBucket: BucketOutcome | null = null
   nextBucketDeletion: DeleteBucketOutcome | null = null
@@ -97,6 +102,73 @@ export class FakeNode implements NodeApi, Coordinator {
   readonly #clock = new HybridClock()
   readonly #idempotentWrites = new Map<string, { readonly body: string; readonly outcome: PutOutcome }>()
   #counter = 0
+  /** The buckets and keys of all changes. A cursor of the feed is an index into it. */
+  readonly #log: (readonly [string, string])[] = []
+  readonly #watches = new Map<(outcome: GetOutcome) => void, { id: string; last?: string }>()
+  readonly #waitingFeeds = new Set<() => void>()
+
+  /** The open watches, and the calls of `changes` that wait. */
+  get watchers(): number {
+    return this.#watches.size + this.#waitingFeeds.size
+  }
+
+  /** Tells watches and feeds that the key may have changed. */
+  notify(bucket: string, key: string): void {
+    this.#log.push([bucket, key])
+    setImmediate(() => {
+      void this.#tell(bucket, key, [...this.#watches.keys()])
+      for (const wake of this.#waitingFeeds) wake()
+    })
+  }
+
+  watch({ bucket, key }: { bucket: string; key: string }, listener: (outcome: GetOutcome) => void): () => void {
+    this.#watches.set(listener, { id: JSON.stringify([bucket, key]) })
+    void this.#tell(bucket, key, [listener])
+    return () => void this.#watches.delete(listener)
+  }
+
+  async #tell(bucket: string, key: string, listeners: readonly ((outcome: GetOutcome) => void)[]): Promise<void> {
+    const id = JSON.stringify([bucket, key])
+    if (!listeners.some((listener) => this.#watches.get(listener)?.id === id)) return
+    const outcome = await this.get({ bucket, key, timeoutMs: 1000 })
+    const state = outcome.type === 'found' ? outcome.etag : outcome.type
+    for (const listener of listeners) {
+      const watch = this.#watches.get(listener)
+      if (watch?.id !== id || watch.last === state) continue
+      watch.last = state
+      listener(outcome)
+    }
+  }
+
+  async changes(options: ChangesOptions): Promise<ChangesOutcome> {
+    const { bucket, cursor, prefix, limit, waitMs, signal } = (this.lastChanges = options)
+    if (this.nextChanges !== null) return this.nextChanges
+    if (this.getBucket(bucket).settings.changesSeconds === 0) return { type: 'no-feed' }
+    let at = cursor === 'now' ? this.#log.length : Number(cursor)
+    if (!Number.isInteger(at)) return { type: 'bad-cursor' }
+    if (at === this.#log.length && waitMs > 0 && !signal.aborted) {
+      const { promise, resolve } = Promise.withResolvers<void>()
+      const timer = setTimeout(resolve, waitMs)
+      signal.addEventListener('abort', resolve as () => void)
+      this.#waitingFeeds.add(resolve)
+      await promise
+      this.#waitingFeeds.delete(resolve)
+      signal.removeEventListener('abort', resolve as () => void)
+      clearTimeout(timer)
+    }
+    const keys = new Set<string>()
+    for (; at < this.#log.length && keys.size < limit; at++) {
+      const [changedBucket, key = ''] = this.#log[at] ?? []
+      if (changedBucket === bucket && key.startsWith(prefix)) keys.add(key)
+    }
+    const changes = []
+    for (const key of keys) {
+      const outcome = await this.get({ bucket, key, timeoutMs: 1000 })
+      if (outcome.type !== 'found' && outcome.type !== 'not-found') return { ...outcome, key }
+      changes.push({ key, outcome })
+    }
+    return { type: 'changes', changes, cursor: String(at), more: at < this.#log.length }
+  }
 
   #held(bucket: string, key: string): Held {
     const id = JSON.stringify([bucket, key])
@@ -199,6 +271,7 @@ export class FakeNode implements NodeApi, Coordinator {
     held.versions.sort((a, b) => compareDots(a.dot, b.dot))
     held.seen.addAll(after.seen)
     held.timestamp = timestamp
+    this.notify(options.bucket, options.key)
     const live = this.#live(held)
     const outcome: PutOutcome = {
       type: 'stored',
@@ -319,6 +392,7 @@ export class FakeNode implements NodeApi, Coordinator {
     const dot = { actor: ACTOR, counter: ++this.#counter }
     held.versions = held.versions.filter((version) => !past.has(version.dot))
     held.seen.add(dot)
+    this.notify(options.bucket, options.key)
     held.timestamp = this.#clock.tick(this.now, held.timestamp)
     const seen = past.clone()
     seen.add(dot)
@@ -333,12 +407,17 @@ export class FakeNode implements NodeApi, Coordinator {
   list(options: ListOptions): Promise<ListOutcome> {
     this.#begin(options)
     if (this.nextList !== null) return Promise.resolve(this.nextList)
+    const { order, start: first = '', end } = options
+    if (order !== undefined && !this.getBucket(options.bucket).settings.ordered)
+      return Promise.resolve({ type: 'not-ordered' })
     const all: string[] = []
     for (const [id, held] of this.#keys) {
       const [bucket, key] = JSON.parse(id) as [string, string]
+      if (key < first || (end !== undefined && key >= end)) continue
       if (bucket === options.bucket && key.startsWith(options.prefix) && this.#live(held).length > 0) all.push(key)
     }
     all.sort()
+    if (order === 'desc') all.reverse()
     const start = options.cursor === null ? 0 : Number(options.cursor)
     if (!Number.isInteger(start)) return Promise.resolve({ type: 'bad-cursor' })
     const keys = all.slice(start, start + options.limit)

@@ -68,6 +68,7 @@ test('every route and request header is documented', async () => {
     '/v1/buckets get',
     '/v1/buckets/{bucket} delete,get,put',
     '/v1/buckets/{bucket}/clear post',
+    '/v1/changes/{bucket} get,post',
     '/v1/cluster get',
     '/v1/cluster/leave post',
     '/v1/cluster/members/{member} patch',
@@ -85,6 +86,7 @@ test('every route and request header is documented', async () => {
     '/v1/kv/{bucket}/{key}/lease delete,post',
     '/v1/kv/{bucket}/{key}/touch post',
     '/v1/kv/{bucket}/{key}/update post',
+    '/v1/kv/{bucket}/{key}/watch get',
     '/v1/overview get',
     '/v1/repair get,post',
     '/v1/revision-floor get,put',
@@ -299,7 +301,18 @@ test('the options are documented as query parameters where they apply', async ()
   expect(names('/v1/kv/{bucket}/{key}', 'get')).toEqual([...shared, 'sibling', 'resolve'])
   expect(names('/v1/kv/{bucket}/{key}', 'put')).toEqual([...shared, 'ttl'])
   expect(names('/v1/kv/{bucket}/{key}', 'delete')).toEqual(shared)
-  expect(names('/v1/kv/{bucket}', 'get')).toEqual(['prefix', 'limit', 'cursor', 'r', 'sloppy', 'timeout', 'values'])
+  expect(names('/v1/kv/{bucket}', 'get')).toEqual([
+    'prefix',
+    'order',
+    'start',
+    'end',
+    'limit',
+    'cursor',
+    'r',
+    'sloppy',
+    'timeout',
+    'values',
+  ])
   expect(names('/v1/buckets/{bucket}', 'put', 'header')).toEqual(['if-match', 'if-none-match'])
 })
 

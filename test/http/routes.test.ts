@@ -173,7 +173,33 @@ test('the setting values can be changed, and is shown unless it is auto', async 
   expect((await ask('PUT', '/v1/buckets/files', { values: 'auto' })).body).toEqual(before.body)
 })
 
+test('the settings ordered and changesSeconds can be changed, and are shown while they are in use', async () => {
+  const before = await ask('PUT', '/v1/buckets/events', {})
+  const { body } = await ask('PUT', '/v1/buckets/events', { ordered: true, changesSeconds: '1h' })
+  expect(body).toEqual({ ...before.body, ordered: true, changesSeconds: 3600 })
+  expect((await ask('PUT', '/v1/buckets/events', { ordered: false, changesSeconds: 0 })).body).toEqual(before.body)
+})
+
+test('a listing takes an order and a range, also with values, once the bucket is ordered', async () => {
+  for (const key of ['a', 'b', 'c', 'd']) await ask('PUT', `/v1/kv/ranges/${key}`, {})
+  const list = async (query: string) => (await ask('GET', `/v1/kv/ranges?${query}`)).body
+  for (const query of ['order=asc', 'start=b', 'end=b'])
+    expect(await list(query)).toMatchObject({
+      status: 409,
+      code: 'not-ordered',
+      detail: expect.stringMatching(/quorate bucket ranges ordered=true$/),
+    })
+  await ask('PUT', '/v1/buckets/ranges', { ordered: true })
+  expect(await list('start=b&end=')).toMatchObject({ keys: ['b', 'c', 'd'] })
+  expect(await list('order=desc&start=b&end=d&values=true')).toMatchObject({ items: [{ key: 'c' }, { key: 'b' }] })
+  expect((await list('order=up'))['detail']).toMatch(/order must be one of: asc, desc/)
+  expect((await list(`end=${'x'.repeat(2000)}`))['detail']).toMatch(/range's end has at most/)
+})
+
 test.each([
+  [{ preset: 'cache', changesSeconds: 60 }, /changesSeconds needs eviction to be false/],
+  [{ changesSeconds: '31d' }, /changesSeconds.*2592000/],
+  [{ ordered: 'yes' }, /ordered/],
   [{ preset: 'cash' }, /preset must be one of: sessions, cache/],
   [{ eviction: true }, /eviction needs conflict to be lww/],
   [{ preset: 'cache', conflict: 'siblings' }, /eviction needs conflict to be lww/],

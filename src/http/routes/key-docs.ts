@@ -5,10 +5,11 @@ import type { FastifySchema } from 'fastify'
 import { type TProperties, type TSchema, Type } from 'typebox'
 import { optional, text, integer, texts, only } from '../../schemas/parts.ts'
 import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
+import { EVENT_STREAM_TYPE } from '../event-stream.ts'
 import { type HeaderName, HEADERS, headersNamed } from '../header-schemas.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProblemCode } from '../problems.ts'
-import { DeleteQuery, GetQuery, KeyPath, PutQuery, SiblingsJson } from '../schemas.ts'
+import { DeleteQuery, GetQuery, KeyPath, PutQuery, SiblingsJson, WatchQuery } from '../schemas.ts'
 
 const KEY_PROBLEMS: readonly ProblemCode[] = [
   ...COMMON_PROBLEMS,
@@ -113,6 +114,13 @@ const MULTIPART = {
   },
 }
 
+const SIBLINGS_RESPONSE: ResponseDoc = {
+  description:
+    'The key has siblings (concurrent versions). All nodes list them in the same order. In JSON, values beyond a total of 1 MiB are omitted; fetch those from their `href`.',
+  content: { 'application/json': { schema: SiblingsJson }, ...MULTIPART },
+  headers: headerDocs(...RECEIPT, ...STATE),
+}
+
 const GET_RESPONSES = responses(
   {
     200: {
@@ -125,12 +133,7 @@ const GET_RESPONSES = responses(
       headers: { ...VALUE_HEADERS, ...headerDocs('Content-Range') },
       content: bytes,
     },
-    300: {
-      description:
-        'The key has siblings (concurrent versions). All nodes list them in the same order. In JSON, values beyond a total of 1 MiB are omitted; fetch those from their `href`.',
-      content: { 'application/json': { schema: SiblingsJson }, ...MULTIPART },
-      headers: headerDocs(...RECEIPT, ...STATE),
-    },
+    300: SIBLINGS_RESPONSE,
     304: empty(
       'The client’s copy is current. Quorate-Context is included only if an entity tag matched. A date or `*` does not identify the client’s version, so a write with the context could overwrite a version that the client has not seen.',
       ...STATE,
@@ -160,6 +163,41 @@ const GET = {
 
 export const GET_SCHEMA: FastifySchema = { ...GET, summary: 'Reads a key', operationId: 'getKey' }
 export const HEAD_SCHEMA: FastifySchema = { ...GET, summary: 'Reads a key without its body', operationId: 'headKey' }
+
+export const WATCH_SCHEMA: FastifySchema = {
+  ...KEY,
+  summary: 'Waits for a key to change',
+  operationId: 'watchKey',
+  description:
+    'Answers like a GET as soon as the key’s state differs from `after`. With `Accept: text/event-stream` it streams the states instead. States that follow each other quickly may be skipped, but never the last.',
+  querystring: WatchQuery,
+  headers: Type.Object({
+    ...headersNamed('quorate-resolve', 'quorate-expect-conflict'),
+    'last-event-id': optional(text('Like `after`, over which it takes precedence.')),
+  }),
+  response: responses(
+    {
+      200: {
+        description: 'The value, as in a GET, or a stream.',
+        headers: VALUE_HEADERS,
+        content: {
+          ...bytes,
+          [EVENT_STREAM_TYPE]: {
+            schema: text(
+              'An event for each state. Its `id` is the ETag without quotes, or `none`, and its data is an item as in a change feed. A failure ends the stream with the event `error`, whose data is a problem.',
+            ),
+          },
+        },
+      },
+      300: SIBLINGS_RESPONSE,
+      304: empty('The wait is over, and the key’s state is still `after`.', 'ETag'),
+    },
+    'not-found',
+    'upgrade-required',
+    'too-many-watchers',
+    'value-lost',
+  ),
+}
 
 export const PUT_SCHEMA: FastifySchema = {
   ...WRITE,

@@ -29,6 +29,7 @@ import {
   type KeyResponse,
   putResponse,
   renewResponse,
+  sendKeyResponse,
   touchResponse,
   updateResponse,
 } from '../key-responses.ts'
@@ -131,7 +132,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
           if (isRejected(outcome))
             return outcome.reason === 'overloaded' ? shed(request, reply) : fail(refusalOfRejected(outcome))
           const response = format(node, request, outcome)
-          send(reply, response)
+          sendKeyResponse(reply, response)
           onSent(request, response.status)
         } catch (error) {
           fail(error)
@@ -268,22 +269,4 @@ function parsePut(request: HttpKeyRequest): PutRequest {
   parsed.contentEncoding = headers['content-encoding']
   parsed.returnRepresentation = prefersRepresentation(headers)
   return Object.assign(parsed, { content })
-}
-
-/**
- * Node sends a Latin-1 string in one write with the headers. For small bodies that is cheaper than a vectored write.
- */
-const STRING_BODY_BYTES_MAX = 4096
-
-/**
- * Writes to Node's response directly: `reply.send` would copy the headers into an object first, and cannot send a
- * Latin-1 string.
- */
-function send(reply: FastifyReply, { status, headers, body }: KeyResponse): void {
-  if (status !== 204 && status !== 304) headers.push('content-length', String(body?.length ?? 0))
-  const response = reply.raw.writeHead(status, headers)
-  reply.hijack()
-  if (body === null) response.end()
-  else if (body.length > STRING_BODY_BYTES_MAX) response.end(body)
-  else response.end(body.toString('latin1'), 'latin1')
 }

@@ -12,7 +12,7 @@ import { headersNamed } from '../header-schemas.ts'
 import { callerOf } from '../incoming-request.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { pageWithValues } from '../listing-values.ts'
-import { Refusal, sendProblem } from '../problems.ts'
+import { refusalOf, sendProblem } from '../problems.ts'
 import { readExpectConflict, readFlag, readLevel, readSloppy, readTimeoutMs, readTrace } from '../request-headers.ts'
 import { BucketPath, ListQuery, PageJson } from '../schemas.ts'
 
@@ -30,7 +30,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
     summary: 'Lists keys',
     operationId: 'listKeys',
     description:
-      'Keys are ordered by (64-bit hash, key). Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket and prefix that produced it.',
+      'Keys come in the order of their hashes, or with `order`, `start` or `end` in the order of their UTF-8 bytes, which needs the bucket setting `ordered`. Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket, prefix and order that produced it.',
     params: BucketPath,
     querystring: ListQuery,
     headers: Type.Object(headersNamed('quorate-r', 'quorate-sloppy', 'quorate-timeout', 'quorate-expect-conflict')),
@@ -39,6 +39,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       'bad-key',
       'bad-quorum',
       'bad-cursor',
+      'not-ordered',
       'context-too-large',
       'wrong-bucket-mode',
       'key-too-long',
@@ -55,13 +56,16 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       readSloppy(headers, query)
       const timeoutMs = readTimeoutMs(headers, query)
       const withValues = readFlag('values', query.values, 'bad-query')
-      const { prefix, limit, cursor } = query
+      const { prefix, order, start, end, limit, cursor } = query
       const trace = readTrace(headers)
       const listing = {
         principal,
         caller: callerOf(request.raw),
         bucket,
         prefix,
+        order,
+        start,
+        end,
         limit,
         cursor,
         r,
@@ -72,7 +76,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       }
       const outcome = await service.call('list', listing)
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
-      if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
+      if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome, bucket))
       if (!withValues)
         return {
           keys: outcome.keys,
@@ -82,7 +86,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
         }
       const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
       const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
-      if (!Buffer.isBuffer(page)) throw new Refusal(page.code, page.detail, page)
+      if (!Buffer.isBuffer(page)) throw refusalOf(page)
       return reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(page)
     },
   })

@@ -1,0 +1,161 @@
+// GET /v1/kv/{bucket}/{key}/watch: waits until a key differs from what the client has, or streams its states.
+
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { NodeApi } from '../../node/api.ts'
+import type { KvService } from '../../service/kv-service.ts'
+import type { KeyState, Rejected, WatchResult } from '../../service/requests.ts'
+import { EventStream, type EventStreams, eventText, wantsEvents } from '../event-stream.ts'
+import { problemOfFailure, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../failures.ts'
+import { exemptFromPacing, whenGone } from '../incoming-request.ts'
+import { itemJson } from '../items.ts'
+import { type KeyResponse, sendKeyResponse, unchangedResponse, watchResponse } from '../key-responses.ts'
+import { type HttpKeyRequest, type KeyRoute, WATCH_ROUTE } from '../key-target.ts'
+import { WATCH_WAIT_MS } from '../limits.ts'
+import { type Refusal, refusalOf } from '../problems.ts'
+import { NO_VALUE, readAfter, readExpectConflict, readResolve, readWaitMs } from '../request-headers.ts'
+import { WATCH_SCHEMA } from './key-docs.ts'
+
+export interface WatchRouteDeps {
+  readonly node: NodeApi
+  readonly service: KvService
+  readonly streams: EventStreams
+  /** Called in place of the `onSend` hooks, for a response that does not pass through them. */
+  readonly onSent: (request: FastifyRequest, status: number) => void
+}
+
+/** One request's way to answer. */
+interface Responder {
+  readonly onResult: (result: WatchResult) => void
+  readonly onEnd: (why: Rejected) => void
+  readonly onGone: () => void
+}
+
+interface Exchange extends WatchRouteDeps {
+  readonly request: HttpKeyRequest
+  readonly reply: FastifyReply
+  /** The event id of the state that the client has. */
+  readonly after: string | undefined
+  readonly close: () => void
+}
+
+export function watchRoute(app: FastifyInstance, deps: WatchRouteDeps): void {
+  const options = { schema: WATCH_SCHEMA, config: { permission: 'read' }, exposeHeadRoute: false } as const
+  app.get<KeyRoute>(WATCH_ROUTE, options, (request, reply) => {
+    const { principal, headers, query, raw } = request
+    const { bucket, key } = request.params
+    exemptFromPacing(raw)
+    // A bad name, or a node that is not ready, is reported before a bad header.
+    throwIfRejected(deps.service.admit(bucket, key))
+    readResolve(headers, query)
+    const after = readAfter(headers, query.after)
+    const waitMs = readWaitMs(query.wait, 'bad-query') ?? WATCH_WAIT_MS
+    const opened = deps.service.watchers.watch(
+      { principal, bucket, key, expectConflict: readExpectConflict(headers) },
+      (result) => responder.onResult(result),
+      (why) => responder.onEnd(why),
+    )
+    if (opened.type !== 'open') throw refusalOfWatcher(opened)
+    const exchange = { ...deps, request, reply, after, close: () => opened.close() }
+    const responder = wantsEvents(request) ? streaming(exchange) : polling(exchange, waitMs)
+    whenGone(raw, reply.raw, responder.onGone)
+  })
+}
+
+function idOf(state: KeyState): string {
+  return state.type === 'found' ? state.etag : NO_VALUE
+}
+
+function isState(result: WatchResult): result is KeyState {
+  return result.type === 'found' || result.type === 'not-found'
+}
+
+/** The client may know the state by the ETag of a duplicate attempt of its write. */
+function isKnown(state: KeyState, id: string | undefined): boolean {
+  return id === idOf(state) || (id !== undefined && state.type === 'found' && state.aliases?.get(id) === state.etag)
+}
+
+/** A 304 always follows a read, so the end of the wait only takes effect once there has been one. */
+function polling({ node, request, reply, after, close, onSent }: Exchange, waitMs: number): Responder {
+  /** The answer at the end of the wait. It holds no value, which may be large. */
+  let unchanged: KeyResponse | null = null
+  let isOver = waitMs === 0
+  let isAnswered = false
+  const answer = (format: () => KeyResponse): void => {
+    if (isAnswered) return
+    isAnswered = true
+    clearTimeout(timer)
+    close()
+    try {
+      const response = format()
+      sendKeyResponse(reply, response)
+      onSent(request, response.status)
+    } catch (error) {
+      void reply.send(error)
+    }
+  }
+  const stopWaiting = (): void => {
+    isOver = true
+    const response = unchanged
+    if (response !== null) answer(() => response)
+  }
+  const timer = setTimeout(stopWaiting, waitMs)
+  return {
+    onResult: (result) => {
+      if (!isState(result) || !isKnown(result, after)) return answer(() => watchResponse(node, request, result))
+      unchanged = unchangedResponse(node, request, result)
+      if (isOver) stopWaiting()
+    },
+    onEnd: (why) =>
+      answer(() => {
+        throw refusalOfRejected(why)
+      }),
+    onGone: stopWaiting,
+  }
+}
+
+/** The watchers of a key share each state, and so its event. */
+const events = new WeakMap<KeyState, Buffer>()
+
+/** The stream begins after the first read, so that a failure has its status. A slow reader skips to the latest state. */
+function streaming({ streams, request, reply, after, close, onSent }: Exchange): Responder {
+  const { bucket, key } = request.params
+  let stream: EventStream | null = null
+  let lastId = after
+  let latest: KeyState | null = null
+  let isSending = false
+  let isGone = false
+  const sendLatest = async (open: EventStream): Promise<void> => {
+    isSending = true
+    for (let state = latest; state !== null; state = latest) {
+      latest = null
+      if (isKnown(state, lastId)) continue
+      lastId = idOf(state)
+      let event = events.get(state)
+      if (event === undefined) events.set(state, (event = Buffer.from(eventText(lastId, itemJson(bucket, key, state)))))
+      await open.send(event)
+    }
+    isSending = false
+    if (isGone) open.end()
+  }
+  const fail = (refusal: Refusal): void => {
+    close()
+    if (stream === null) void reply.send(refusal)
+    else stream.end(refusal)
+  }
+  return {
+    onResult: (result) => {
+      if (!isState(result)) return fail(refusalOf(problemOfFailure(result, {})))
+      if (stream === null) {
+        stream = new EventStream(streams, reply, close)
+        onSent(request, 200)
+      }
+      latest = result
+      if (!isSending) void sendLatest(stream)
+    },
+    onEnd: (why) => fail(refusalOfRejected(why)),
+    onGone: () => {
+      isGone = true
+      stream?.end()
+    },
+  }
+}

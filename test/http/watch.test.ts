@@ -1,0 +1,376 @@
+// Long polls and event streams, of keys and of change feeds, on a listening server in front of the fake node.
+
+import type { Socket } from 'node:net'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { afterEach, describe, expect, test } from 'vitest'
+import { hashToken } from '../../src/cli/auth-file.ts'
+import type { HttpLimits } from '../../src/http/limits.ts'
+import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
+import { AccessControl } from '../../src/service/access-control.ts'
+import { AuditLog } from '../../src/service/audit-log.ts'
+import { FEED_READERS_MAX } from '../../src/service/limits.ts'
+import { TrafficMeter } from '../../src/telemetry/traffic.ts'
+import { recordingLogger } from '../recording-logger.ts'
+import { bodyOf, halfClosed, statusOf } from './exchange.ts'
+import { FakeNode } from './fake-node.ts'
+import { type RawClient, rawClient } from './raw-client.ts'
+
+const SOON = { timeout: 30_000, interval: 10 }
+const SSE = 'Accept: text/event-stream\r\n'
+const WATCH = '/v1/kv/b/k/watch'
+const FEED = '/v1/changes/b'
+const NO_QUORUM = {
+  ...({ type: 'quorum-not-met', operation: 'read', outcome: 'not-applied' } as const),
+  ...{ required: 2, acknowledged: 1, replicas: [], receipt: new FakeNode().receipt() },
+}
+
+let node: FakeNode
+let server: HttpServer
+let traffic: TrafficMeter
+const sockets: Socket[] = []
+
+async function start(limits: Partial<HttpLimits> = {}, access?: AccessControl): Promise<void> {
+  node = new FakeNode()
+  traffic = new TrafficMeter()
+  await node.putBucket('b', { changesSeconds: 60 })
+  server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits, access, traffic })
+}
+
+afterEach(async () => {
+  for (const socket of sockets.splice(0)) socket.destroy()
+  await server.close(0)
+  await expect.poll(() => node.watchers, SOON).toBe(0)
+})
+
+const ask = (path: string, init?: RequestInit): Promise<Response> => fetch(server.address + path, init)
+const json = async (response: Promise<Response>): Promise<any> => (await response).json()
+const changes = (body: object, path = FEED): Promise<any> =>
+  json(ask(path, { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }))
+const watchers = (count: number): Promise<void> => expect.poll(() => node.watchers, SOON).toBe(count)
+
+/** HTTP/1.0 has no chunks, so the text of a stream is its events. */
+const open = (path: string, headers = '', version = '1.0'): Promise<RawClient> =>
+  rawClient(server.port, `GET ${path} HTTP/${version}\r\nHost: localhost\r\n${headers}\r\n`, sockets)
+
+async function put(key: string, body: string | Buffer, headers: object = { 'quorate-context': 'latest' }) {
+  const response = await ask(`/v1/kv/b/${encodeURIComponent(key)}`, { method: 'PUT', body, headers: { ...headers } })
+  expect(response.ok).toBe(true)
+  return response.headers.get('etag')?.slice(1, -1) ?? ''
+}
+
+async function metric(name: string): Promise<number> {
+  const lines = (await (await ask('/metrics')).text()).split('\n')
+  return Number(lines.find((line) => line.startsWith(`${name} `))?.slice(name.length))
+}
+
+/** Splits lines as the most eager library would. */
+function eventsOf(client: RawClient): { id?: string; event?: string; data?: any }[] {
+  const text = Buffer.from(bodyOf(client.text()), 'latin1').toString()
+  const blocks = text.replace(/\r\n?|[\u0085\u2028\u2029]/g, '\n').split('\n\n')
+  return blocks
+    .slice(0, -1)
+    .filter((block) => block !== ':')
+    .map((block) => Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s, 2))))
+    .map((event) => (event.data === undefined ? event : { ...event, data: JSON.parse(event.data) }))
+}
+
+async function dataOf(client: RawClient, count: number): Promise<any[]> {
+  const all = (): unknown[] => eventsOf(client).flatMap(({ data }) => data ?? [])
+  await expect.poll(() => all().length, SOON).toBeGreaterThanOrEqual(count)
+  return all()
+}
+
+describe('a long poll', () => {
+  test('answers like a GET as soon as the state differs', async () => {
+    await start()
+    expect((await ask(WATCH)).status).toBe(404)
+    const created = ask(`${WATCH}?after=none`)
+    await watchers(1)
+    const etag = await put('k', 'one', { 'quorate-meta-a': 'b' })
+    const [polled, read] = [await created, await ask('/v1/kv/b/k')]
+    expect(await polled.text()).toBe('one')
+    expect({ ...Object.fromEntries(polled.headers), date: '' }).toEqual({
+      ...Object.fromEntries(read.headers),
+      date: '',
+    })
+    const conflicted = ask(`${WATCH}?after="${etag}"`)
+    await watchers(1)
+    await put('k', 'two', {})
+    expect((await conflicted).status).toBe(300)
+    expect(await (await ask(`${WATCH}?after=none&resolve=newest`)).text()).toBe('two')
+    await ask('/v1/kv/b/k', { method: 'DELETE' })
+    expect((await ask(`${WATCH}?after=${etag}`)).status).toBe(404)
+  })
+
+  test('answers 304 at the end of the wait, also for the ETag of a duplicate attempt', async () => {
+    await start()
+    expect((await ask(`${WATCH}?after=none&wait=0`)).status).toBe(304)
+    const etag = await put('k', 'one')
+    const found = await node.get({ bucket: 'b', key: 'k', timeoutMs: 1 })
+    if (found.type === 'found') node.nextGet = { ...found, aliases: new Map([['twin', etag]]) }
+    for (const after of [etag, `W/"${etag}"`, 'twin']) {
+      const { status, headers } = await ask(`${WATCH}?after=${after}&wait=20ms`)
+      expect([status, headers.get('etag')]).toEqual([304, `"${etag}"`])
+    }
+  })
+
+  test('fails like a GET, and answers a client that has closed its sending side', async () => {
+    await start()
+    expect(statusOf(await halfClosed(server.port, `GET ${WATCH} HTTP/1.1\r\nHost: x\r\n\r\n`))).toBe(404)
+    const waiting = json(ask(`${WATCH}?after=none`))
+    await watchers(1)
+    node.nextGet = NO_QUORUM
+    node.notify('b', 'k')
+    expect(await waiting).toMatchObject({ status: 503, code: 'quorum-not-met' })
+  })
+})
+
+test('the stream of a key has each state, resumes from Last-Event-ID, and ends with a failure', async () => {
+  await start()
+  const client = await open(WATCH, SSE)
+  await dataOf(client, 1)
+  const etag = await put('k', 'one')
+  await dataOf(client, 2)
+  const [item] = (await json(ask('/v1/kv/b?values=true'))).items
+  expect(eventsOf(client)).toEqual([
+    { id: 'none', data: { key: 'k', deleted: true } },
+    { id: etag, data: item },
+  ])
+  const resumed = await open(`${WATCH}?after=none`, `${SSE}Last-Event-ID: ${etag}\r\n`)
+  await expect.poll(resumed.text, SOON).toMatch(/content-type: text\/event-stream/)
+  node.nextGet = NO_QUORUM
+  node.notify('b', 'k')
+  await resumed.ended
+  expect(eventsOf(resumed)).toMatchObject([{ event: 'error', data: { code: 'quorum-not-met' } }])
+  expect((await ask(WATCH, { headers: { accept: 'text/event-stream' } })).status).toBe(503)
+})
+
+describe('a change feed', () => {
+  test('comes in pages, waits for a change, and passes its options on', async () => {
+    await start({ valueBytesMax: 100 })
+    for (const key of ['a', 'b', 'c']) await put(key, key)
+    const first = await changes({ limit: 2, cursor: null })
+    expect(first).toMatchObject({ changes: [{ key: 'a' }, { key: 'b' }], more: true })
+    const second = await json(ask(`${FEED}?cursor=${first.cursor}`))
+    expect(second).toMatchObject({ changes: [{ key: 'c', siblings: [{ text: 'c' }] }], more: false })
+    expect((await json(ask(FEED, { method: 'POST' }))).changes).toHaveLength(3)
+    const waiting = changes({ cursor: second.cursor.padStart(100_000, '0'), wait: '1m', prefix: 'a', shard: '3/16' })
+    await watchers(1)
+    expect(node.lastChanges).toMatchObject({ waitMs: 60_000, prefix: 'a', shard: { index: 3, count: 16 } })
+    await ask('/v1/kv/b/a', { method: 'DELETE' })
+    expect((await waiting).changes).toEqual([{ key: 'a', deleted: true }])
+  })
+
+  test('has all that a copy needs in each item', async () => {
+    await start()
+    const type = { 'content-type': 'a/b', 'content-encoding': 'gzip', 'quorate-ttl': '1500ms' }
+    await put('k', Buffer.of(0xff), { ...type, 'quorate-meta-latin': '\xe9', 'quorate-meta-utf': '\xc3\xa9' })
+    await put('k', 'x'.repeat(1 << 20), {})
+    const [{ siblings }] = (await changes({})).changes
+    expect(siblings[0]).toMatchObject({ base64: '/w==', contentType: 'a/b', contentEncoding: 'gzip' })
+    expect([siblings[0].meta, siblings[0].metaBase64]).toEqual([{ latin: 'é', utf: 'é' }, { latin: '6Q==' }])
+    expect(Date.parse(siblings[0].expires)).toBe(node.now + 1500)
+    expect(siblings[1].text).toHaveLength(1 << 20)
+  })
+
+  test('streams with the cursor after each page, and ends with a failure', async () => {
+    await start({ streamCommentMs: 20 })
+    for (const key of ['a', 'b', 'c']) await put(key, key)
+    const client = await open(`${FEED}?limit=2`, SSE)
+    await expect.poll(() => eventsOf(client).length, SOON).toBeGreaterThan(3)
+    const events = eventsOf(client).map(({ id, data }) => `${id} ${data?.key}`)
+    expect(events.slice(0, 4)).toEqual(['undefined a', '2 b', '3 c', '3 undefined'])
+    const resumed = await open(`${FEED}?cursor=now`, `${SSE}Last-Event-ID: 2\r\n`)
+    expect(await dataOf(resumed, 1)).toMatchObject([{ key: 'c' }])
+    node.nextChanges = { type: 'cursor-expired' }
+    await client.ended
+    expect(eventsOf(client).at(-1)).toMatchObject({ event: 'error', data: { status: 410, code: 'cursor-expired' } })
+    expect((await ask(FEED, { headers: { accept: 'text/event-stream' } })).status).toBe(410)
+  })
+})
+
+test('bad requests are refused with their cause', async () => {
+  await start()
+  const counter = { headers: { 'quorate-expect-conflict': 'counter' } }
+  for (const [answer, code, cause] of [
+    [json(ask(`${WATCH}?wait=11m`)), 'bad-query', /wait must be from 0 to 600 seconds/],
+    [json(ask(`${WATCH}?after=`)), 'bad-query', /after must be one ETag/],
+    [json(ask(`${WATCH}?aftr=none`)), 'bad-query', /did you mean after/],
+    [json(ask(WATCH, counter)), 'wrong-bucket-mode', /expects conflict=counter/],
+    [changes({ wait: -1 }), 'bad-body', /wait must be/],
+    [changes({ shard: '4/4' }), 'bad-body', /from 0\/4 to 3\/4/],
+    [changes({ limit: 1001 }), 'bad-body', /limit/],
+    [changes({ since: 'now' }), 'unknown-property', /since/],
+    [changes({ cursor: 'x' }), 'bad-cursor', /prefix or shard/],
+    [changes({ prefix: 'x'.repeat(2000) }), 'key-too-long', /prefix/],
+    [changes({}, "/v1/changes/it's"), 'no-feed', /quorate bucket 'it'\\''s' changesSeconds=1d$/],
+  ] as const)
+    expect(await answer).toMatchObject({ code, detail: expect.stringMatching(cause) })
+})
+
+test('keys, values and metadata cannot forge events', async () => {
+  await start()
+  const forged = ['\n', '\r', '\r\n', '\u2028', '\u0085'].map((end) => `${end}${end}id: x${end}data: {}${end}${end}`)
+  const key = forged.join('')
+  const meta = '\u2028\u2028data: {}\u2029\u2029'
+  await put(key, key, { 'quorate-meta-a': Buffer.from(meta).toString('latin1'), 'content-type': 'a\x85\x85data: {}' })
+  for (const path of [`/v1/kv/b/${encodeURIComponent(key)}/watch`, FEED]) {
+    const client = await open(path, SSE)
+    expect(await dataOf(client, 1)).toMatchObject([{ key, siblings: [{ text: key, meta: { a: meta } }] }])
+    expect(eventsOf(client).map(({ id }) => id)).not.toContain('x')
+  }
+})
+
+/** One watcher of each kind, none of which has anything to report. */
+async function openAll(headers = ''): Promise<RawClient[]> {
+  const before = node.watchers
+  const paths = [`${WATCH}?after=none&wait=10m`, `${FEED}?cursor=now&wait=10m`]
+  const clients = await Promise.all(paths.flatMap((path) => ['', SSE].map((accept) => open(path, headers + accept))))
+  await watchers(before + 4)
+  return clients
+}
+
+test('a client that leaves ends its watch', async () => {
+  await start()
+  for (const leave of ['end', 'resetAndDestroy'] as const) {
+    for (const { socket } of await openAll()) socket[leave]()
+    await watchers(0)
+  }
+  for (const name of ['watchers{kind="watch"}', 'watchers{kind="changes"}', 'watch_streams'])
+    expect(await metric(`quorate_${name}`)).toBe(0)
+})
+
+test('the timeouts of the server cut no long poll or stream', async () => {
+  await start({ requestTimeoutMs: 200, headersTimeoutMs: 200, keepAliveMs: 50, unreadMs: 50 })
+  const clients = await openAll()
+  // The server closes this connection only after all of its timeouts have passed for the others.
+  await (
+    await rawClient(server.port, 'GET / HT', sockets)
+  ).ended
+  await put('k', 'at last')
+  for (const { text } of clients) await expect.poll(text, SOON).toContain('at last')
+})
+
+test('an idle stream sends comments', async () => {
+  await start({ streamCommentMs: 5 })
+  await expect.poll((await open(`${WATCH}?after=none`, SSE)).text, SOON).toMatch(/\r\n\r\n:\n\n:\n\n/)
+})
+
+async function stall(path: string): Promise<void> {
+  const client = await open(path, SSE)
+  await dataOf(client, 1)
+  client.socket.pause()
+}
+
+test('a reader that stalls is dropped and frees its bytes, and one that reads is not', async () => {
+  await start({ streamStallMs: 1000, responseBytesMax: 12 << 20 })
+  await put('k', 'first')
+  for (const path of [WATCH, FEED]) await stall(path)
+  const reading = await open(WATCH, SSE)
+  while ((await metric('quorate_watch_streams_dropped_total')) < 2) await put('k', 'x'.repeat(1 << 20))
+  await watchers(1)
+  await put('k', 'last')
+  await expect.poll(() => reading.text().slice(-20), SOON).toContain('"last"')
+  expect(await metric('quorate_watch_streams_dropped_total')).toBe(2)
+  for (let round = 0; round < 13; round++) {
+    await put('k', 'x'.repeat(1 << 20))
+    expect((await changes({})).changes).toHaveLength(1)
+  }
+})
+
+test('unsent events count against the budget for responses, once for all watchers of a key', async () => {
+  await start({ responseBytesMax: 300_000 })
+  const clients = await Promise.all([1, 2, 3].map(() => open(`${WATCH}?after=none`, SSE)))
+  await watchers(3)
+  await put('k', 'x'.repeat(200_000))
+  for (const client of clients) expect(await dataOf(client, 1)).toMatchObject([{ key: 'k' }])
+  await put('k', 'x'.repeat(400_000))
+  for (const client of clients) expect((await dataOf(client, 2))[1]).toMatchObject({ code: 'overloaded' })
+})
+
+test('shutdown ends all watchers at once, also those that do not read', async () => {
+  await start({ streamStallMs: 600_000 })
+  await put('large', 'first')
+  await stall('/v1/kv/b/large/watch')
+  for (let round = 0; round < 24; round++) await put('large', 'x'.repeat(1 << 20))
+  const clients = [...(await openAll()), await open(`${WATCH}?after=none`, '', '1.1')]
+  await watchers(6)
+  expect(await server.finish(600_000)).toBe(true)
+  for (const { text } of clients) await expect.poll(text, SOON).toContain('"code":"not-ready"')
+  expect((await json(ask(WATCH))).code).toBe('not-ready')
+})
+
+test('a token sees only its buckets, and its revocation ends its watchers', async () => {
+  const logger = recordingLogger()
+  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(logger, () => 0) })
+  const tokenOf = (name: string, scope: string) => ({ name, hash: hashToken(name), scopes: [scope] })
+  access.setTokens(['revoked', 'narrowed', 'kept'].map((name) => tokenOf(name, 'read:b')))
+  await start({}, access)
+  await node.putBucket('secret', { changesSeconds: 60, n: 2 })
+  for (const path of ['/v1/kv/NAME/k/watch', '/v1/changes/NAME'])
+    for (const accept of ['*/*', 'text/event-stream']) {
+      const seen = async (bucket: string): Promise<unknown[]> => {
+        const response = await ask(path.replace('NAME', bucket), { headers: { accept, authorization: 'Bearer kept' } })
+        return [response.status, response.headers.get('quorate-receipt'), await response.text()]
+      }
+      expect(await seen('secret')).toEqual(await seen('absent'))
+      expect((await seen('secret'))[0]).toBe(403)
+    }
+  const revoked = await openAll('Authorization: Bearer revoked\r\n')
+  const narrowed = await openAll('Authorization: Bearer narrowed\r\n')
+  await openAll('Authorization: Bearer kept\r\n')
+  access.setTokens([tokenOf('narrowed', 'read:other'), tokenOf('kept', 'read:b')])
+  await Promise.all([...revoked, ...narrowed].map(({ ended }) => ended))
+  for (const { text } of revoked) expect(text()).toContain('"code":"unauthenticated"')
+  for (const { text } of narrowed) expect(text()).toContain('"code":"forbidden"')
+  await watchers(4)
+  expect(JSON.stringify(logger.lines)).toMatch(/"tokenName":"revoked","operation":"watch"/)
+})
+
+test('watchers have limits, which leave connections for other requests', async () => {
+  await start({ connectionsMax: 5 })
+  const clients = await openAll()
+  const refused = await ask(WATCH)
+  expect([refused.status, refused.headers.get('retry-after')]).toEqual([429, '1'])
+  expect(await refused.json()).toMatchObject({ code: 'too-many-watchers', detail: expect.stringMatching(/4 watchers/) })
+  for (const { socket } of clients) socket.destroy()
+  await server.close(0)
+  await start()
+  for (let count = 0; count < FEED_READERS_MAX; count++) await open(`${FEED}?wait=10m`)
+  await watchers(FEED_READERS_MAX)
+  expect((await changes({})).code).toBe('too-many-watchers')
+  expect((await ask(WATCH)).status).toBe(404)
+})
+
+test('5,000 idle watchers take little memory, no admission slot, and no part in the latency', async () => {
+  await start()
+  const before = heapBytes()
+  const clients: RawClient[] = []
+  while (clients.length < 5000) {
+    const more = Array.from({ length: 250 }, (_, at) => open(`${WATCH}?after=none&wait=10m`, at % 2 ? SSE : '', '1.1'))
+    clients.push(...(await Promise.all(more)))
+    await watchers(clients.length)
+  }
+  // This includes the clients' sockets.
+  expect((heapBytes() - before) / clients.length).toBeLessThan(20_000)
+  expect(await metric('quorate_watchers{kind="watch"}')).toBe(5000)
+  expect(await metric('quorate_watch_streams')).toBe(2500)
+  for (const name of ['running', 'waiting']) expect(await metric(`quorate_admission_${name}`)).toBe(0)
+  await put('k', 'wake up')
+  await expect.poll(() => clients.every(({ text }) => text().includes('wake up')), SOON).toBe(true)
+  for (const { socket } of clients.filter((_, at) => at % 2 === 0))
+    socket.write(`GET ${WATCH}?after=none HTTP/1.1\r\nHost: x\r\n\r\n`)
+  await expect.poll(() => metric('quorate_watch_responses_total{kind="watch",class="2xx"}'), SOON).toBe(7500)
+  expect(await metric('quorate_http_overloaded_total')).toBe(0)
+  const series = 'quorate_http_request_duration_seconds_count{method="GET",route="/v1/kv/:bucket/:key/watch"'
+  expect(await metric(`${series},class="2xx"}`)).toBe(0)
+  expect(traffic.totals()).toMatchObject({ reads: 0, writes: 1, shed: 0 })
+}, 120_000)
+
+function heapBytes(): number {
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc')()
+  const { heapUsed, external } = process.memoryUsage()
+  return heapUsed + external
+}
