@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { HybridClock } from '../../src/core/causality/hybrid-clock.ts'
 import { partitionId } from '../../src/core/ring/partition.ts'
 import type { ListPosition, ScanReply, ScanRequest } from '../../src/protocol/listing-messages.ts'
+import { KeyIndexes } from '../../src/replica/key-indexes.ts'
 import { type ListDeps, listKeys, RECORDS_PER_TURN } from '../../src/replica/list.ts'
 import type { PackedMemtable } from '../../src/storage/packed-memtable.ts'
 import { A, memoryPrimaries, PARTITIONS, STILL_CLOCK, TURNING_CLOCK, version, write } from './memory-primary.ts'
@@ -24,6 +25,7 @@ async function replicaWith(bucket: string, keys: readonly string[]) {
   const list = (asked: Partial<ScanRequest> = {}, overrides: Partial<ListDeps> = {}) => {
     const deps: ListDeps = {
       memtable: storage.memtable,
+      keyIndexes: new KeyIndexes(storage.memtable, STILL_CLOCK, new AbortController().signal),
       bootstrap,
       service: { isResyncing: () => false, synced: (found) => Promise.resolve(found) },
       clusterView: () => clusterView,

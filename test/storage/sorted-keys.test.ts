@@ -2,6 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { keyOf } from '../../scripts/bench/parts/key-space.ts'
 import { compareUtf8 } from '../../src/core/bytes.ts'
 import { SortedKeys } from '../../src/storage/sorted-keys.ts'
 
@@ -37,7 +38,6 @@ test('text is compared as its UTF-8 bytes', () => {
 
 test('random keys take at most ten bytes beyond their own', () => {
   const keys = new SortedKeys()
-  for (let at = 0; at < 50_000; at++)
-    keys.add(Buffer.from((Math.imul(at, 0x9e37_79b1) >>> 0).toString().padEnd(11, '.')))
+  for (let at = 0; at < 50_000; at++) keys.add(Buffer.from(keyOf(at)))
   expect(keys.bytes / 50_000).toBeLessThan(11 + 9)
 })
