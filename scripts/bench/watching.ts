@@ -1,0 +1,128 @@
+// The benchmark of ranges, watches and the change feed, on three durable nodes with one `lww` bucket.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { readArguments, wholeNumber } from '../command-line.ts'
+import type { Answer } from '../torture/http-client.ts'
+import { configure, startCluster } from './parts/cluster.ts'
+import { BUCKET, RedisDialect } from './parts/dialects.ts'
+import { checked, drive } from './parts/driver.ts'
+import { keyOf } from './parts/key-space.ts'
+import { median } from './parts/metrics.ts'
+import { cpuSeconds } from './parts/proc.ts'
+import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
+import { inSession } from './parts/session.ts'
+import { socketCallers } from './parts/socket-caller.ts'
+import { loading } from './parts/tasks.ts'
+
+const USAGE = 'npm run bench -- watching [--keys 1000000]'
+const { values: flags } = readArguments({ options: { keys: { type: 'string', default: '1000000' } } }, USAGE)
+const keys = wholeNumber('keys', flags.keys, 10_000, USAGE)
+const SAMPLES = 500
+const IDLE_SECONDS = 20
+
+interface FeedPage {
+  readonly changes: readonly unknown[]
+  readonly cursor: string
+  readonly more: boolean
+}
+
+await inSession(async (session) => {
+  const cluster = await startCluster(session, { args: ['--resp-databases', `0=${BUCKET}`] }, true)
+  const rows: string[][] = []
+  const report = (what: string, result: string): void =>
+    printStatus(`${what}: ${rows[rows.push([what, result]) - 1]?.[1]}`)
+  const call = async (node: number, method: string, path: string, body?: string): Promise<Answer> => {
+    const options = {
+      headers: { 'content-type': 'application/json' },
+      timeoutMs: 60_000,
+      ...(body !== undefined && { body }),
+    }
+    const answer = await cluster.http.call(cluster.node(node).url, method, path, options)
+    if (answer.status >= 400) throw new Error(`${path}: ${answer.status} ${answer.body.toString()}`)
+    return answer
+  }
+  const timed = async (work: () => Promise<unknown>): Promise<number> => {
+    const from = performance.now()
+    await work()
+    return performance.now() - from
+  }
+  const load = async (from: number, to: number): Promise<void> => {
+    const callers = socketCallers([cluster.node(0).respPort], new RedisDialect(), { connections: 8, depth: 32 })
+    checked('load', await drive(callers, loading(from, to, null)))
+  }
+  const range = (at: number): Promise<Answer> =>
+    call(0, 'GET', `/v1/kv/${BUCKET}?order=asc&limit=10&prefix=${keyOf(at).slice(0, 2)}`)
+  const sampled = async (one: (at: number) => Promise<number>): Promise<number[]> => {
+    const times: number[] = []
+    for (let at = 0; at < 2 * SAMPLES; at++) times.push(await one(at))
+    return times.slice(SAMPLES).sort((a, b) => a - b)
+  }
+  const reportRange = async (count: number): Promise<void> =>
+    report(
+      `Ten keys by prefix among ${whole(count)}, median`,
+      `${median(await sampled((at) => timed(() => range(at)))).toFixed(1)} ms`,
+    )
+  const page = async (cursor: string | null, wait = 0): Promise<FeedPage> =>
+    JSON.parse(
+      (
+        await call(1, 'POST', `/v1/changes/${BUCKET}`, JSON.stringify({ ...(cursor && { cursor }), limit: 1000, wait }))
+      ).body.toString(),
+    ) as FeedPage
+
+  await configure(cluster, { conflict: 'lww', ordered: true, changesSeconds: 3600 })
+  await load(0, keys / 10)
+  await reportRange(keys / 10)
+  let [cursor, count] = [null as string | null, 0]
+  const feedMs = await timed(async () => {
+    for (let more = true; more;) {
+      const { changes, ...rest } = await page(cursor)
+      count += changes.length
+      ;({ cursor, more } = rest)
+    }
+  })
+  if (count < keys / 10) throw new Error(`the feed delivered ${count} of ${keys / 10} keys`)
+  report('Changes a second, in pages of 1,000', whole((1000 * count) / feedMs))
+
+  const pids = cluster.nodes.map(({ pid }) => pid ?? 0)
+  const share = async (work: () => Promise<unknown>): Promise<string> => {
+    const before = cpuSeconds(pids)
+    await work()
+    return `${((100 * (cpuSeconds(pids) - before)) / IDLE_SECONDS).toFixed(1)} %`
+  }
+  await delay(IDLE_SECONDS * 1000)
+  const idle = [await share(() => delay(IDLE_SECONDS * 1000)), await share(() => page(cursor, IDLE_SECONDS))]
+  report('CPU of the idle cluster, without and with a consumer', idle.join(' and '))
+
+  const path = `/v1/kv/${BUCKET}/watched`
+  let etag = (await call(0, 'PUT', path, '0')).headers['etag'] ?? ''
+  const delays = await sampled(async (at) => {
+    const heard = call(1, 'GET', `${path}/watch?after=${encodeURIComponent(etag)}`)
+    await delay(10)
+    const ms = await timed(() => Promise.all([heard, call(0, 'PUT', path, String(at))]))
+    etag = (await heard).headers['etag'] ?? ''
+    return ms
+  })
+  report(
+    'From sending a PUT until a watcher on another node has it, p99',
+    `${delays[Math.floor(SAMPLES * 0.99)]?.toFixed(1)} ms`,
+  )
+
+  await configure(cluster, { ordered: false, changesSeconds: 0 })
+  await load(keys / 10, keys)
+  let [isBuilt, slowestMs] = [false, 0]
+  const probe = async (): Promise<void> => {
+    for (let at = 0; !isBuilt; at++)
+      slowestMs = Math.max(slowestMs, await timed(() => call(at % 3, 'GET', `/v1/kv/${BUCKET}/${keyOf(at % keys)}`)))
+  }
+  const build = async (): Promise<void> => {
+    await configure(cluster, { ordered: true })
+    while (!isBuilt) isBuilt = (await range(0).catch(() => null)) !== null
+  }
+  const buildMs = await timed(() => Promise.all([probe(), build()]))
+  report(
+    `Turning \`ordered\` on for ${whole(keys)} keys, and the slowest GET meanwhile`,
+    `${(buildMs / 1000).toFixed(1)} s and ${whole(slowestMs)} ms`,
+  )
+  await reportRange(keys)
+  process.stdout.write(`${machineLine()}\n\n${markdown(['Measurement', 'Result'], rows)}\n`)
+})
