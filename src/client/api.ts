@@ -9,7 +9,9 @@ import type {
   BucketSettings,
   CallOptions,
   ChangeOptions,
+  ChangePage,
   ChangeResult,
+  ChangesOptions,
   ComputeOptions,
   CreateBucketOptions,
   DeleteOptions,
@@ -28,6 +30,7 @@ import type {
   SetOptions,
   ValueOptions,
   WaitOptions,
+  WatchOptions,
   WriteResult,
 } from './types.ts'
 
@@ -44,7 +47,7 @@ export interface Client extends AsyncDisposable {
   listBuckets(options?: ListBucketsOptions): Promise<BucketInfo[]>
   /** Sends one request to one node, without contexts, batching or retries. Any status is a result. */
   request(method: Method, path: string, options?: RequestOptions): Promise<NodeResponse>
-  /** Refuses new calls, releases its locks, waits for the calls in progress, and closes the connections. */
+  /** Refuses new calls, ends its watches and feeds, releases its locks, waits for the calls in progress, and closes the connections. */
   close(): Promise<void>
 }
 
@@ -123,7 +126,14 @@ export interface Bucket<T> {
   setFields(key: string, fields: Partial<T> & object, options?: ChangeOptions): Promise<ChangeResult>
   /** Removes fields in a `map` bucket. A concurrent `setFields` wins. */
   removeFields(key: string, fields: Names, options?: RemoveOptions): Promise<ChangeResult>
-  /** Lists keys in no useful order. A listing is not a snapshot. */
+  /** Lists keys, in no useful order unless `order` is given. A listing is not a snapshot. */
   keys(options?: ListOptions): AsyncIterableIterator<string>
   entries(options?: ListOptions): AsyncIterableIterator<ListedEntry<T>>
+  /** Yields the key's entry now and after each change, until the signal aborts or the client closes. It may skip states. */
+  watch(key: string, options?: WatchOptions): AsyncIterableIterator<Entry<T>>
+  /**
+   * Follows the feed of a bucket with `changesSeconds`: the latest state of every changed key, at least once. It ends like
+   * `watch`, and throws a `CursorExpiredError` if the consumer must discard its copy and start again.
+   */
+  changes(options?: ChangesOptions): AsyncIterableIterator<ChangePage<T>>
 }

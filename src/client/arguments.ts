@@ -15,7 +15,7 @@ export const CLIENT_OPTIONS: readonly string[] = [
 ]
 
 const CLIENT_PORT_DEFAULT = 7480
-const NAME_BYTES_MAX = { bucket: 255, key: 1024, prefix: 1024 }
+const NAME_BYTES_MAX = { bucket: 255, key: 1024, prefix: 1024, start: 1024, end: 1024 }
 /** The longest delay of a Node timer. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
@@ -33,14 +33,17 @@ export function shownKey(bucket: string, key: string): string {
   return `${shown(key)} in bucket ${shown(bucket)}`
 }
 
-export function checkName(what: 'bucket' | 'key' | 'prefix', name: unknown): void {
+export function checkName(what: keyof typeof NAME_BYTES_MAX, name: unknown): void {
   if (typeof name !== 'string') throw invalid(`the ${what} must be a string (got ${shown(name)})`, 'bad-key')
-  if (what !== 'prefix' && (name === '' || name === '.' || name === '..'))
+  if ((what === 'bucket' || what === 'key') && (name === '' || name === '.' || name === '..'))
     throw invalid(`the ${what} cannot be empty, "." or ".."`, 'bad-key')
   if (!name.isWellFormed()) throw invalid(`the ${what} is not valid Unicode (got ${shown(name)})`, 'bad-key')
   const bytesMax = NAME_BYTES_MAX[what]
   if (name.length * 3 > bytesMax && Buffer.byteLength(name) > bytesMax)
-    throw invalid(`a ${what} has at most ${bytesMax} bytes of UTF-8 (got ${Buffer.byteLength(name)})`, 'key-too-long')
+    throw invalid(
+      `${what === 'end' ? 'an' : 'a'} ${what} has at most ${bytesMax} bytes of UTF-8 (got ${Buffer.byteLength(name)})`,
+      'key-too-long',
+    )
 }
 
 /** Refuses options that are not an object or have an unknown name, because a misspelled `ttl` must not go unnoticed. */

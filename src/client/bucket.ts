@@ -25,6 +25,7 @@ import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { amountOf, fieldsOf, namesOf, updateContent } from './data-types.ts'
 import { QuorateError } from './errors.ts'
+import { followFeed, followKey } from './following.ts'
 import { change as sendChange, read, replace, write } from './key-operations.ts'
 import { pages } from './listing.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
@@ -33,8 +34,11 @@ import { unquoted } from './single-request.ts'
 import type {
   BucketOptions,
   CallOptions,
+  Change,
   ChangeOptions,
+  ChangePage,
   ChangeResult,
+  ChangesOptions,
   ComputeOptions,
   DeleteOptions,
   Duration,
@@ -48,6 +52,7 @@ import type {
   SetOptions,
   ValueOptions,
   WaitOptions,
+  WatchOptions,
   WriteResult,
 } from './types.ts'
 import { update } from './update.ts'
@@ -62,7 +67,10 @@ const DELETE = ['context', 'ifMatch', ...CALL]
 const LOCK = ['ttl', ...CALL]
 const CHANGE = ['ttl', 'expiresAt', 'idempotencyKey', ...CALL]
 const REMOVE = ['context', ...CHANGE]
-const LIST = ['prefix', 'pageSize', ...CALL]
+const LIST = ['prefix', 'pageSize', 'order', 'start', 'end', ...CALL]
+const FOLLOW = ['wait', 'onError', 'timeout', 'signal']
+const WATCH = ['after', ...FOLLOW]
+const CHANGES = ['cursor', 'prefix', 'shard', 'pageSize', ...FOLLOW]
 const MODES = ['siblings', 'lww', 'atomic', 'counter', 'set', 'map']
 const BUCKET = ['codec', 'merge', 'expectConflict', 'ttl', 'r', 'w', 'sloppy', 'timeout']
 
@@ -302,6 +310,29 @@ export class BucketHandle<T> implements Bucket<T> {
     }
   }
 
+  async *watch(key: string, options: WatchOptions = {}): AsyncIterableIterator<Entry<T>> {
+    checkName('key', key)
+    checkOptions(options, WATCH)
+    const { timeout = this.#defaults.timeout } = options
+    const after = options.after === null ? 'none' : etagOf(options.after, 'after')
+    for await (const found of followKey(this.#session, this.name, key, { ...options, after, timeout }))
+      yield this.#entryOf(key, found)
+  }
+
+  async *changes(options: ChangesOptions = {}): AsyncIterableIterator<ChangePage<T>> {
+    checkOptions(options, CHANGES)
+    const { timeout = this.#defaults.timeout } = options
+    for await (const { keys, items, cursor, more } of followFeed(this.#session, this.name, { ...options, timeout })) {
+      const changes = keys.map((key): Change<T> => {
+        const item = items.get(key)
+        if (item === undefined) return { key, deleted: true }
+        const { value, ...rest } = this.#values.resolve(key, item.values)
+        return { ...rest, value: value as T, context: item.context, deleted: false }
+      })
+      yield { changes, cursor, more }
+    }
+  }
+
   async #update(key: string, options: RemoveOptions, known: string[], changes: () => object): Promise<ChangeResult> {
     const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(changes()) })
     const { context, receipt } = await this.#change('update', key, options, known, operand)
@@ -423,6 +454,6 @@ function sharing({ op, r, w, sloppy }: Operation): string {
   return (r ?? w ?? sloppy) === undefined ? op : `${op} ${r} ${w} ${sloppy}`
 }
 
-function etagOf(etag: string | undefined): string | undefined {
-  return etag === undefined ? undefined : (unquoted(tokenOf('ifMatch', etag)) ?? undefined)
+function etagOf(etag: string | undefined, name = 'ifMatch'): string | undefined {
+  return etag === undefined ? undefined : (unquoted(tokenOf(name, etag)) ?? undefined)
 }

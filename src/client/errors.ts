@@ -79,6 +79,11 @@ export class LockLostError extends QuorateError {
   override readonly name: string = 'LockLostError'
 }
 
+/** The feed cannot continue from the cursor. Discard the copy, and start again without a cursor. */
+export class CursorExpiredError extends QuorateError {
+  override readonly name: string = 'CursorExpiredError'
+}
+
 /** Too few replicas have capacity for the write. */
 export class StorageFullError extends QuorateError {
   override readonly name: string = 'StorageFullError'
@@ -105,6 +110,7 @@ const CLASSES = {
   AuthError,
   ConflictError,
   LockLostError,
+  CursorExpiredError,
   StorageFullError,
   DecodeError,
   ClosedError,
@@ -127,6 +133,7 @@ export function isConflict(error: unknown, code: string): error is ConflictError
 export function errorClassOf(status: number): typeof QuorateError {
   if (status === 401 || status === 403) return AuthError
   if (status === 409 || status === 412) return ConflictError
+  if (status === 410) return CursorExpiredError
   if (status === 503) return UnavailableError
   if (status === 507) return StorageFullError
   return status >= 400 && status < 500 ? InvalidRequestError : QuorateError

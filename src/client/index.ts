@@ -8,6 +8,7 @@ export {
   AuthError,
   ClosedError,
   ConflictError,
+  CursorExpiredError,
   DecodeError,
   InvalidRequestError,
   LockLostError,

@@ -1,6 +1,6 @@
 // Reads a bucket's listing page by page. A cursor is valid on every node, so each page fails over on its own.
 
-import { checkName, shown } from './arguments.ts'
+import { checkName, invalid, shown } from './arguments.ts'
 import { queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
@@ -26,12 +26,15 @@ export async function* pages(
   options: ListOptions,
   withValues: boolean,
 ): AsyncGenerator<Page> {
-  const { prefix, pageSize: limit = PAGE_SIZE_DEFAULT, r } = options
-  if (prefix !== undefined) checkName('prefix', prefix)
+  const { prefix, pageSize: limit = PAGE_SIZE_DEFAULT, r, order, start, end } = options
+  for (const name of ['prefix', 'start', 'end'] as const)
+    if (options[name] !== undefined) checkName(name, options[name])
+  if (order !== 'asc' && order !== 'desc' && (order !== undefined || (start ?? end) !== undefined))
+    throw invalid(`order must be "asc" or "desc", and start and end need it (got ${shown(order)})`)
   const describe = (): string => `listing bucket ${shown(bucket)}`
   let cursor: string | undefined
   do {
-    const query = queryText({ prefix, limit, cursor, values: withValues || undefined })
+    const query = queryText({ prefix, order, start, end, limit, cursor, values: withValues || undefined })
     const path = `/v1/kv/${encodeURIComponent(bucket)}${query}`
     const page = await session.call(describe, false, options, (call) =>
       session.json(call, (timeoutMs) => {
@@ -44,7 +47,7 @@ export async function* pages(
   } while (cursor !== undefined)
 }
 
-function itemsOf(listed: unknown): Map<string, ListedItem> {
+export function itemsOf(listed: unknown): Map<string, ListedItem> {
   const items = new Map<string, ListedItem>()
   for (const { key, context, siblings } of Array.isArray(listed) ? listed.filter(isRecord) : []) {
     if (typeof key !== 'string' || !Array.isArray(siblings) || siblings.length === 0) continue

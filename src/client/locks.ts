@@ -1,7 +1,8 @@
 // Acquires locks, and releases them when the client closes. A lock is a key in an atomic bucket that is created with a
 // TTL; the revision of that write is the fencing token.
 //
-// A waiter polls with reads, which cost no disk write, and tries to create the key only once it is gone.
+// A waiter watches the key, which costs no disk write, and tries to create it only once it is gone. After a watch has failed,
+// as it does on nodes of older releases, the waiter polls with reads for a while.
 
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
@@ -10,6 +11,7 @@ import { shown, shownKey } from './arguments.ts'
 import { create } from './atomic.ts'
 import type { Call } from './call.ts'
 import { QuorateError, TimeoutError, UnavailableError } from './errors.ts'
+import { pollKey } from './following.ts'
 import { type Grant, HeldLock } from './held-lock.ts'
 import type { Success } from './operations.ts'
 import type { Session } from './session.ts'
@@ -18,6 +20,9 @@ import type { Duration } from './types.ts'
 
 const POLL_MS_MIN = 10
 const POLL_MS_MAX = 250
+/** Short, because a node that freezes delays the waiter by this long. */
+const WATCH_WAIT_MS = 2000
+const WATCH_RETRY_MS = 10_000
 
 export interface LockRequest {
   readonly bucket: string
@@ -37,6 +42,10 @@ interface Waiter extends LockRequest {
   readonly gone: AbortSignal
   /** The value of the other holder that was seen last. */
   holder: string | null
+  /** The ETag of that holder's value, if the next round should watch it. */
+  etag: string | null
+  /** No watch is tried before this time. */
+  pollsUntil: number
 }
 
 export class Locks {
@@ -55,7 +64,7 @@ export class Locks {
     const { waitMs, signal } = request
     const caller = new AbortController()
     const claim = Buffer.from(JSON.stringify({ host: hostname(), pid: process.pid, id: randomUUID() }))
-    const waiter: Waiter = { ...request, claim, gone: caller.signal, holder: null }
+    const waiter: Waiter = { ...request, claim, gone: caller.signal, holder: null, etag: null, pollsUntil: 0 }
     try {
       return await this.#session.call(describer(waiter), true, { timeout: waitMs || Infinity, signal }, (call) => {
         const work = this.#wait(call, waiter).finally(() => this.#acquiring.delete(work))
@@ -90,11 +99,13 @@ export class Locks {
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error
         waiter.holder = null
+        waiter.pollsUntil = clock.now() + WATCH_RETRY_MS
         call.isInDoubt ||= error.outcome === 'unknown'
         if (!waiter.waitMs) throw Object.assign(error, { outcome: call.isInDoubt ? 'unknown' : 'not-applied' })
       }
       if (waiter.waitMs === 0 && round > 0) throw stillHeld(waiter, 'not-applied')
-      if (round > 0) await call.pause(Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** round) * (0.5 + Math.random() / 2))
+      if (clock.now() < waiter.pollsUntil)
+        await call.pause(Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** round) * (0.5 + Math.random() / 2))
     }
   }
 
@@ -115,17 +126,41 @@ export class Locks {
   }
 
   async #poll(outer: Call, waiter: Waiter): Promise<Grant | null> {
-    const { bucket, key, timeout, gone } = waiter
+    const { bucket, key, timeout, gone, etag } = waiter
     const session = this.#session
-    const found = await session.call(describer(waiter), false, { timeout, signal: gone }, (call) =>
-      session.execute(call, { op: 'get', bucket, key }),
-    )
+    const watched = etag === null ? null : await this.#watch(waiter, etag)
+    if (watched === 'unchanged') return null
+    waiter.etag = null
+    const found =
+      watched ??
+      (await session.call(describer(waiter), false, { timeout, signal: gone }, (call) =>
+        session.execute(call, { op: 'get', bucket, key }),
+      ))
     const value = found.values[0]?.value
     if (value === undefined) return this.#create(outer, waiter)
     // An earlier write of this caller took effect although it seemed to fail. Its lease is unknown, so it is renewed.
     if (waiter.claim.equals(value)) return grantOf(waiter, found, -Infinity)
     waiter.holder = Buffer.from(value.subarray(0, 200)).toString()
+    if (found.etag === null) waiter.pollsUntil = Infinity
+    if (clock.now() >= waiter.pollsUntil) waiter.etag = found.etag
     return null
+  }
+
+  /** Returns null if the watch fails. The read that takes its place reports any failure that matters. */
+  async #watch(waiter: Waiter, after: string): Promise<Success | 'unchanged' | null> {
+    const { bucket, key, timeout, gone: signal } = waiter
+    try {
+      return await pollKey(this.#session, bucket, key, after, {
+        waitMs: WATCH_WAIT_MS,
+        timeout,
+        signal,
+        isSingle: true,
+      })
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error
+      waiter.pollsUntil = clock.now() + WATCH_RETRY_MS
+      return null
+    }
   }
 
   /** Returns null, and releases the lock, if it cannot be handed to the caller. */

@@ -44,6 +44,8 @@ export interface Operation {
   /** Whether a lease read should wait at the node for another holder. */
   readonly waits?: boolean | undefined
   readonly leaseToken?: string | undefined
+  /** Makes a get wait at the node until the ETag differs from `after`, which is `none` for no value. */
+  readonly watch?: { readonly after: string | undefined; readonly waitMs: number }
 }
 
 /** What a lease read adds to its result. */

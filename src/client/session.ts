@@ -30,16 +30,18 @@ export class Session {
   readonly queues: KeyQueues = new KeyQueues()
   readonly computations: Computations = new Computations(this)
   readonly locks: Locks = new Locks(this)
+  /** Aborts when `close` is called, which does not wait for long polls. */
+  readonly closing: AbortController = new AbortController()
+  readonly timeoutMs: number
   readonly #sender: Sender
   readonly #hotReads = new HotReads()
-  readonly #timeoutMs: number
   #calls = 0
   #isContinuing = false
   #onIdle: (() => void) | null = null
   #closed: Promise<void> | null = null
 
   constructor(origins: readonly string[], options: ClientOptions) {
-    this.#timeoutMs = timeoutMsOf(options.timeout ?? TIMEOUT_MS_DEFAULT)
+    this.timeoutMs = timeoutMsOf(options.timeout ?? TIMEOUT_MS_DEFAULT)
     this.contexts = new ContextMemory(options.contextBytesMax ?? CONTEXT_BYTES_DEFAULT)
     this.topology = new Topology(origins, options, () => this.forget())
     this.settings = new SettingsCache(this.topology)
@@ -79,7 +81,7 @@ export class Session {
     work: (call: Call) => Promise<T>,
   ): Promise<T> {
     this.checkCall(describe, isWrite, signal)
-    const timeoutMs = timeout === undefined ? this.#timeoutMs : timeoutMsOf(timeout)
+    const timeoutMs = timeout === undefined ? this.timeoutMs : timeoutMsOf(timeout)
     this.#calls++
     return new Call({ describe, isWrite, timeoutMs, signal }, this.topology).run(work, this.#endCall)
   }
@@ -160,6 +162,7 @@ export class Session {
 
   close(): Promise<void> {
     this.#closed ??= (async () => {
+      this.closing.abort()
       // Listeners of the locks' signals run at once, and must find the client closed.
       await Promise.all([this.computations.close(), Promise.resolve().then(() => this.locks.close())])
       if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))

@@ -3,7 +3,16 @@
 import { isUint8Array } from 'node:util/types'
 import { integerOf } from './data-types.ts'
 import type { Endpoint } from './endpoint.ts'
-import { decodeHeader, encodeHeader, failureOfResponse, headerOf, type HttpResponse, jsonOf, kvPath } from './http.ts'
+import {
+  decodeHeader,
+  encodeHeader,
+  failureOfResponse,
+  headerOf,
+  type HttpResponse,
+  jsonOf,
+  kvPath,
+  queryText,
+} from './http.ts'
 import {
   type Failure,
   type Fields,
@@ -34,22 +43,39 @@ const LEASE_WAIT_MS = 1000
 const META_PREFIX = 'quorate-meta-'
 const NODE_TIMEOUT_MS_MAX = 60_000
 
+/** The result of a watch whose wait has ended. */
+export const UNCHANGED: Failure = {
+  ok: false,
+  code: 'unchanged',
+  message: 'the key has not changed',
+  outcome: 'not-applied',
+  fault: 'cluster',
+}
+
 /** A node gets less time than the client waits, so that its answer, which names the cause, arrives first. */
 export function nodeTimeoutMs(timeoutMs: number): number {
   return Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(timeoutMs * 0.85))
 }
 
-export async function sendSingle(endpoint: Endpoint, operation: Operation, timeoutMs: number): Promise<Result> {
-  const { op, bucket, key, content } = operation
-  const deadline = clock.now() + timeoutMs
+export async function sendSingle(
+  endpoint: Endpoint,
+  operation: Operation,
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<Result> {
+  const { op, bucket, key, content, watch } = operation
+  const limitMs = timeoutMs + (watch?.waitMs ?? 0)
+  const deadline = clock.now() + limitMs
   const [method, suffix] = ROUTES[op]
   const path = kvPath(bucket, key) + suffix
   const headers = headersOf(operation, timeoutMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
   const body = op === 'increment' ? Buffer.from(JSON.stringify({ by: operation.by })) : content?.bytes
-  const response = await endpoint.send({ method, path, headers, body }, timeoutMs)
+  const target = watch ? `${path}/watch${queryText({ after: watch.after, wait: watch.waitMs / 1000 })}` : path
+  const response = await endpoint.send({ method, path: target, headers, body }, limitMs, signal)
   if (!response.ok) return response
   const { status } = response
+  if (watch && status === 304) return UNCHANGED
   if (status > 300) {
     const failure = failureOfResponse(response)
     if (failure.code !== 'not-found') return failure
@@ -63,7 +89,11 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
   if (status === 300) {
     const fetched = await siblingsOf(response, (version) => {
       const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
-      return endpoint.send({ method: 'GET', path: `${path}?sibling=${encodeURIComponent(version)}`, headers }, leftMs)
+      return endpoint.send(
+        { method: 'GET', path: `${path}?sibling=${encodeURIComponent(version)}`, headers },
+        leftMs,
+        signal,
+      )
     })
     if ('ok' in fetched) return fetched
     values = fetched

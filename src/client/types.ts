@@ -110,6 +110,38 @@ export interface ListOptions extends CallOptions {
   readonly prefix?: string | undefined
   /** Keys per request, at most 1000. `timeout` applies to each request. */
   readonly pageSize?: number | undefined
+  /** Lists in the byte order of the keys' UTF-8. The bucket must be `ordered`. */
+  readonly order?: 'asc' | 'desc' | undefined
+  /** With `order`: the lowest key of the range, in either direction. */
+  readonly start?: string | undefined
+  /** With `order`: the range has only keys below this one, in either direction. */
+  readonly end?: string | undefined
+}
+
+export interface FollowOptions {
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal | undefined
+  /** How long an idle request waits at a node: at most 60 s, by default 20 s. A number is seconds. */
+  readonly wait?: Duration | undefined
+  /** How much longer than `wait` a request may take, retries included, before `onError` is called. */
+  readonly timeout?: Duration | undefined
+  /** Called while no node can answer. The iteration keeps trying, unless this function throws. */
+  readonly onError?: ((error: Error) => void) | undefined
+}
+
+export interface WatchOptions extends FollowOptions {
+  /** The `etag` of an entry that the caller has. The first entry then comes once the key differs from it. */
+  readonly after?: string | null | undefined
+}
+
+export interface ChangesOptions extends FollowOptions {
+  /** The cursor of the last page that was processed. Without one the feed starts with all keys; `'now'` skips them. */
+  readonly cursor?: string | null | undefined
+  readonly prefix?: string | undefined
+  /** This consumer's share of the keys, from `'0/4'` to `'3/4'` for four consumers. */
+  readonly shard?: string | undefined
+  /** Changes per page, at most 1000. */
+  readonly pageSize?: number | undefined
 }
 
 export interface Codec<T> {
@@ -187,6 +219,19 @@ export interface Entry<T> {
 /** An entry of a listing, which always has a value. */
 export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'etag' | 'revision'> {
   readonly value: T
+}
+
+/** The latest state of a key that has changed. */
+export type Change<T> =
+  | (ListedEntry<T> & { readonly deleted: false })
+  | { readonly key: string; readonly deleted: true; readonly value?: undefined }
+
+export interface ChangePage<T> {
+  readonly changes: readonly Change<T>[]
+  /** Continues after this page, through any node. An empty page has a newer one too. */
+  readonly cursor: string
+  /** False once the consumer has caught up. */
+  readonly more: boolean
 }
 
 export interface WriteResult {

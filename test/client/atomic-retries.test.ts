@@ -25,6 +25,8 @@ async function atomicBucket(...answers: Parameters<typeof stubNode>): Promise<[B
   return [db.bucket('b'), node]
 }
 
+const FREE = problem(404, 'not-found', {}, { 'quorate-receipt': RECEIPT })
+const requestsOf = ({ received }: StubNode): string[] => received.map(({ method, path }) => `${method} ${path}`)
 const sent = ({ received }: StubNode, name: string): unknown[] => received.map(({ headers }) => headers[name])
 
 test.each<[string, (bucket: Bucket<number>) => Promise<unknown>]>([
@@ -88,6 +90,24 @@ test('a lock that is granted after its caller has gone is released', async () =>
   })
   await expect(bucket.lock('k', { signal: caller.signal })).rejects.toMatchObject({ code: 'aborted' })
   await expect.poll(() => node.received.map(({ method }) => method), { timeout: 50_000 }).toEqual(['PUT', 'DELETE'])
+})
+
+test('a lock waiter watches the holder’s value instead of reading it again', async () => {
+  const [bucket, node] = await atomicBucket(UNMET, done(200, 1, 'other'), { status: 304 }, FREE, done(201, 2))
+  expect((await bucket.lock('k')).fencingToken).toBe(2)
+  const watch = expect.stringMatching(/^GET .*k\/watch\?after=v1&/) as unknown
+  expect(requestsOf(node)).toEqual(['PUT /v1/kv/b/k', 'GET /v1/kv/b/k', watch, watch, 'PUT /v1/kv/b/k'])
+})
+
+test.each([
+  problem(404, 'unknown-route'),
+  problem(409, 'upgrade-required'),
+  problem(429, 'overloaded', {}, { 'retry-after': '60' }),
+])('a lock waiter polls after a watch is refused with $status', async (refusal) => {
+  const held = done(200, 1, 'other')
+  const [bucket, node] = await atomicBucket(UNMET, held, refusal, held, held, FREE, done(201, 2))
+  expect((await bucket.lock('k')).fencingToken).toBe(2)
+  expect(requestsOf(node).filter((line) => line.includes('/watch'))).toHaveLength(1)
 })
 
 test('a lock warns once about a ttl that looks like milliseconds', async () => {

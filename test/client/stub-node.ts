@@ -47,7 +47,7 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
   const received: Received[] = []
   const answerTo = (request: Received): Answer => {
     if (request.path.startsWith('/v1/buckets/')) return { status: 200, body: node.settings }
-    if (!/^\/v1\/(?:kv|batch)/.test(request.path)) return { status: 200, body: { id: 'stub', members: [] } }
+    if (!/^\/v1\/(?:kv|batch|changes)/.test(request.path)) return { status: 200, body: { id: 'stub', members: [] } }
     const answer = answers[Math.min(received.push(request), answers.length) - 1]!
     return typeof answer === 'function' ? answer(request) : answer
   }
