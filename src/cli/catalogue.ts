@@ -29,6 +29,7 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'update', summary: 'change a set or a map', load: () => import('./commands/update.ts') },
   { name: 'lock', summary: 'run a command while holding a lock', load: () => import('./commands/lock.ts') },
   { name: 'keys', summary: 'list the keys of a bucket', load: () => import('./commands/keys.ts') },
+  { name: 'watch', summary: 'print the changes of a key or a bucket', load: () => import('./commands/watch.ts') },
   { name: 'bucket', summary: 'show, configure, clear or delete buckets', load: () => import('./commands/bucket.ts') },
   { name: 'cluster', summary: 'show or change the cluster membership', load: () => import('./commands/cluster.ts') },
   { name: 'ring', summary: 'show the ring, or which nodes store a key', load: () => import('./commands/ring.ts') },
@@ -47,6 +48,11 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'export', summary: 'write a bucket as JSON Lines', load: () => import('./commands/export.ts') },
   { name: 'backup', summary: 'save all buckets and their settings', load: () => import('./commands/backup.ts') },
   { name: 'restore', summary: 'check a backup and load it', load: () => import('./commands/restore.ts') },
+  {
+    name: 'mirror',
+    summary: 'keep a bucket of another cluster equal to this one',
+    load: () => import('./commands/mirror.ts'),
+  },
   { name: 'token', summary: 'create, list or revoke access tokens', load: () => import('./commands/token.ts') },
   {
     name: 'plan-capacity',

@@ -7,9 +7,9 @@ import { readNamedFile } from './file-errors.ts'
 import { quote } from './terminal-text.ts'
 
 export interface CredentialFlags {
-  readonly token?: string
-  readonly tlsCa?: string
-  readonly tlsName?: string
+  readonly token?: string | undefined
+  readonly tlsCa?: string | undefined
+  readonly tlsName?: string | undefined
 }
 
 export interface Credentials {

@@ -62,6 +62,15 @@ export function oneOf(names: readonly string[]): (text: string) => string {
   }
 }
 
+export const SHARD_HELP = 'only one share of the keys, from 0/4 to 3/4 for four processes'
+
+/** One of several shares, as `index/count`. */
+export function shard(text: string): string {
+  const [, index, count] = (/^(\d{1,5})\/(\d{1,5})$/.exec(text) ?? []).map(Number)
+  if (index !== undefined && count !== undefined && index < count) return `${index}/${count}`
+  throw new InvalidArgumentError('Expected index/count, where the index counts from 0, such as 0/4 or 3/4.')
+}
+
 /** For an option that may be given several times. */
 export function collect(value: string, earlier: readonly string[] = []): string[] {
   return [...earlier, value]

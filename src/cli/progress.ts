@@ -1,4 +1,5 @@
-// Shows the progress of a long command: a bar on a terminal, otherwise a plain line every few seconds.
+// Shows the progress of a long command: a bar on a terminal, otherwise a plain line every few seconds if it
+// has changed.
 
 import { printStatus, type CommandIo } from './command-io.ts'
 import { escapeText } from './terminal-text.ts'
@@ -12,11 +13,11 @@ export interface Progress {
 const LINE_INTERVAL_MS = 2_000
 const BAR_INTERVAL_MS = 100
 
-export async function startProgress(io: CommandIo, quiet: boolean): Promise<Progress> {
+export async function startProgress(io: CommandIo, quiet: boolean, hasEnd = true): Promise<Progress> {
   if (quiet) return { update() {}, stop() {} }
   if (!io.stderr.isTTY) return plainLines(io)
   const { default: progress } = await import('cli-progress')
-  const format = '{bar} {percent} {text}'
+  const format = hasEnd ? '{bar} {percent} {text}' : '{text}'
   const bar = new progress.SingleBar({
     format,
     stream: io.stderr,
@@ -37,9 +38,13 @@ export async function startProgress(io: CommandIo, quiet: boolean): Promise<Prog
 function plainLines(io: CommandIo): Progress {
   const due = every(LINE_INTERVAL_MS)
   due()
+  let last = ''
   return {
     update(fraction, text) {
-      if (due()) printStatus(io, `${percentOf(fraction)} ${text}`.trimStart())
+      if (!due()) return
+      const line = `${percentOf(fraction)} ${text}`.trimStart()
+      if (line !== last) printStatus(io, line)
+      last = line
     },
     stop() {},
   }

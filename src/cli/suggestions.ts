@@ -29,6 +29,8 @@ const TOP_LEVEL: Suggestions = [
   ['load', 'import <file> --bucket <bucket>', 'restore <file>'],
   ['dump save snapshot', 'backup <file>', 'export --bucket <bucket>'],
   ['sync heal', 'repair'],
+  ['tail follow subscribe changes monitor', 'watch <bucket> [key]'],
+  ['replicate', 'mirror --from <url> --to <url> --bucket <bucket>'],
   ['settings', 'config'],
   ['benchmark', 'bench'],
 ]

@@ -100,6 +100,9 @@ describe('the manual', () => {
   test('names only metrics that a node exports', () => {
     // `quorate_version` is a field of the Redis protocol's INFO reply.
     const known = new Set([...types.map(([name]) => name), 'quorate_version'])
+    // The mirror exports its own, and its test compares them with its page.
+    for (const name of readFileSync(`${DOCS}../src/cli/transfer/mirror.ts`, 'utf8').match(/quorate_mirror_\w+/g) ?? [])
+      known.add(name)
     // A name that ends in an underscore is the start of a pattern.
     const named = readdirSync(DOCS)
       .filter((page) => page.endsWith('.md'))

@@ -4,13 +4,16 @@ import type { Command } from 'commander'
 import { expectJson } from '../answers.ts'
 import { print, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { UsageError } from '../exit-status.ts'
-import { integer } from '../flag-values.ts'
+import { integer, oneOf } from '../flag-values.ts'
 import { flagAt, textAt, textsAt } from '../json-object.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { quote, quoteIfNeeded } from '../terminal-text.ts'
 
 interface KeysFlags {
   readonly prefix?: string
+  readonly order?: string
+  readonly start?: string
+  readonly end?: string
   readonly limit?: number
   readonly cursor?: string
   readonly null?: boolean
@@ -23,6 +26,9 @@ export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<bucket>')
     .option('--prefix <text>', 'only keys that begin with this')
+    .option('--order <direction>', 'asc or desc, in byte order; the bucket must be ordered', oneOf(['asc', 'desc']))
+    .option('--start <key>', 'only this key and higher ones; makes asc the default order')
+    .option('--end <key>', 'only keys below this one; makes asc the default order')
     .option('--limit <count>', 'stop after this many keys', integer(1, Number.MAX_SAFE_INTEGER))
     .option('--cursor <cursor>', 'resume an earlier listing')
     .option('--null', 'end each key with a NUL byte instead of a line end, for xargs -0')
@@ -31,6 +37,7 @@ export function register(command: Command, io: CommandIo): void {
       const { json = false } = nodeFlags(command)
       if (json && flags.null) throw new UsageError('give --json or --null, not both')
       const terminator = json || io.stdout.isTTY ? null : flags.null ? '\0' : '\n'
+      const { prefix, start, end, order = (start ?? end) === undefined ? undefined : 'asc' } = flags
       const path = `/v1/kv/${encodeURIComponent(bucket)}`
       await withNode(nodeFlags(command), io, async (node) => {
         let cursor = flags.cursor
@@ -38,7 +45,7 @@ export function register(command: Command, io: CommandIo): void {
         let count = 0
         let hasWarned = false
         for (;;) {
-          const query = { prefix: flags.prefix, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
+          const query = { prefix, order, start, end, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
           const answer = await node.ask('GET', path, { query })
           if (answer.status !== 200 && count > 0 && !flags.quiet)
             printStatus(io, `${count} keys so far; resume with --cursor ${cursor ?? ''}`)

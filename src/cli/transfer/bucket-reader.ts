@@ -9,6 +9,7 @@ import { expectJson } from '../answers.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { flagAt, textAt, textsAt } from '../json-object.ts'
 import { escapeText, quote } from '../terminal-text.ts'
+import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { type Failed, KeyStore } from './key-store.ts'
 import { type KeyRecord, sizeOf } from './record.ts'
@@ -97,17 +98,27 @@ export async function listPage(
   return { keys: textsAt(page, 'keys'), cursor: flagAt(page, 'more') ? textAt(page, 'cursor') : null }
 }
 
+export async function holdsKeys(connection: Connection, { name, readLevels }: Bucket): Promise<boolean> {
+  let cursor: string | null = null
+  do {
+    const page = await listPage(connection, { bucket: name, prefix: '', levels: readLevels, cursor }, 1)
+    if (page.keys.length > 0) return true
+    cursor = page.cursor
+  } while (cursor !== null)
+  return false
+}
+
 /** Every second pair of attempts uses the next level, so that one lost request does not lower it. */
 function headersOf(levels: readonly Level[], attempts: number): Record<string, string> {
   return { 'quorate-r': String(levels[(attempts >> 1) % levels.length]), 'quorate-sloppy': '?0' }
 }
 
 /** Leaves out keys that were deleted or have expired since they were listed. */
-async function* readKeys(
+export async function* readKeys(
   connection: Connection,
   store: KeyStore,
   keys: readonly string[],
-  { bucket, levels }: ReaderOptions,
+  { bucket, levels }: Pick<ReaderOptions, 'bucket' | 'levels'>,
 ): AsyncGenerator<Records, void> {
   const backoff = new Backoff(connection.retryMs)
   for (let attempts = 0, open = keys; open.length > 0; attempts++) {
@@ -129,6 +140,7 @@ async function* readKeys(
       throw new CommandError(`cannot read ${quote(key)} in ${quote(bucket)}: ${escapeText(failure.reason)}`, status)
     }
     connection.retries += failed.size
+    if (failure !== undefined) connection.lastFailure = failure.reason
     open = [...failed.keys()]
   }
 }

@@ -16,7 +16,7 @@ import type { Connection } from './connection.ts'
 import { areEqual, changeOf, plainValueOf, whyNotOfType } from './data-types.ts'
 import { type Failed, type Found, KeyStore, type Put } from './key-store.ts'
 import { type KeyRecord, sizeOf, type Value } from './record.ts'
-import { Backoff, isTransient } from './retry.ts'
+import { Backoff, isTransient, mayApply } from './retry.ts'
 import { planWrite, type Policy } from './write-plan.ts'
 
 export interface WriterOptions {
@@ -32,6 +32,10 @@ export interface WriterOptions {
   readonly isPlain?: boolean
   /** Called once for each way in which values are converted to the bucket's mode, and once if lost values are replaced. */
   readonly onConversion: (notice: string) => void
+  /** Further headers of every request. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** Called for a put that has failed and may still take effect. */
+  readonly onDoubt?: (key: string) => void
   readonly onOutcome: (outcome: Outcome, key: string, label: string) => void
 }
 
@@ -198,16 +202,21 @@ export class BucketWriter {
 
   async #carryOut(jobs: readonly Job[]): Promise<void> {
     if (!this.#readsFirst) for (const job of jobs) job.puts = this.#putsOf(job, job.values, undefined, true)
-    const { readLevels, w } = this.#options
+    const { readLevels, w, headers } = this.#options
     const backoff = new Backoff(this.#connection.retryMs)
     let level = 0
     for (let open = jobs; open.length > 0; open = open.filter(({ isDone }) => !isDone)) {
-      const options = { 'quorate-r': readLevels[level % readLevels.length]?.toString(), 'quorate-w': w?.toString() }
+      const options = {
+        ...headers,
+        'quorate-r': readLevels[level % readLevels.length]?.toString(),
+        'quorate-w': w?.toString(),
+      }
       for (const job of open) job.failure = null
       await this.#read(open, options)
       await this.#write(open, options)
       const failed = open.filter(({ failure }) => failure !== null)
       if (failed.length === 0) continue
+      this.#connection.lastFailure = failed[0]?.failure?.reason ?? ''
       if (failed.some(({ failure }) => failure?.code === 'quorum-not-met')) level++
       if (!this.#isStopped && (await backoff.wait())) this.#connection.retries += failed.length
       else for (const job of failed) this.#end(job, { type: 'failed', reason: job.failure?.reason ?? '' })
@@ -265,6 +274,7 @@ export class BucketWriter {
     for (const [at, job] of ready.entries()) {
       const result = results[at]
       const [put, next, ...rest] = job.puts ?? []
+      if (result?.type === 'failed' && mayApply(result.status)) this.#options.onDoubt?.(job.key)
       if (result?.type === 'stored') {
         // An increment or update answers 200 also when it creates the key.
         job.created ||= this.#bucket.dataType ? job.puts?.[0]?.onlyIfAbsent === true : result.created

@@ -3,7 +3,7 @@
 
 import { decodeHeader } from '../../client/http.ts'
 import { type Client, createClient, type Method, QuorateError, UnavailableError } from '../../client/index.ts'
-import { type Answer, expectJson } from '../answers.ts'
+import { type Answer, expectJson, failure } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
 import { type Credentials, credentialsOf } from '../credentials.ts'
 import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
@@ -41,7 +41,10 @@ export class Connection implements AsyncDisposable {
   hasBatches = true
   /** The number of requests and records that were sent again. */
   retries = 0
+  /** Why the latest of them failed. */
+  lastFailure = ''
   readonly #client: Client
+  readonly #aborted = new AbortController()
 
   /** Fails at once if none of the addresses leads to a node, and warns about those that do not. */
   static async open(flags: TransferFlags, io: CommandIo): Promise<Connection> {
@@ -71,8 +74,14 @@ export class Connection implements AsyncDisposable {
   /** Makes one attempt. Throws a NoAnswerError if no node answers. */
   async send({ method, path, ...options }: Request): Promise<RawAnswer> {
     const timeout = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, this.retryMs))
+    const { signal } = this.#aborted
     try {
-      const response = await this.#client.request(method, path, { ...options, timeout, headerEncoding: 'latin1' })
+      const response = await this.#client.request(method, path, {
+        ...options,
+        timeout,
+        signal,
+        headerEncoding: 'latin1',
+      })
       const rawHeaders = new Map(Object.entries(response.headers).map(([name, value = '']) => [name, value]))
       const headers = new Map([...rawHeaders].map(([name, value]) => [name, decodeHeader(value)]))
       const body = Buffer.from(response.body.buffer, response.body.byteOffset, response.body.byteLength)
@@ -90,8 +99,10 @@ export class Connection implements AsyncDisposable {
       try {
         const answer = await this.send(request(attempts))
         if (!isTransient(answer.status) || !(await backoff.wait())) return answer
+        this.lastFailure = failure(answer, false).message
       } catch (error) {
         if (!(error instanceof NoAnswerError) || !(await backoff.wait())) throw error
+        this.lastFailure = error.message
       }
     }
   }
@@ -100,6 +111,11 @@ export class Connection implements AsyncDisposable {
   async get(path: string, field: string, node?: string): Promise<JsonObject> {
     const answer = await this.ask((attempts) => ({ method: 'GET', path, ...(node && attempts === 0 && { node }) }))
     return expectJson(answer, field, false)
+  }
+
+  /** Makes the requests in flight and all later ones throw a CommandError. */
+  abort(): void {
+    this.#aborted.abort()
   }
 
   [Symbol.asyncDispose](): Promise<void> {

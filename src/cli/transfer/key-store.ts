@@ -24,6 +24,7 @@ export interface Found {
   /** From oldest to newest; none if the key has no live value. */
   readonly values: readonly Value[]
   readonly context: string | null
+  readonly etag?: string | undefined
 }
 
 export interface Put {
@@ -36,6 +37,11 @@ export interface Put {
   readonly onlyIfAbsent: boolean
   /** In a counter, set or map bucket: what is sent instead of the value, with the value's expiry. */
   readonly change?: Change
+}
+
+/** Deletes what a read has found. */
+export interface Deletion extends Pick<Found, 'etag'> {
+  readonly key: string
 }
 
 export interface Stored {
@@ -121,6 +127,22 @@ export class KeyStore {
     return puts.flatMap((put) => results.get(put) ?? [])
   }
 
+  /** Takes at most 1000 deletions. Under its ETag, one that arrives late cannot remove a newer value. */
+  async delete(deletions: readonly Deletion[], options: Options): Promise<(Stored | Failed)[]> {
+    const ops = deletions.map(({ key, etag }) =>
+      JSON.stringify({ op: 'delete', bucket: this.#bucket, key, ifMatch: etag }),
+    )
+    const answers = await this.#batch(ops, options)
+    const results: (Stored | Failed)[] = []
+    for (const [at, { key, etag }] of deletions.entries()) {
+      const batched = answers[at]
+      const request = { path: kvPath(this.#bucket, key), headers: { ...options, 'if-match': etag } }
+      if (batched !== undefined) results.push('reason' in batched ? batched : storedIn(batched))
+      else results.push(storedBy(await this.#send({ method: 'DELETE', ...request })))
+    }
+    return results
+  }
+
   /** An operation without a result must be sent as a single request. */
   async #batch(ops: readonly string[], options: Options): Promise<readonly (JsonObject | Failed)[]> {
     if (ops.length === 0 || !this.#connection.hasBatches) return []
@@ -180,10 +202,7 @@ export class KeyStore {
         ? { method: 'POST', path: `${path}/${change.op}`, headers, body: change.body }
         : { method: 'PUT', path, headers, body: bytes },
     )
-    if ('reason' in answer) return answer
-    if (answer.status >= 300 || !isFromNode(answer)) return failureOf(answer)
-    const siblings = Number(answer.headers.get('quorate-siblings') ?? 1)
-    return { type: 'stored', created: answer.status === 201, siblings }
+    return storedBy(answer)
   }
 
   async #readOne(key: string, headers: Options): Promise<Found | Failed> {
@@ -191,7 +210,9 @@ export class KeyStore {
     const answer = await this.#send({ method: 'GET', path, headers })
     if ('reason' in answer) return answer
     const context = answer.headers.get('quorate-context') ?? null
-    if (answer.status === 200 && isFromNode(answer)) return { type: 'found', values: [valueOfAnswer(answer)], context }
+    const etag = answer.headers.get('etag')
+    if (answer.status === 200 && isFromNode(answer))
+      return { type: 'found', values: [valueOfAnswer(answer)], context, etag }
     if (answer.status !== 300) {
       const failed = failureOf(answer)
       return failed.code === 'not-found' ? { type: 'found', values: [], context } : failed
@@ -206,7 +227,7 @@ export class KeyStore {
         return { ...failureOf(one), ...(one.status === 404 && { status: 503 }) }
       values.push('status' in one ? valueOfAnswer(one) : one)
     }
-    return { type: 'found', values, context }
+    return { type: 'found', values, context, etag }
   }
 
   async #send(request: Request): Promise<RawAnswer | Failed> {
@@ -239,6 +260,13 @@ function failureIn(problem: JsonObject, status: number): Failed {
   }
 }
 
+function storedBy(answer: RawAnswer | Failed): Stored | Failed {
+  if ('reason' in answer) return answer
+  if (answer.status >= 300 || !isFromNode(answer)) return failureOf(answer)
+  const siblings = Number(answer.headers.get('quorate-siblings') ?? 1)
+  return { type: 'stored', created: answer.status === 201, siblings }
+}
+
 function storedIn(result: JsonObject): Stored | Failed {
   const status = numberAt(result, 'status') ?? 500
   if (status >= 300) return failureIn(result, status)
@@ -252,8 +280,14 @@ function foundIn(result: JsonObject): Found | Failed | null {
   const context = textAt(result, 'context')
   if (code === 'not-found') return { type: 'found', values: [], context }
   if (code !== null) return code === 'result-too-large' ? null : failureIn(result, status)
-  const values = (status === 300 ? siblingsIn(result) : [result]).map(valueIn)
-  return values.every((value) => value !== null) ? { type: 'found', values, context } : null
+  const values = valuesIn(result)
+  return values && { type: 'found', values, context, etag: textAt(result, 'etag') ?? undefined }
+}
+
+/** The values of a batch's result or of an item of the feed. Returns null if the key must be read alone. */
+export function valuesIn(item: JsonObject): Value[] | null {
+  const values = (item.has('siblings') ? siblingsIn(item) : [item]).map(valueIn)
+  return values.every((value) => value !== null) ? values : null
 }
 
 function siblingsIn(listing: JsonObject): JsonObject[] {

@@ -15,7 +15,7 @@ export interface Value {
 
 export interface KeyRecord {
   readonly key: string
-  /** At least one. Siblings are ordered from oldest to newest. */
+  /** At least one, except for a key that a mirror deletes. Siblings are ordered from oldest to newest. */
   readonly values: readonly Value[]
 }
 

@@ -8,7 +8,7 @@ import { type CommandIo, warn } from '../command-io.ts'
 import { counted } from '../display.ts'
 import { CommandError } from '../exit-status.ts'
 import { escapeText, quote } from '../terminal-text.ts'
-import { listPage } from './bucket-reader.ts'
+import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, type BucketEntry, configuredBuckets, lookUpBucket, type Settings } from './buckets.ts'
 import type { Connection } from './connection.ts'
 
@@ -71,16 +71,6 @@ export async function prepareBuckets(
     warn(io, `the cluster has only ${members}, so keys get fewer replicas than n until more nodes join: ${names}`)
   }
   return buckets
-}
-
-async function holdsKeys(connection: Connection, { name, readLevels }: Bucket): Promise<boolean> {
-  let cursor: string | null = null
-  do {
-    const page = await listPage(connection, { bucket: name, prefix: '', levels: readLevels, cursor }, 1)
-    if (page.keys.length > 0) return true
-    cursor = page.cursor
-  } while (cursor !== null)
-  return false
 }
 
 /** Returns the origin of the node that made the change. */

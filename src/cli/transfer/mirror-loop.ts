@@ -1,0 +1,214 @@
+// Applies the source's change feed to the target, page by page. It copies values, never dots or contexts, which mean nothing
+// in another cluster. Applying a page twice changes nothing, so the cursor is stored only after the page's writes.
+//
+// That alone loses nothing, but could add siblings. A write whose outcome is unknown may rest on one replica that is down, or
+// in a hint, and appear after the key was written again or deleted. So the keys of a page are stored with the cursor before
+// they are written. After a restart they are in doubt, as is any key whose write has failed. Once all members of the target are
+// reachable, such keys are compared again, on all replicas, until no write can be on its way any more.
+//
+// Invariant: every step reads the source after the previous step has ended, so no key goes backwards.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
+import { expectJson, jsonBody } from '../answers.ts'
+import { type CommandIo, warn } from '../command-io.ts'
+import { CommandError } from '../exit-status.ts'
+import { flagAt, jsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
+import { quote } from '../terminal-text.ts'
+import { listPage, readKeys } from './bucket-reader.ts'
+import type { Bucket } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import { KeyStore, valuesIn } from './key-store.ts'
+import type { MirrorState, StateStore } from './mirror-state.ts'
+import type { MirrorTarget } from './mirror-target.ts'
+import type { KeyRecord } from './record.ts'
+
+export interface Side {
+  readonly connection: Connection
+  /** Makes an error of `work` say which cluster it concerns. */
+  readonly ask: <T>(work: Promise<T>) => Promise<T>
+}
+
+export interface MirrorParts {
+  readonly from: Side
+  readonly to: Side
+  readonly source: Bucket
+  readonly target: MirrorTarget
+  readonly store: StateStore
+  readonly flags: { readonly shard?: string; readonly once?: boolean; readonly prune?: boolean }
+  readonly io: CommandIo
+}
+
+const PAGE_KEYS = 1000
+/** Keys that are read one by one are taken in smaller groups, because the size of their values is not known. */
+const GROUP_KEYS = 100
+const WAIT_MS = 5000
+const RECHECK_MS = 1000
+/** Twice the timeout of a write, which also leaves time for hinted handoff. */
+const SETTLE_MS = 10_000
+/** With more keys in doubt, the mirror copies nothing new until they are settled. */
+const DOUBTS_MAX = 20_000
+
+export class MirrorLoop {
+  fullCopies = 0
+  isCaughtUp = false
+  readonly #parts: MirrorParts
+  #cursor: string | null
+  #syncedAtMs: number
+  /** The source would have answered a long poll by this time if it had a change. */
+  #idleUntilMs = 0
+  /** When the first page after the last `more: false` arrived. */
+  #passBeganAtMs: number | null = null
+  #passes = 0
+  /** The position of `--prune` in the target's listing; undefined while it has nothing to do. */
+  #pruneCursor: string | null | undefined
+  /** Since when all members of the target have been reachable, by `performance.now()`. */
+  #wholeSince: number | null = null
+  #recheckAt = 0
+
+  constructor(parts: MirrorParts, { cursor, doubts, syncedAtMs }: MirrorState) {
+    this.#parts = parts
+    this.#cursor = cursor
+    this.#syncedAtMs = syncedAtMs ?? Date.now()
+    for (const key of doubts) parts.target.doubts.add(key)
+    if (cursor === null) this.fullCopies++
+    if (parts.flags.prune) this.#pruneCursor = null
+  }
+
+  /** The age of the newest state of the source that the target is known to have. */
+  get lagSeconds(): number {
+    return Math.max(0, Date.now() - Math.max(this.#syncedAtMs, this.#idleUntilMs)) / 1000
+  }
+
+  /** Returns false when `--once` is done. */
+  async step(): Promise<boolean> {
+    const { target, flags } = this.#parts
+    if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
+    if (target.doubts.size > DOUBTS_MAX && (!flags.once || this.#wholeSince !== null)) await delay(RECHECK_MS)
+    else await this.#copyPage()
+    if (this.#pruneCursor !== undefined && this.#passes > 0) await this.#prunePage(this.#pruneCursor)
+    // The first pass may have begun in an earlier run, or before a long copy.
+    const isDone = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
+    return !(flags.once && isDone && (target.doubts.size === 0 || (this.#wholeSince === null && this.#recheckAt > 0)))
+  }
+
+  /** `writing` are the keys that are about to be written. */
+  save(writing: readonly string[] = []): Promise<void> {
+    const { to, store, target } = this.#parts
+    const doubts = [...new Set([...target.doubts, ...writing])]
+    return to.ask(store.save({ cursor: this.#cursor, doubts, syncedAtMs: this.#syncedAtMs }))
+  }
+
+  #waitMs(): number {
+    const { source, target, flags } = this.#parts
+    if (!this.isCaughtUp || this.#pruneCursor !== undefined) return 0
+    if (flags.once) return this.#passes > 1 ? RECHECK_MS : 0
+    // The stored cursor must stay well within the time that a consumer may be away.
+    const waitMs = Math.min(WAIT_MS, Math.ceil(Number(source.settings['changesSeconds']) * 250))
+    return target.doubts.size > 0 ? Math.min(waitMs, RECHECK_MS) : waitMs
+  }
+
+  async #copyPage(): Promise<void> {
+    const { from, to, source, target, flags, io } = this.#parts
+    const waitMs = this.#waitMs()
+    const body = { cursor: this.#cursor ?? undefined, shard: flags.shard, limit: PAGE_KEYS, wait: waitMs / 1000 }
+    const path = `/v1/changes/${encodeURIComponent(source.name)}`
+    const request = { path, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+    if (waitMs > 0) this.#idleUntilMs = Date.now() + waitMs
+    const answer = await from.ask(from.connection.ask(() => ({ method: 'POST', ...request })))
+    this.#syncedAtMs = Math.max(this.#syncedAtMs, Math.min(this.#idleUntilMs, Date.now()))
+    this.#idleUntilMs = 0
+    const code = answer.status === 200 ? null : textAt(jsonObject(jsonBody(answer)), 'code')
+    if (this.#cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) {
+      const rest = flags.prune ? '' : '; keys that were deleted meanwhile stay in the target until a run with --prune'
+      warn(io, `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`)
+      this.#cursor = this.#passBeganAtMs = null
+      this.#passes = 0
+      this.isCaughtUp = false
+      this.fullCopies++
+      if (flags.prune) this.#pruneCursor = null
+      return
+    }
+    const page = await from.ask(Promise.try(() => expectJson(answer, 'cursor', false)))
+    this.#passBeganAtMs ??= Date.now()
+    this.isCaughtUp &&= !flagAt(page, 'more')
+    const values = new Map(
+      objectsAt(page, 'changes').map((item) => [
+        textAt(item, 'key') ?? '',
+        flagAt(item, 'deleted') ? [] : valuesIn(item),
+      ]),
+    )
+    if (values.size > 0) {
+      await this.save([...values.keys()])
+      const records = [...values].flatMap(([key, known]) => (known === null ? [] : [{ key, values: known }]))
+      await to.ask(target.apply(records, 'quorum'))
+      await this.#copyKeys(
+        [...values.keys()].filter((key) => values.get(key) === null),
+        'quorum',
+      )
+    }
+    this.#cursor = textAt(page, 'cursor')
+    if (!flagAt(page, 'more')) {
+      this.#syncedAtMs = this.#passBeganAtMs
+      this.#passBeganAtMs = null
+      this.#passes++
+      this.isCaughtUp = true
+    }
+    // The next page with changes stores the cursor anyway.
+    if (values.size === 0) await this.save()
+  }
+
+  /** Reads the keys from the source, and makes the target equal. */
+  async #copyKeys(keys: readonly string[], level: 'quorum' | 'all'): Promise<void> {
+    const { from, to, source, target } = this.#parts
+    const store = new KeyStore(from.connection, source.name)
+    const options = { bucket: source.name, levels: source.readLevels }
+    for (let at = 0; at < keys.length; at += GROUP_KEYS) {
+      const absent = new Set(keys.slice(at, at + GROUP_KEYS))
+      const groups = readKeys(from.connection, store, [...absent], options)
+      for (let next = await from.ask(groups.next()); !next.done; next = await from.ask(groups.next())) {
+        const { records, lost } = next.value
+        if (lost[0] !== undefined)
+          throw new CommandError(`the source has lost the value of ${quote(lost[0])}; overwrite or delete that key`)
+        for (const { key } of records) absent.delete(key)
+        await to.ask(target.apply(records, level))
+      }
+      await to.ask(
+        target.apply(
+          [...absent].map((key): KeyRecord => ({ key, values: [] })),
+          level,
+        ),
+      )
+    }
+  }
+
+  async #recheck(): Promise<void> {
+    const { to, target } = this.#parts
+    const beganAt = performance.now()
+    const { retries } = to.connection
+    const isWhole = await to.ask(target.isWhole())
+    if (isWhole) await this.#copyKeys([...target.doubts], 'all')
+    this.#wholeSince = isWhole ? (this.#wholeSince ?? beganAt) : null
+    const quietMs = beganAt - Math.max(this.#wholeSince ?? beganAt, target.doubtedAt)
+    if (quietMs >= SETTLE_MS && to.connection.retries === retries) {
+      target.doubts.clear()
+      this.#wholeSince = null
+    }
+    // Rechecks take at most half of the time.
+    const now = performance.now()
+    this.#recheckAt = target.doubts.size === 0 ? 0 : now + Math.max(RECHECK_MS, now - beganAt)
+  }
+
+  /** Each key has one writer, so a shard prunes only its own keys. */
+  async #prunePage(cursor: string | null): Promise<void> {
+    const { from, to, source, flags } = this.#parts
+    const listing = { bucket: source.name, prefix: '', levels: ['quorum'], cursor } as const
+    const page = await to.ask(listPage(to.connection, listing, PAGE_KEYS))
+    const [index, count = 1] = (flags.shard ?? '0/1').split('/').map(Number)
+    const partitions = numberAt(await from.ask(from.connection.get('/v1/cluster', 'members')), 'partitions') ?? 1
+    const keys = page.keys.filter((key) => partitionOfHash(keyHash(source.name, key), partitions) % count === index)
+    await this.save(keys)
+    await this.#copyKeys(keys, 'quorum')
+    this.#pruneCursor = page.cursor ?? undefined
+  }
+}

@@ -1,0 +1,366 @@
+// Ranges, watches, feeds and `quorate mirror` on real processes, while those are killed.
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { MAIN, WITHOUT_SETTINGS } from '../../scripts/torture/node-process.ts'
+import { type BucketChanges, type Client, connect, UnavailableError } from '../../src/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { issue, newAuthority } from '../certificates.ts'
+import { type Ran, runCli, saying } from '../cli/fake-node.ts'
+import { scratchDirectory } from '../cli/started-node.ts'
+import { keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
+
+vi.setConfig({ testTimeout: 300_000, hookTimeout: 200_000 })
+const POLL = { timeout: 120_000, interval: 200 }
+const SMALL = ['--partitions', '8']
+
+let source: TestCluster
+let target: TestCluster
+let from: Client
+let to: Client
+
+beforeAll(async () => {
+  // The mirror's state exceeds the target's value limit as soon as it names a few dozen keys.
+  const start = (...args: string[]) => startCluster({ args: [...SMALL, ...args], timeoutMs: 180_000 })
+  ;[source, target] = await Promise.all([start(), start('--value-bytes-max', '512')])
+  ;[from, to] = await Promise.all([connect(source.urls, { timeout: '60s' }), connect(target.urls, { timeout: '60s' })])
+})
+
+afterAll(async () => {
+  await Promise.all([from?.close(), to?.close()])
+  await Promise.all([source?.stop(), target?.stop()])
+})
+
+const keysUpTo = (length: number): string[] => Array.from({ length }, (_, at) => `key-${at}`)
+const pick = <T>(items: readonly T[]): T => items[Math.floor(Math.random() * items.length)]!
+const sides = (): string[] => ['--from', source.urls.join(), '--to', target.urls.join()]
+const cli = (line: string, terminal = false): Promise<Ran> =>
+  runCli([...line.split(' '), '--url', source.urls[0]], { terminal })
+
+async function filled(name: string, keys: string[], settings: BucketChanges = {}) {
+  await from.createBucket(name, { changesSeconds: 3600, ...settings })
+  const bucket = from.bucket<unknown>(name)
+  await bucket.setMany(keys.map((key) => [key, key]))
+  // Other nodes hear of a setting by gossip.
+  for (const url of source.urls)
+    await expect.poll(() => send('GET', `${url}/v1/buckets/${name}`), POLL).toContain('changesSeconds')
+  return bucket
+}
+
+async function mirrorOnce(bucket: string, ...flags: string[]): Promise<Record<string, unknown>> {
+  const { status, stdout, stderr } = await runCli([
+    'mirror',
+    ...sides(),
+    '--bucket',
+    bucket,
+    '--once',
+    '--json',
+    ...flags,
+  ])
+  expect(status, stderr).toBe(0)
+  return { ...(JSON.parse(stdout) as object), stderr }
+}
+
+class Mirror {
+  output = ''
+  readonly #child: ChildProcess
+  readonly #closed: Promise<unknown[]>
+
+  constructor(bucket: string, ...flags: string[]) {
+    this.#child = spawn(process.execPath, [MAIN, 'mirror', ...sides(), '--bucket', bucket, ...flags], {
+      env: WITHOUT_SETTINGS,
+    })
+    this.#closed = once(this.#child, 'close')
+    for (const stream of [this.#child.stdout, this.#child.stderr])
+      stream?.on('data', (chunk: Buffer) => (this.output += chunk.toString()))
+    onTestFinished(() => void this.#child.kill('SIGKILL'))
+  }
+
+  /** Returns the exit status. Fails if the mirror has exited by itself. */
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<unknown> {
+    expect(this.#child.exitCode, this.output).toBeNull()
+    this.#child.kill(signal)
+    return (await this.#closed)[0]
+  }
+}
+
+/** The bytes, content type, metadata and expiry of every sibling, from all replicas. */
+async function contents(db: Client, name: string): Promise<Record<string, string[]>> {
+  const all: Record<string, string[]> = {}
+  const keys = await Array.fromAsync(db.bucket(name).keys({ r: 'all' }))
+  const body = JSON.stringify({ ops: keys.map((key) => ({ op: 'get', bucket: name, key, r: 'all' })) })
+  type Value = Record<string, unknown> & { siblings?: Value[] }
+  const { results = [] } = (await db.request('POST', '/v1/batch', { body })).json() as { results?: Value[] }
+  for (const [at, key] of keys.entries()) {
+    const values = results[at]?.siblings ?? [results[at] ?? {}]
+    all[key] = values
+      .map((one) =>
+        JSON.stringify(['code', 'text', 'base64', 'contentType', 'meta', 'expires'].map((field) => one[field])),
+      )
+      .sort()
+  }
+  return all
+}
+
+describe('ranges and watches', () => {
+  test('the client and the command line list a range in both directions', async () => {
+    const bucket = await filled('range', ['a', 'b', 'c', '\uffff', '😀'], { ordered: true })
+    expect(await Array.fromAsync(bucket.keys({ order: 'asc', start: 'b', pageSize: 2 }))).toEqual([
+      'b',
+      'c',
+      '\uffff',
+      '😀',
+    ])
+    const entries = await Array.fromAsync(bucket.entries({ order: 'desc', end: 'c', pageSize: 1 }))
+    expect(entries.map(({ value }) => value)).toEqual(['b', 'a'])
+    expect(await cli('keys range --start b --end d')).toMatchObject({ status: 0, stdout: 'b\nc\n' })
+    expect(await cli('keys range --order desc --limit 1')).toMatchObject({ status: 0, stdout: '😀\n' })
+    expect(await cli('keys plain --order asc')).toMatchObject({ status: 1, stderr: saying('ordered=true') })
+  })
+
+  test('quorate watch prints one escaped line for each state', async () => {
+    await filled('shown', [])
+    await send('PUT', keyUrl(source.urls[0], 'shown', 'a\nb'), '\u001b[2J\u009b\n')
+    const line = '"a\\nb"\t"\\u001b[2J\\u009b\\n"\n'
+    expect(await cli('watch shown --limit 1', true)).toMatchObject({ status: 0, stdout: line })
+    const { stdout } = await cli('watch shown a\nb --limit 1 --json', true)
+    expect(stdout).toMatch(/^[ -~]+\n$/)
+    expect(JSON.parse(stdout)).toMatchObject({ key: 'a\nb', siblings: [{ text: '\u001b[2J\u009b\n' }] })
+    expect(await cli('watch shown none --limit 1')).toMatchObject({ stdout: 'none\t(no value)\n' })
+    expect(await cli('watch plain')).toMatchObject({ status: 1, stderr: saying('changesSeconds') })
+  })
+
+  test('a consumer whose node is killed goes on through another, misses nothing and gets no key again', async () => {
+    const bucket = await filled('feed', keysUpTo(300), { conflict: 'lww' })
+    await using first = await connect(source.urls[0], { discover: false })
+    await using any = await connect(source.urls[0])
+    const seen: string[] = []
+    let cursor = ''
+    for await (const page of first.bucket('feed').changes({ pageSize: 100 })) {
+      seen.push(...page.changes.map(({ key }) => key))
+      cursor = page.cursor
+      if (!page.more) break
+    }
+    expect(new Set(seen.splice(0))).toEqual(new Set(keysUpTo(300)))
+    let isWaiting = false
+    const states: unknown[] = []
+    const consuming = (async () => {
+      for await (const page of any.bucket('feed').changes({ cursor })) {
+        seen.push(...page.changes.map(({ key, value }) => `${key}=${String(value)}`))
+        isWaiting = !page.more
+      }
+    })()
+    const watching = (async () => {
+      for await (const { value } of any.bucket('feed').watch('key-0')) states.push(value)
+    })()
+    await expect.poll(() => isWaiting && states.length, POLL).toBe(1)
+    // One of the nodes holds the consumer's request.
+    for (const node of [0, 1, 2]) {
+      await source.kill(node)
+      await bucket.set('key-0', node)
+      await bucket.delete(`key-${node + 1}`)
+      await expect
+        .poll(() => seen, POLL)
+        .toEqual(expect.arrayContaining([`key-0=${node}`, `key-${node + 1}=undefined`]))
+      await expect.poll(() => states.at(-1), POLL).toBe(node)
+      await source.restart(node)
+    }
+    await any.close()
+    await Promise.all([consuming, watching])
+    expect(seen.filter((change) => !/^key-[0-3]=/.test(change))).toEqual([])
+    await bucket.clear()
+    await expect(bucket.changes({ cursor }).next()).rejects.toMatchObject({ name: 'CursorExpiredError', status: 410 })
+  })
+})
+
+describe('quorate mirror', () => {
+  test('creates the bucket, copies exact values, resumes, and deletes other keys only with --prune', async () => {
+    const bucket = await filled('copy', keysUpTo(50), { ttl: '1h' })
+    const url = keyUrl(source.urls[0], 'copy', 'odd')
+    await send('PUT', url, Buffer.from([255, 0]), {
+      'quorate-meta-name': Buffer.from('é').toString('latin1'),
+      'quorate-ttl': 'none',
+    })
+    for (const _ of [1, 2]) await send('PUT', url, 'twice', { 'content-encoding': 'gzip', 'quorate-ttl': 'none' })
+    expect(await mirrorOnce('copy')).toMatchObject({ written: 51, inDoubt: 0 })
+    expect(await to.bucketSettings('copy')).toEqual(await from.bucketSettings('copy'))
+    const odd = (origin: string) => storedValues(origin, 'copy', 'odd')
+    expect(await odd(target.urls[0])).toEqual(await odd(source.urls[0]))
+
+    await to.bucket('copy').setMany(keysUpTo(20).map((key) => [`own-${key}`, 1]))
+    await bucket.delete('key-0')
+    await bucket.set('key-1', 'expired before it is copied', { ttl: '1ms' })
+    expect(await mirrorOnce('copy')).toMatchObject({ written: 0, deleted: 2, unchanged: 0 })
+    const halves = [
+      await mirrorOnce('copy', '--prune', '--shard', '0/2'),
+      await mirrorOnce('copy', '--prune', '--shard', '1/2'),
+    ]
+    expect(halves.map(({ deleted }) => deleted)).not.toContain(0)
+    expect(await contents(to, 'copy')).toEqual(await contents(from, 'copy'))
+
+    await to.bucket('copy').clear()
+    expect(await mirrorOnce('copy')).toMatchObject({ written: 49 })
+    await bucket.clear()
+    await bucket.set('new', 1)
+    expect(await mirrorOnce('copy')).toMatchObject({ written: 1, deleted: 0, stderr: saying('cursor-expired') })
+    expect(await mirrorOnce('copy', '--prune')).toMatchObject({ deleted: 49 })
+  })
+
+  test('says what it cannot mirror, and does not pass a value that the target refuses', async () => {
+    const run = (bucket: string, flags = sides()) => runCli(['mirror', ...flags, '--bucket', bucket, '--once'])
+    await filled('count', [], { conflict: 'counter' })
+    await filled('mode', [])
+    await to.createBucket('mode', { conflict: 'lww' })
+    await (await filled('large', [])).set('k', 'x'.repeat(600))
+    const refusals = {
+      plain: 'changesSeconds=',
+      count: 'conflict=counter',
+      mode: 'conflict=lww',
+      large: 'value-too-large',
+    }
+    for (const [bucket, cause] of [...Object.entries(refusals), ['large', refusals.large] as const])
+      expect(await run(bucket)).toMatchObject({ status: 1, stderr: saying(cause) })
+    expect(await run('mode', ['--from', source.urls[0], '--to', source.urls[1]!])).toMatchObject({ status: 2 })
+  })
+
+  test('uses a token and an authority for each side', async () => {
+    const directory = scratchDirectory()
+    const secured = async (name: string, ...scopes: string[]) => {
+      const authority = await newAuthority()
+      const path = (file: string): string => join(directory, `${name}-${file}`)
+      for (const [file, text] of Object.entries({ ...(await issue(authority)), ca: authority.cert }))
+        if (typeof text === 'string') writeFileSync(path(file), text)
+      const create = async (who: string, ...given: string[]): Promise<string> =>
+        (
+          await runCli([
+            'token',
+            'create',
+            '--auth-file',
+            path('auth'),
+            '--name',
+            who,
+            ...given.flatMap((scope) => ['--scope', scope]),
+          ])
+        ).stdout.trim()
+      const [token, scoped] = [await create('ops', 'admin'), await create('mirror', ...scopes)]
+      const args = [...SMALL, '--auth-file', path('auth'), '--tls-cert', path('cert'), '--tls-key', path('key')]
+      const cluster = await startCluster({ nodes: 1, args, token, ca: authority.cert, timeoutMs: 180_000 })
+      const db = await connect(cluster.urls, { token, ca: authority.cert, timeout: '60s' })
+      onTestFinished(() => db.close().then(() => cluster.stop()))
+      await db.createBucket('b', { changesSeconds: 3600 })
+      return { bucket: db.bucket('b'), scoped, flags: [`--${name}`, cluster.urls[0], `--${name}-tls-ca`, path('ca')] }
+    }
+    const [a, b] = await Promise.all([secured('from', 'read:b'), secured('to', 'write:b', 'write:quorate-mirror')])
+    await a.bucket.set('k', 1)
+    const line = ['mirror', ...a.flags, ...b.flags, '--bucket', 'b', '--once', '--from-token', a.scoped]
+    expect(await runCli(line, { env: { QUORATE_TOKEN: b.scoped } })).toMatchObject({
+      status: 1,
+      stderr: saying(/target: .*--to-token/s),
+    })
+    expect(await runCli(line, { env: { QUORATE_TO_TOKEN: b.scoped } })).toMatchObject({ status: 0 })
+    expect(await b.bucket.get('k')).toBe(1)
+  })
+
+  test('removes a write of a killed run that appears after its key has changed', async () => {
+    const bucket = await filled('late', ['other'])
+    const doubts = async (): Promise<unknown> => {
+      const [state] = await Array.fromAsync(
+        to.bucket<{ doubts?: string[] }>('quorate-mirror', { codec: 'json' }).entries({ prefix: 'late/' }),
+      )
+      return state?.value.doubts?.toSorted()
+    }
+    // The keys of a page stay in the stored state until the next one.
+    await expect
+      .poll(async () => {
+        await bucket.setMany({ changed: Math.random(), deleted: Math.random() })
+        const expected = await bucket.get('deleted')
+        const killed = new Mirror('late')
+        await vi.waitUntil(async () => (await to.bucket('late').get('deleted', { context: null })) === expected, POLL)
+        await killed.kill()
+        return doubts()
+      }, POLL)
+      .toEqual(expect.arrayContaining(['changed', 'deleted']))
+    // These stand for writes that only one replica had received when the mirror died.
+    await target.partition([0], [1, 2])
+    for (const key of ['changed', 'deleted']) await send('PUT', `${keyUrl(target.urls[0], 'late', key)}?w=1`, 'late')
+    await target.kill(0)
+    await target.heal()
+    await bucket.set('changed', 'new')
+    await bucket.delete('deleted')
+    expect(await mirrorOnce('late')).toMatchObject({ stderr: saying('may still get a late write') })
+    expect(await storedTexts(target.urls[1]!, 'late', 'changed')).toEqual(['"new"'])
+    await target.restart(0)
+    expect((await contents(to, 'late'))['changed']).toHaveLength(2)
+    expect(await mirrorOnce('late')).toMatchObject({ inDoubt: 0 })
+    expect(await contents(to, 'late')).toEqual(await contents(from, 'late'))
+  })
+
+  test.for(['siblings', 'lww', 'atomic'] as const)(
+    'loses nothing and adds no sibling while it and nodes are killed: %s',
+    async (conflict) => {
+      const keys = keysUpTo(150)
+      const bucket = await filled(conflict, keys, { conflict })
+      const stop = new AbortController()
+      const write = async (key: string, dice: number): Promise<unknown> => {
+        if (dice < 0.2) return bucket.delete(key)
+        if (dice < 0.3 && conflict !== 'siblings') return bucket.touch(key, 3600 + dice)
+        // A blind write adds a sibling, and few distinct values make keys return to earlier ones.
+        const options = { ttl: pick([null, null, '1h', '200ms']), meta: { m: pick(['a', 'b']) } }
+        return bucket.set(key, pick([1, 2, 3]), dice < 0.6 ? { ...options, context: null } : options)
+      }
+      const writing = (async () => {
+        for (; !stop.signal.aborted; await delay(50))
+          await Promise.all(keys.slice(0, 10).map(() => write(pick(keys), Math.random()))).catch((error: unknown) => {
+            if (!(error instanceof UnavailableError)) throw error
+          })
+      })()
+      const started = async (): Promise<{ mirror: Mirror; url: string }> => {
+        const mirror = new Mirror(conflict, '--metrics-port', '0')
+        const url = await vi.waitUntil(() => /http:\S+\/metrics/.exec(mirror.output)?.[0], POLL)
+        return { mirror, url }
+      }
+      let { mirror, url } = await started()
+      const metric = async (name: string): Promise<number> =>
+        Number(new RegExp(`^quorate_mirror_${name}.* (\\S+)$`, 'm').exec(await send('GET', url))?.[1])
+      const progress = async (): Promise<void> => {
+        const before = await metric('keys_total')
+        await expect.poll(() => metric('keys_total'), POLL).toBeGreaterThan(before)
+        await delay(Math.random() * 300)
+      }
+      for (const [cluster, withMirror] of [
+        [null, true],
+        [target, false],
+        [source, false],
+        [target, true],
+        [source, true],
+      ] as const) {
+        await progress()
+        const node = pick([0, 1, 2])
+        await Promise.all([cluster?.kill(node), withMirror && mirror.kill()])
+        if (withMirror) ({ mirror, url } = await started())
+        await progress()
+        await cluster?.restart(node)
+      }
+      stop.abort()
+      await writing
+      const bothSides = () => Promise.all([contents(from, conflict), contents(to, conflict)])
+      await expect.poll(async () => [await metric('keys_in_doubt'), await metric('lag_seconds')], POLL).toEqual([0, 0])
+      await vi.waitFor(async () => {
+        const [wanted, copied] = await bothSides()
+        expect(copied).toEqual(wanted)
+        expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(conflict === 'siblings')
+      }, POLL)
+      const names = (text: string): Set<string> => new Set(text.match(/quorate_mirror_\w+/g))
+      expect(names(await send('GET', url))).toEqual(
+        names(readFileSync(`${import.meta.dirname}/../../docs/mirror.md`, 'utf8')),
+      )
+      expect(await metric('full_copies_total')).toBe(0)
+      expect(await mirror.kill('SIGTERM')).toBe(0)
+      expect(await mirrorOnce(conflict)).toMatchObject({ written: 0, deleted: 0, inDoubt: 0 })
+    },
+  )
+})
