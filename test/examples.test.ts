@@ -46,6 +46,11 @@ it('keeps what was added to and removed from a cart on both sides of a partition
   ])
 })
 
+it('brings each change of the configuration to three processes, also with a node down', async () => {
+  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:live-config'], options)
+  expect(stdout.match(/(?<=log at: ).*/g)).toEqual(['warn, warn, warn', 'info, info, info', 'debug, debug, debug'])
+})
+
 it('logs in, counts visits and logs out', async () => {
   const url = await serve('login')
   expect((await fetch(url)).status).toBe(401)

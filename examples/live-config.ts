@@ -1,0 +1,44 @@
+// Live configuration: three worker processes watch one key, and keep following it when a node dies.
+// Run it with `npm run example:live-config`.
+
+import { fork } from 'node:child_process'
+import { on } from 'node:events'
+import { connect } from 'quorate/client'
+import { startCluster } from 'quorate/testing'
+
+interface Config {
+  readonly logLevel: string
+}
+
+const DEFAULTS: Config = { logLevel: 'warn' }
+
+/** Each process needs only this loop. It gets the current value first, so it cannot miss a change while it starts. */
+async function worker(url: string): Promise<void> {
+  await using db = await connect(url)
+  process.on('disconnect', () => void db.close())
+  for await (const { value = DEFAULTS } of db.bucket<Config>('config').watch('app')) process.send?.(value.logLevel)
+}
+
+async function operator(): Promise<void> {
+  await using cluster = await startCluster({ nodes: 3 })
+  await using db = await connect(cluster.urls)
+  await db.createBucket('config', { conflict: 'atomic' })
+  const config = db.bucket<Config>('config')
+
+  const workers = cluster.urls.map((url) => fork(import.meta.filename, [url]))
+  const reports = workers.map((child) => on(child, 'message', { close: ['exit'] }))
+  const show = async (when: string): Promise<void> => {
+    const levels = await Promise.all(reports.map(async (report) => String((await report.next()).value)))
+    console.log(`${when}, the workers log at: ${levels.join(', ')}`)
+  }
+
+  await show('At the start')
+  await config.set('app', { logLevel: 'info' })
+  await show('After a change')
+  await cluster.kill(0)
+  await config.set('app', { logLevel: 'debug' })
+  await show('With a node down')
+  for (const child of workers) child.disconnect()
+}
+
+await (process.argv[2] === undefined ? operator() : worker(process.argv[2]))
