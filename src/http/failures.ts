@@ -263,6 +263,8 @@ export function problemOfChanges(failure: ChangesFailure, bucket: string): Probl
         detail:
           'the cursor is altered, or comes from another bucket, prefix or shard; send it unchanged with the same bucket, prefix and shard',
       }
+    case 'not-serving':
+      return notReady(failure.detail)
     default: {
       const problem = problemOfFailure(failure, {})
       return 'key' in failure ? { ...problem, fields: { ...problem.fields, key: failure.key } } : problem

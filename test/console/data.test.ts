@@ -9,9 +9,10 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { formatAuthFile, hashToken } from '../../src/cli/auth-file.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
-import { assertNoIncidents, HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS } from './browser.ts'
+import { assertNoIncidents, HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS, WAIT_MS } from './browser.ts'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
+const LATEST = { 'quorate-context': 'latest' }
 const SCOPES = { admin: ['admin'], reader: ['read:notes'] }
 
 describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout: TEST_MS }, () => {
@@ -93,6 +94,40 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await page.locator('.sibling', { hasText: 'tea' }).waitFor()
     const { siblings } = (await (await api('GET', 'kv/carts/merged')).json()) as { siblings: { text: string }[] }
     expect(siblings.map(({ text }) => text).sort()).toEqual(['milk, bread', 'tea'])
+  })
+
+  test('keys come in hash order until the index is turned on, and then in byte order in both directions', async () => {
+    const keys = Array.from({ length: 120 }, (_, at) => `k${at}`).sort()
+    await Promise.all(keys.map((key) => api('PUT', `kv/sorted/${key}`, 'x')))
+    const listed = (): Promise<string[]> => page.getByRole('region', { name: 'Keys' }).getByRole('link').allInnerTexts()
+    await open('sorted')
+    await shows(page, 'Keys come in hash order')
+    await press(page, 'Next')
+    await press(page, 'Turn the index on')
+    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.slice(0, 100))
+    await press(page, 'Next')
+    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.slice(100))
+    await press(page, 'Descending')
+    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.toReversed().slice(0, 100))
+  })
+
+  test('the live view turns the feed on, shows writes and deletes, and goes on after the bucket is cleared', async () => {
+    await api('PUT', 'kv/live/before', 'old')
+    await open('live')
+    await press(page, 'Live changes')
+    await press(page, 'Turn the feed on')
+    await shows(page, 'Waiting for changes')
+    const row = (text: RegExp) => page.getByRole('table', { name: 'Changes' }).getByRole('row', { name: text }).first()
+    await api('PUT', 'kv/live/greeting', '<b>hello</b>')
+    await row(/greeting <b>hello<\/b>/).waitFor()
+    await api('DELETE', 'kv/live/greeting')
+    await row(/greeting Deleted/).waitFor()
+    expect(await row(/before/).count()).toBe(0)
+    await page.screenshot({ path: '/tmp/httpw/live.png' })
+    await api('POST', 'buckets/live/clear')
+    await shows(page, 'Some changes were skipped')
+    const writeAndCount = (): Promise<number> => api('PUT', 'kv/live/after', 'new', LATEST).then(() => row(/after new/).count())
+    await expect.poll(writeAndCount, { timeout: WAIT_MS, interval: 200 }).toBe(1)
   })
 
   test('a bucket is created, a key written with expiry and metadata, edited as hex, and both deleted', async () => {

@@ -4,11 +4,12 @@ import { useState } from 'preact/hooks'
 import { ApiError, request, segment } from '../api/http.ts'
 import { useDebounced, useLoad } from '../state/hooks.ts'
 import { go, hrefOf } from '../state/route.ts'
-import { Dialog, Form, TextField } from '../ui/form.tsx'
+import { Dialog, Form, Segments, TextField } from '../ui/form.tsx'
 import { byName, counted } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
+import { TurnOn } from './turn-on.tsx'
 
 const PAGE_KEYS = 100
 /** The node may return a short page while more keys follow. This many requests try to fill one. */
@@ -24,24 +25,31 @@ interface Props {
   readonly bucket: string
   readonly current: string | undefined
   readonly isWritable: boolean
+  readonly isOrdered: boolean
+  /** Undefined if the token may not change settings. */
+  readonly onConfigured: (() => void) | undefined
   /** The list is loaded again when this changes. */
   readonly writes: number
 }
 
-export function KeyList({ bucket, current, isWritable, writes }: Props) {
+export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, writes }: Props) {
   const [typed, setTyped] = useState('')
   const prefix = useDebounced(typed)
-  const [paging, setPaging] = useState({ prefix, cursors: [] as string[] })
+  const [direction, setDirection] = useState<'Ascending' | 'Descending'>('Ascending')
+  const order = isOrdered ? (direction === 'Ascending' ? 'asc' : 'desc') : null
+  // A cursor belongs to its prefix and order.
+  const listing = `${order} ${prefix}`
+  const [paging, setPaging] = useState({ listing, cursors: [] as string[] })
   const [isLenient, setLenient] = useState(false)
   const [newKey, setNewKey] = useState<string | null>(null)
-  const cursors = paging.prefix === prefix ? paging.cursors : []
+  const cursors = paging.listing === listing ? paging.cursors : []
   const {
     value: page,
     error,
     reload,
   } = useLoad(
-    (signal) => readPage(bucket, prefix, cursors.at(-1) ?? null, isLenient, signal),
-    [prefix, cursors.at(-1), isLenient, writes],
+    (signal) => readPage(bucket, prefix, order, cursors.at(-1) ?? null, isLenient, signal),
+    [listing, cursors.at(-1), isLenient, writes],
   )
   const open = (key: string): void => {
     setNewKey(null)
@@ -70,6 +78,9 @@ export function KeyList({ bucket, current, isWritable, writes }: Props) {
           onInput={(event) => setTyped(event.currentTarget.value)}
         />
       </Form>
+      {isOrdered && (
+        <Segments label="Order" options={['Ascending', 'Descending']} value={direction} onChange={setDirection} />
+      )}
       <Failure error={error} retry={reload}>
         {error instanceof ApiError && error.code === 'quorum-not-met' && !isLenient && (
           <Button class="link" onClick={() => setLenient(true)}>
@@ -99,26 +110,26 @@ export function KeyList({ bucket, current, isWritable, writes }: Props) {
         ))}
       </ul>
       {page?.more || cursors.length > 0 ? (
-        <>
-          <div class="row spread">
-            <Button
-              disabled={cursors.length === 0}
-              onClick={() => setPaging({ prefix, cursors: cursors.slice(0, -1) })}
-            >
-              Previous
-            </Button>
-            <span class="note">Page {cursors.length + 1}</span>
-            <Button
-              disabled={page?.more === false}
-              onClick={() => page?.cursor && setPaging({ prefix, cursors: [...cursors, page.cursor] })}
-            >
-              Next
-            </Button>
-          </div>
-          <small>Pages follow the keys’ hashes, not the alphabet.</small>
-        </>
+        <div class="row spread">
+          <Button disabled={cursors.length === 0} onClick={() => setPaging({ listing, cursors: cursors.slice(0, -1) })}>
+            Previous
+          </Button>
+          <span class="note">Page {cursors.length + 1}</span>
+          <Button
+            disabled={page?.more === false}
+            onClick={() => page?.cursor && setPaging({ listing, cursors: [...cursors, page.cursor] })}
+          >
+            Next
+          </Button>
+        </div>
       ) : (
         page && page.keys.length > 0 && <small>{counted(page.keys.length, 'key')}</small>
+      )}
+      {!isOrdered && page && (page.keys.length > 0 || page.more) && (
+        <small>
+          Keys come in hash order, so each page is sorted only in itself. An index in memory lists them all in order.{' '}
+          <TurnOn bucket={bucket} changes={{ ordered: true }} label="Turn the index on" onChanged={onConfigured} />
+        </small>
       )}
       {isLenient && <small>Listed from one replica, so recent writes may be missing.</small>}
       {newKey !== null && (
@@ -145,6 +156,7 @@ export function KeyList({ bucket, current, isWritable, writes }: Props) {
 async function readPage(
   bucket: string,
   prefix: string,
+  order: 'asc' | 'desc' | null,
   from: string | null,
   isLenient: boolean,
   signal: AbortSignal,
@@ -154,11 +166,12 @@ async function readPage(
     const query = [
       `limit=${PAGE_KEYS - page.keys.length}`,
       ...(prefix === '' ? [] : [`prefix=${encodeURIComponent(prefix.toWellFormed())}`]),
+      ...(order === null ? [] : [`order=${order}`]),
       ...(page.cursor === null ? [] : [`cursor=${encodeURIComponent(page.cursor)}`]),
       ...(isLenient ? ['r=1'] : []),
     ]
     const next = await request<Page>(`v1/kv/${segment(bucket)}?${query.join('&')}`, { signal })
     page = { ...next, keys: [...page.keys, ...next.keys] }
   }
-  return { ...page, keys: page.keys.toSorted(byName) }
+  return order === null ? { ...page, keys: page.keys.toSorted(byName) } : page
 }

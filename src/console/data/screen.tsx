@@ -12,6 +12,7 @@ import { Button, Empty, Failure, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { BucketDialog } from './bucket-dialog.tsx'
 import { BucketList, type Listing } from './bucket-list.tsx'
+import { ChangeView } from './change-view.tsx'
 import { DeleteBucketDialog } from './delete-bucket.tsx'
 import { KeyList } from './key-list.tsx'
 import { KeyView } from './key-view.tsx'
@@ -74,6 +75,7 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
   const state = useLoad((signal) => readBucket(bucket, signal), [bucket])
   const [dialog, setDialog] = useState<'settings' | 'clear' | 'delete' | null>(null)
   const [writes, setWrites] = useState(0)
+  const [isLive, setLive] = useState(false)
   const back = (
     <a class="back" href={hrefOf({ screen: 'data', bucket: keyName && bucket })}>
       <Icon name="back" /> {keyName ? 'Keys' : 'Buckets'}
@@ -90,6 +92,11 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
   const { title, does } = KINDS[kindOf(settings)]
   const isWritable = mayWrite(identity, bucket)
   const close = (): void => setDialog(null)
+  const onConfigured = (): void => {
+    state.reload()
+    onChanged()
+  }
+  const offered = isAdmin(identity) ? onConfigured : undefined
   return (
     <div class="stack">
       {back}
@@ -102,20 +109,41 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
           <p class="note">{does}</p>
           <small>{inWords(settings)}</small>
         </div>
-        {isAdmin(identity) && (
-          <div class="row">
-            <Button onClick={() => setDialog('settings')}>Settings…</Button>
-            <Button class="danger" onClick={() => setDialog('clear')}>
-              Clear bucket…
-            </Button>
-            <Button class="danger" onClick={() => setDialog('delete')}>
-              Delete bucket…
-            </Button>
-          </div>
-        )}
+        <div class="row">
+          <Button aria-pressed={isLive} onClick={() => setLive(!isLive)}>
+            Live changes
+          </Button>
+          {isAdmin(identity) && (
+            <>
+              <Button onClick={() => setDialog('settings')}>Settings…</Button>
+              <Button class="danger" onClick={() => setDialog('clear')}>
+                Clear bucket…
+              </Button>
+              <Button class="danger" onClick={() => setDialog('delete')}>
+                Delete bucket…
+              </Button>
+            </>
+          )}
+        </div>
       </header>
+      {isLive && (
+        <ChangeView
+          bucket={bucket}
+          hasFeed={(settings.changesSeconds ?? 0) > 0}
+          isCache={settings.eviction === true}
+          onConfigured={offered}
+          onClose={() => setLive(false)}
+        />
+      )}
       <div class="browser">
-        <KeyList bucket={bucket} current={keyName} isWritable={isWritable} writes={writes} />
+        <KeyList
+          bucket={bucket}
+          current={keyName}
+          isWritable={isWritable}
+          isOrdered={settings.ordered === true}
+          onConfigured={offered}
+          writes={writes}
+        />
         {keyName === undefined ? (
           <div class="card placeholder">
             <Empty title="Choose a key">You will see its value, its siblings and what each replica answered.</Empty>
@@ -140,8 +168,7 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
           onClose={close}
           onSaved={() => {
             close()
-            state.reload()
-            onChanged()
+            onConfigured()
           }}
         />
       )}
@@ -162,9 +189,12 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
   )
 }
 
-function inWords({ n, r, w, sloppy, durability, ttlSeconds }: Settings): string {
+function inWords({ n, r, w, sloppy, durability, ttlSeconds, ordered, changesSeconds }: Settings): string {
   const facts = [`N=${n}`, `R=${r}`, `W=${w}`, sloppy ? 'sloppy' : 'no fallbacks', durability]
-  return [...facts, ...(ttlSeconds === null ? [] : [`TTL ${formatSpan(1000 * ttlSeconds)}`])].join(' · ')
+  if (ttlSeconds !== null) facts.push(`TTL ${formatSpan(1000 * ttlSeconds)}`)
+  if (ordered) facts.push('ordered')
+  if (changesSeconds) facts.push(`change feed for ${formatSpan(1000 * changesSeconds)}`)
+  return facts.join(' · ')
 }
 
 /** The complete list needs most members, and all of them upgraded. The configured buckets are always known. */
