@@ -9,7 +9,17 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { formatAuthFile, hashToken } from '../../src/cli/auth-file.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
-import { assertNoIncidents, HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS, WAIT_MS } from './browser.ts'
+import {
+  assertNoIncidents,
+  HAS_CHROMIUM,
+  inChromium,
+  openTab,
+  press,
+  shows,
+  type Tab,
+  TEST_MS,
+  WAIT_MS,
+} from './browser.ts'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const LATEST = { 'quorate-context': 'latest' }
@@ -123,10 +133,10 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await api('DELETE', 'kv/live/greeting')
     await row(/greeting Deleted/).waitFor()
     expect(await row(/before/).count()).toBe(0)
-    await page.screenshot({ path: '/tmp/httpw/live.png' })
     await api('POST', 'buckets/live/clear')
     await shows(page, 'Some changes were skipped')
-    const writeAndCount = (): Promise<number> => api('PUT', 'kv/live/after', 'new', LATEST).then(() => row(/after new/).count())
+    const writeAndCount = (): Promise<number> =>
+      api('PUT', 'kv/live/after', 'new', LATEST).then(() => row(/after new/).count())
     await expect.poll(writeAndCount, { timeout: WAIT_MS, interval: 200 }).toBe(1)
   })
 

@@ -242,7 +242,7 @@ test('a client that leaves ends its watch', async () => {
 })
 
 test('the timeouts of the server cut no long poll or stream', async () => {
-  await start({ requestTimeoutMs: 200, headersTimeoutMs: 200, keepAliveMs: 50, unreadMs: 50 })
+  await start({ requestTimeoutMs: 1000, headersTimeoutMs: 1000, keepAliveMs: 50, unreadMs: 50 })
   const clients = await openAll()
   // The server closes this connection only after all of its timeouts have passed for the others.
   await (

@@ -35,6 +35,13 @@ it('turns away connections beyond the limit', async () => {
   expect(await second.next()).toBe('-ERR max number of clients reached')
 })
 
+it('passes the literal start of a pattern down as the prefix of the listing', async () => {
+  const { node, connect } = await serve()
+  using client = await connect()
+  await client.pipeline('KEYS user:1*', 'SCAN 0 MATCH cart:?x*')
+  expect(node.asked).toMatchObject([{ prefix: 'cart:' }, { prefix: 'user:1' }])
+})
+
 it('closes the connection that holds the most when all together hold too much', async () => {
   const { connect } = await serve({ bufferedBytesMax: 500_000 })
   using modest = await connect()
