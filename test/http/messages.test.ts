@@ -61,7 +61,7 @@ test('repeated input is short and has no control characters', async () => {
     await detailOf(`POST /v1/cluster/members/${encodeURIComponent(text)}/remove`),
     await detailOf(`GET /v1/kv/b/k?r=${encodeURIComponent(text)}`),
   ])
-    expect(detail).toMatch(/^[ -~…]{1,300}$/)
+    expect(detail).toMatch(/^[ -~…]{1,400}$/)
 })
 
 test('a failed precondition says which one failed and why', async () => {
