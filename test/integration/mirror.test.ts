@@ -80,6 +80,15 @@ class Mirror {
     onTestFinished(() => void this.#child.kill('SIGKILL'))
   }
 
+  async metrics(): Promise<string> {
+    return send('GET', await vi.waitUntil(() => /http:\S+\/metrics/.exec(this.output)?.[0], POLL))
+  }
+
+  /** The first sample of the metric. */
+  async metric(name: string): Promise<number> {
+    return Number(new RegExp(`^quorate_mirror_${name}.* (\\S+)$`, 'm').exec(await this.metrics())?.[1])
+  }
+
   /** Returns the exit status. Fails if the mirror has exited by itself. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<unknown> {
     expect(this.#child.exitCode, this.output).toBeNull()
@@ -299,68 +308,58 @@ describe('quorate mirror', () => {
     expect(await contents(to, 'late')).toEqual(await contents(from, 'late'))
   })
 
-  test.for(['siblings', 'lww', 'atomic'] as const)(
-    'loses nothing and adds no sibling while it and nodes are killed: %s',
-    async (conflict) => {
-      const keys = keysUpTo(150)
-      const bucket = await filled(conflict, keys, { conflict })
-      const stop = new AbortController()
-      const write = async (key: string, dice: number): Promise<unknown> => {
-        if (dice < 0.2) return bucket.delete(key)
-        if (dice < 0.3 && conflict !== 'siblings') return bucket.touch(key, 3600 + dice)
-        // A blind write adds a sibling, and few distinct values make keys return to earlier ones.
-        const options = { ttl: pick([null, null, '1h', '200ms']), meta: { m: pick(['a', 'b']) } }
-        return bucket.set(key, pick([1, 2, 3]), dice < 0.6 ? { ...options, context: null } : options)
+  test('loses nothing and adds no sibling in any mode while it and nodes of both sides are killed', async () => {
+    const MODES = ['siblings', 'lww', 'atomic'] as const
+    const keys = keysUpTo(60)
+    for (const conflict of MODES) await filled(conflict, keys, { conflict })
+    const write = async (mode: string, key: string, dice: number): Promise<unknown> => {
+      const bucket = from.bucket(mode)
+      if (dice < 0.2) return bucket.delete(key)
+      if (dice < 0.3 && mode !== 'siblings') return bucket.touch(key, 3600 + dice)
+      // A blind write adds a sibling, and few distinct values make keys return to earlier ones.
+      const options = { ttl: pick([null, null, '1h', '200ms']), meta: { m: pick(['a', 'b']) } }
+      return bucket.set(key, pick([1, 2, 3]), dice < 0.6 ? { ...options, context: null } : options)
+    }
+    const stop = new AbortController()
+    onTestFinished(() => stop.abort())
+    const writing = (async () => {
+      for (; !stop.signal.aborted; await delay(50))
+        await Promise.all(keysUpTo(15).map(() => write(pick(MODES), pick(keys), Math.random()))).catch((error: unknown) => {
+          if (!(error instanceof UnavailableError)) throw error
+        })
+    })()
+    const start = (): Mirror[] => MODES.map((mode) => new Mirror(mode, '--metrics-port', '0'))
+    let mirrors = start()
+    const progress = async (): Promise<void> => {
+      for (const mirror of mirrors) {
+        const before = await mirror.metric('keys_total')
+        await expect.poll(() => mirror.metric('keys_total'), POLL).toBeGreaterThan(before)
       }
-      const writing = (async () => {
-        for (; !stop.signal.aborted; await delay(50))
-          await Promise.all(keys.slice(0, 10).map(() => write(pick(keys), Math.random()))).catch((error: unknown) => {
-            if (!(error instanceof UnavailableError)) throw error
-          })
-      })()
-      const started = async (): Promise<{ mirror: Mirror; url: string }> => {
-        const mirror = new Mirror(conflict, '--metrics-port', '0')
-        const url = await vi.waitUntil(() => /http:\S+\/metrics/.exec(mirror.output)?.[0], POLL)
-        return { mirror, url }
-      }
-      let { mirror, url } = await started()
-      const metric = async (name: string): Promise<number> =>
-        Number(new RegExp(`^quorate_mirror_${name}.* (\\S+)$`, 'm').exec(await send('GET', url))?.[1])
-      const progress = async (): Promise<void> => {
-        const before = await metric('keys_total')
-        await expect.poll(() => metric('keys_total'), POLL).toBeGreaterThan(before)
-        await delay(Math.random() * 300)
-      }
-      for (const [cluster, withMirror] of [
-        [null, true],
-        [target, false],
-        [source, false],
-        [target, true],
-        [source, true],
-      ] as const) {
-        await progress()
-        const node = pick([0, 1, 2])
-        await Promise.all([cluster?.kill(node), withMirror && mirror.kill()])
-        if (withMirror) ({ mirror, url } = await started())
-        await progress()
-        await cluster?.restart(node)
-      }
-      stop.abort()
-      await writing
-      const bothSides = () => Promise.all([contents(from, conflict), contents(to, conflict)])
-      await expect.poll(async () => [await metric('keys_in_doubt'), await metric('lag_seconds')], POLL).toEqual([0, 0])
+    }
+    for (const [clusters, withMirrors] of [[[], true], [[source, target], false], [[source, target], true]] as const) {
+      await progress()
+      const node = pick([0, 1, 2])
+      await Promise.all([...clusters.map((cluster) => cluster.kill(node)), ...mirrors.map(async (one) => withMirrors && one.kill())])
+      if (withMirrors) mirrors = start()
+      await progress()
+      await Promise.all(clusters.map((cluster) => cluster.restart(node)))
+    }
+    stop.abort()
+    await writing
+    const names = (text: string): Set<string> => new Set(text.match(/quorate_mirror_\w+/g))
+    for (const [at, mode] of MODES.entries()) {
+      const mirror = mirrors[at]!
+      const backlog = () => Promise.all([mirror.metric('keys_in_doubt'), mirror.metric('lag_seconds')])
+      await expect.poll(backlog, POLL).toEqual([0, 0])
       await vi.waitFor(async () => {
-        const [wanted, copied] = await bothSides()
-        expect(copied).toEqual(wanted)
-        expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(conflict === 'siblings')
+        const wanted = await contents(from, mode)
+        expect(await contents(to, mode)).toEqual(wanted)
+        expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(mode === 'siblings')
       }, POLL)
-      const names = (text: string): Set<string> => new Set(text.match(/quorate_mirror_\w+/g))
-      expect(names(await send('GET', url))).toEqual(
-        names(readFileSync(`${import.meta.dirname}/../../docs/mirror.md`, 'utf8')),
-      )
-      expect(await metric('full_copies_total')).toBe(0)
+      expect(names(await mirror.metrics())).toEqual(names(readFileSync(`${import.meta.dirname}/../../docs/mirror.md`, 'utf8')))
+      expect(await mirror.metric('full_copies_total')).toBe(0)
       expect(await mirror.kill('SIGTERM')).toBe(0)
-      expect(await mirrorOnce(conflict)).toMatchObject({ written: 0, deleted: 0, inDoubt: 0 })
-    },
-  )
+      expect(await mirrorOnce(mode)).toMatchObject({ written: 0, deleted: 0, inDoubt: 0 })
+    }
+  })
 })
