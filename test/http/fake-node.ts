@@ -149,11 +149,11 @@ export class FakeNode implements NodeApi, Coordinator {
     if (at === this.#log.length && waitMs > 0 && !signal.aborted) {
       const { promise, resolve } = Promise.withResolvers<void>()
       const timer = setTimeout(resolve, waitMs)
-      signal.addEventListener('abort', resolve as () => void)
+      signal.addEventListener('abort', resolve)
       this.#waitingFeeds.add(resolve)
       await promise
       this.#waitingFeeds.delete(resolve)
-      signal.removeEventListener('abort', resolve as () => void)
+      signal.removeEventListener('abort', resolve)
       clearTimeout(timer)
     }
     const keys = new Set<string>()

@@ -25,6 +25,23 @@ const NO_QUORUM = {
   ...{ required: 2, acknowledged: 1, replicas: [], receipt: new FakeNode().receipt() },
 }
 
+/** A page, an item or a problem. */
+interface Json {
+  readonly key: string
+  readonly code: string
+  readonly detail: string
+  readonly cursor: string
+  readonly items: readonly Json[]
+  readonly changes: readonly Json[]
+  readonly siblings: readonly Readonly<Record<string, unknown>>[]
+}
+
+interface Event {
+  readonly id?: string | undefined
+  readonly event?: string | undefined
+  readonly data?: Json | undefined
+}
+
 let node: FakeNode
 let server: HttpServer
 let traffic: TrafficMeter
@@ -40,14 +57,17 @@ async function start(limits: Partial<HttpLimits> = {}, access?: AccessControl): 
 afterEach(async () => {
   for (const socket of sockets.splice(0)) socket.destroy()
   await server.close(0)
-  await expect.poll(() => node.watchers, SOON).toBe(0)
+  await watchers(0)
 })
 
 const ask = (path: string, init?: RequestInit): Promise<Response> => fetch(server.address + path, init)
-const json = async (response: Promise<Response>): Promise<any> => (await response).json()
-const changes = (body: object, path = FEED): Promise<any> =>
+const json = async (response: Promise<Response>): Promise<Json> => (await (await response).json()) as Json
+const changes = (body: object, path = FEED): Promise<Json> =>
   json(ask(path, { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }))
-const watchers = (count: number): Promise<void> => expect.poll(() => node.watchers, SOON).toBe(count)
+
+async function watchers(count: number): Promise<void> {
+  await expect.poll(() => node.watchers, SOON).toBe(count)
+}
 
 /** HTTP/1.0 has no chunks, so the text of a stream is its events. */
 const open = (path: string, headers = '', version = '1.0'): Promise<RawClient> =>
@@ -65,18 +85,18 @@ async function metric(name: string): Promise<number> {
 }
 
 /** Splits lines as the most eager library would. */
-function eventsOf(client: RawClient): { id?: string; event?: string; data?: any }[] {
+function eventsOf(client: RawClient): Event[] {
   const text = Buffer.from(bodyOf(client.text()), 'latin1').toString()
   const blocks = text.replace(/\r\n?|[\u0085\u2028\u2029]/g, '\n').split('\n\n')
   return blocks
     .slice(0, -1)
     .filter((block) => block !== ':')
-    .map((block) => Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s, 2))))
-    .map((event) => (event.data === undefined ? event : { ...event, data: JSON.parse(event.data) }))
+    .map((block) => Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s, 2) as [string, string])))
+    .map(({ data, ...rest }) => (data === undefined ? rest : { ...rest, data: JSON.parse(data) as Json }))
 }
 
-async function dataOf(client: RawClient, count: number): Promise<any[]> {
-  const all = (): unknown[] => eventsOf(client).flatMap(({ data }) => data ?? [])
+async function dataOf(client: RawClient, count: number): Promise<Json[]> {
+  const all = (): Json[] => eventsOf(client).flatMap(({ data }) => data ?? [])
   await expect.poll(() => all().length, SOON).toBeGreaterThanOrEqual(count)
   return all()
 }
@@ -167,11 +187,11 @@ describe('a change feed', () => {
     const type = { 'content-type': 'a/b', 'content-encoding': 'gzip', 'quorate-ttl': '1500ms' }
     await put('k', Buffer.of(0xff), { ...type, 'quorate-meta-latin': '\xe9', 'quorate-meta-utf': '\xc3\xa9' })
     await put('k', 'x'.repeat(1 << 20), {})
-    const [{ siblings }] = (await changes({})).changes
-    expect(siblings[0]).toMatchObject({ base64: '/w==', contentType: 'a/b', contentEncoding: 'gzip' })
-    expect([siblings[0].meta, siblings[0].metaBase64]).toEqual([{ latin: 'é', utf: 'é' }, { latin: '6Q==' }])
-    expect(Date.parse(siblings[0].expires)).toBe(node.now + 1500)
-    expect(siblings[1].text).toHaveLength(1 << 20)
+    const [first = {}, second = {}] = (await changes({})).changes[0]?.siblings ?? []
+    expect(first).toMatchObject({ base64: '/w==', contentType: 'a/b', contentEncoding: 'gzip' })
+    expect([first.meta, first.metaBase64]).toEqual([{ latin: 'é', utf: 'é' }, { latin: '6Q==' }])
+    expect(Date.parse(String(first.expires))).toBe(node.now + 1500)
+    expect(second.text).toHaveLength(1 << 20)
   })
 
   test('streams with the cursor after each page, and ends with a failure', async () => {
@@ -206,7 +226,7 @@ test('bad requests are refused with their cause', async () => {
     [changes({ prefix: 'x'.repeat(2000) }), 'key-too-long', /prefix/],
     [changes({}, "/v1/changes/it's"), 'no-feed', /quorate bucket 'it'\\''s' changesSeconds=1d$/],
   ] as const)
-    expect(await answer).toMatchObject({ code, detail: expect.stringMatching(cause) })
+    expect(await answer).toMatchObject({ code, detail: expect.stringMatching(cause) as unknown })
 })
 
 test('keys, values and metadata cannot forge events', async () => {
@@ -333,7 +353,10 @@ test('watchers have limits, which leave connections for other requests', async (
   const clients = await openAll()
   const refused = await ask(WATCH)
   expect([refused.status, refused.headers.get('retry-after')]).toEqual([429, '1'])
-  expect(await refused.json()).toMatchObject({ code: 'too-many-watchers', detail: expect.stringMatching(/4 watchers/) })
+  expect(await refused.json()).toMatchObject({
+    code: 'too-many-watchers',
+    detail: expect.stringMatching(/4 watchers/) as unknown,
+  })
   for (const { socket } of clients) socket.destroy()
   await server.close(0)
   await start()
@@ -370,7 +393,7 @@ test('5,000 idle watchers take little memory, no admission slot, and no part in 
 
 function heapBytes(): number {
   setFlagsFromString('--expose-gc')
-  runInNewContext('gc')()
+  ;(runInNewContext('gc') as () => void)()
   const { heapUsed, external } = process.memoryUsage()
   return heapUsed + external
 }

@@ -18,7 +18,9 @@ test(
       let text = ''
       const sink = new WritableStream<string>({ write: (chunk) => void (text += chunk) })
       const ended = body?.pipeThrough(new TextDecoderStream()).pipeTo(sink).catch(String)
-      const shows = (part: string) => expect.poll(() => text, { timeout: 30_000 }).toContain(part)
+      const shows = async (part: string) => {
+        await expect.poll(() => text, { timeout: 30_000 }).toContain(part)
+      }
       return { ended, shows, text: () => text, lastId: () => text.match(/(?<=^id: ).*/gm)?.at(-1) }
     }
     const configure = async (settings: object) => {
