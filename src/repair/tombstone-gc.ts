@@ -201,11 +201,11 @@ function rulesOf(bucket: string, { criteria, afterPull, clusterView, floorOf }: 
   const { settings, version } = clusterView.settingsOf(bucket)
   const policy = policyOf(settings)
   const isFinalized = version !== NOT_FINALIZED
-  const bounds = { ...criteria, ...(policy.purgesAfterPull && afterPull) }
   const held = floorOf(bucket)
   return {
-    ...bounds,
-    stable: held ? bounds.stable.intersect(held.floor) : bounds.stable,
+    ...criteria,
+    ...(policy.purgesAfterPull && afterPull),
+    floor: held?.floor,
     heldUntilMs: held?.nextAtMs,
     mode: settings.conflict,
     mayMark: criteria.mayMark && isFinalized,

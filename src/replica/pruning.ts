@@ -3,7 +3,7 @@
 // applies them and works out when the record needs another visit.
 
 import { withoutDuplicateAttempts } from '../core/causality/attempts.ts'
-import type { DotSet } from '../core/causality/dot-set.ts'
+import { DotSet } from '../core/causality/dot-set.ts'
 import { writtenExpiryOf } from '../core/causality/expiry-marker.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { ConflictMode } from '../core/causality/merge-policy.ts'
@@ -15,6 +15,8 @@ import { withExpiryMarkers } from '../core/data-types/expiry.ts'
 export interface PruneCriteria {
   /** The dots that every primary has reported. */
   readonly stable: DotSet
+  /** In a bucket with a change feed, only what this covers too is pruned (`purge-floors.ts`). */
+  readonly floor?: DotSet | undefined
   /** A version may be purged if its `purgeTimeMs` is before this. */
   readonly spentBeforeMs: number
   readonly forgetTokensBeforeMs: number
@@ -40,8 +42,9 @@ export interface Pruned {
 export function pruneRecord(
   record: KeyRecord,
   clock: DotSet,
-  criteria: PruneCriteria,
+  given: PruneCriteria,
 ): Pruned & { readonly next: KeyRecord | null } {
+  const criteria = given.floor ? { ...given, stable: belowFloor(record, given.stable, given.floor) } : given
   // Most records are here only for their span.
   if (
     record.tokenTombstones.length === 0 &&
@@ -90,6 +93,15 @@ export function stripRecord(
 ): Pruned & { readonly next: KeyRecord } {
   const next = strip(record, clock, stable, forgetTokensBeforeMs) ?? record
   return { next, purged: 0, isWaiting: next.span !== null || !next.past.isEmpty, againAtMs: Infinity }
+}
+
+/**
+ * Every context includes all retired actors, whether or not they wrote the key. The floor lags behind and need not have them,
+ * or nothing would be pruned while actors keep retiring.
+ */
+function belowFloor({ versions }: KeyRecord, stable: DotSet, floor: DotSet): DotSet {
+  if (!versions.every(({ dot }) => floor.has(dot))) return DotSet.empty()
+  return stable.intersect(floor.union(DotSet.retiredUpTo(stable.retired)))
 }
 
 function neverExpires(version: Version): boolean {
