@@ -109,6 +109,7 @@ export class TombstoneGc {
     const nowMs = steadyNow()
     const spentBeforeMs = nowMs - 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)
+    if (floors?.rewind(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
     if (due.isIdle(spentBeforeMs) && !floors?.due(partition, nowMs).length) return
     const own = await replica.syncedClock(partition)
     const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()

@@ -71,6 +71,18 @@ export class PurgeFloors {
     })
   }
 
+  /** Moves candidates from the future to `nowMs`, since the clock has stepped back. Returns whether there were any. */
+  rewind(partition: PartitionId, nowMs: number): boolean {
+    let hasAny = false
+    for (const [bucket, floors] of this.#buckets) {
+      const entry = floors.get(partition)
+      if (entry === undefined || entry.sinceMs <= nowMs + GRACE_MS) continue
+      this.#store(bucket, partition, { ...entry, sinceMs: Math.ceil(nowMs) })
+      hasAny = true
+    }
+    return hasAny
+  }
+
   advance(partition: PartitionId, stable: DotSet, nowMs: number): void {
     for (const bucket of this.due(partition, nowMs)) {
       const { floor, candidate } = this.#floorsOf(bucket).get(partition) ?? NONE
