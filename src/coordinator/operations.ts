@@ -173,6 +173,8 @@ export interface Found extends WithReceipt {
   readonly aliases?: ReadonlyMap<string, string> | undefined
   /** All versions of a counter, set or map that is yet to be joined, if some that are not live have removals. */
   readonly removals?: { readonly versions: readonly Version[]; readonly judgedAtMs: number }
+  /** For a counter, set or map that was joined from versions with different expiries: the earliest, when its value may change. */
+  readonly changesAtMs?: number
 }
 
 export interface NotFound extends WithReceipt {

@@ -68,7 +68,9 @@ export class DataTypeCoordinator {
       const newest = versions.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
       const contentType = `application/json; quorate-type=${kind.name}`
       const shown: Version = { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
-      return { ...found, versions: [shown], context: covering(kind, state, found.context) }
+      const expiries = new Set(versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
+      const changing = expiries.size > 1 && { changesAtMs: Math.min(...expiries) }
+      return { ...found, ...changing, versions: [shown], context: covering(kind, state, found.context) }
     })
   }
 

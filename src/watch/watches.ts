@@ -113,8 +113,8 @@ export class Watches {
 
   #nextReadInMs(outcome: GetOutcome): number {
     if (outcome.type !== 'found') return outcome.type === 'not-found' ? Infinity : RETRY_MS
-    const leftMs =
-      Math.min(...outcome.versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity)) - this.#deps.clock.now()
+    const expiries = outcome.versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity)
+    const leftMs = (outcome.changesAtMs ?? Math.min(...expiries)) - this.#deps.clock.now()
     return leftMs === Infinity ? Infinity : Math.min(EXPIRY_MS.max, Math.max(EXPIRY_MS.min, leftMs + 1))
   }
 }
