@@ -13,6 +13,7 @@ export interface Progress {
 const LINE_INTERVAL_MS = 2_000
 const BAR_INTERVAL_MS = 100
 
+/** Without `hasEnd`, a terminal shows only the text. */
 export async function startProgress(io: CommandIo, quiet: boolean, hasEnd = true): Promise<Progress> {
   if (quiet) return { update() {}, stop() {} }
   if (!io.stderr.isTTY) return plainLines(io)
@@ -51,7 +52,7 @@ function plainLines(io: CommandIo): Progress {
 }
 
 /** Returns a function that is true on its first call and then at most once per interval. */
-function every(intervalMs: number): () => boolean {
+export function every(intervalMs: number): () => boolean {
   let next = 0
   return () => {
     const now = performance.now()

@@ -154,11 +154,11 @@ export function followFeed(session: Session, bucket: string, options: ChangesOpt
     if (!Array.isArray(changes) || !changes.every(isRecord) || typeof next !== 'string')
       return malformed('it has no changes or no cursor')
     const items = itemsOf(changes)
-    for (const { key, deleted } of changes) {
+    for (const { key, deleted, context } of changes) {
       if (deleted === true || items.has(String(key))) continue
-      // Its siblings were too large for the page. A watch without `after` is a strict read.
-      const watch = { after: undefined, waitMs: 0 }
-      const found = await sendSingle(endpoint, { op: 'get', bucket, key: String(key), watch }, timeoutMs, signal)
+      // Its siblings were too large for the page. The read must not be older than the item.
+      const since = typeof context === 'string' ? { context } : { r: 'all' as const }
+      const found = await sendSingle(endpoint, { op: 'get', bucket, key: String(key), ...since }, timeoutMs, signal)
       if (!found.ok) return found
       if (found.values.length > 0) items.set(String(key), found)
     }

@@ -1,6 +1,7 @@
 // Reads a bucket's listing page by page. A cursor is valid on every node, so each page fails over on its own.
 
 import { checkName, invalid, shown } from './arguments.ts'
+import { ConflictError } from './errors.ts'
 import { queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
@@ -32,6 +33,7 @@ export async function* pages(
   if (order !== 'asc' && order !== 'desc' && (order !== undefined || (start ?? end) !== undefined))
     throw invalid(`order must be "asc" or "desc", and start and end need it (got ${shown(order)})`)
   const describe = (): string => `listing bucket ${shown(bucket)}`
+  const isInOrder = orderCheck(options)
   let cursor: string | undefined
   do {
     const query = queryText({ prefix, order, start, end, limit, cursor, values: withValues || undefined })
@@ -42,9 +44,32 @@ export async function* pages(
         return { method: 'GET', path, headers }
       }),
     )
-    yield { keys: Array.isArray(page['keys']) ? page['keys'].map(String) : [], items: itemsOf(page['items']) }
+    const keys = Array.isArray(page['keys']) ? page['keys'].map(String) : []
+    if (!isInOrder(keys)) throw new ConflictError('upgrade-required', `${describe()} failed: ${ORDER_IGNORED}`)
+    yield { keys, items: itemsOf(page['items']) }
     cursor = page['more'] === true && typeof page['cursor'] === 'string' ? page['cursor'] : undefined
   } while (cursor !== undefined)
+}
+
+export const ORDER_IGNORED = 'the node ignored the order or the range; upgrade all nodes'
+
+/**
+ * Returns a function that checks the pages of one listing in turn. An older node ignores `order`, `start` and `end`, and a
+ * caller that deletes a range must not get other keys.
+ */
+export function orderCheck({
+  order,
+  start = '',
+  end,
+}: { order?: string | undefined } & Pick<ListOptions, 'start' | 'end'>): (keys: readonly string[]) => boolean {
+  const [low, high] = [Buffer.from(start), end ? Buffer.from(end) : null]
+  let last: Buffer | null = null
+  const follows = (key: string): boolean => {
+    const [before, bytes] = [last, (last = Buffer.from(key))]
+    const isNext = before === null || bytes.compare(before) === (order === 'desc' ? -1 : 1)
+    return isNext && bytes.compare(low) >= 0 && (high === null || bytes.compare(high) < 0)
+  }
+  return (keys) => order === undefined || keys.every(follows)
 }
 
 export function itemsOf(listed: unknown): Map<string, ListedItem> {

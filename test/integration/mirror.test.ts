@@ -324,9 +324,11 @@ describe('quorate mirror', () => {
     onTestFinished(() => stop.abort())
     const writing = (async () => {
       for (; !stop.signal.aborted; await delay(50))
-        await Promise.all(keysUpTo(15).map(() => write(pick(MODES), pick(keys), Math.random()))).catch((error: unknown) => {
-          if (!(error instanceof UnavailableError)) throw error
-        })
+        await Promise.all(keysUpTo(15).map(() => write(pick(MODES), pick(keys), Math.random()))).catch(
+          (error: unknown) => {
+            if (!(error instanceof UnavailableError)) throw error
+          },
+        )
     })()
     const start = (): Mirror[] => MODES.map((mode) => new Mirror(mode, '--metrics-port', '0'))
     let mirrors = start()
@@ -336,10 +338,17 @@ describe('quorate mirror', () => {
         await expect.poll(() => mirror.metric('keys_total'), POLL).toBeGreaterThan(before)
       }
     }
-    for (const [clusters, withMirrors] of [[[], true], [[source, target], false], [[source, target], true]] as const) {
+    for (const [clusters, withMirrors] of [
+      [[], true],
+      [[source, target], false],
+      [[source, target], true],
+    ] as const) {
       await progress()
       const node = pick([0, 1, 2])
-      await Promise.all([...clusters.map((cluster) => cluster.kill(node)), ...mirrors.map(async (one) => withMirrors && one.kill())])
+      await Promise.all([
+        ...clusters.map((cluster) => cluster.kill(node)),
+        ...mirrors.map(async (one) => withMirrors && one.kill()),
+      ])
       if (withMirrors) mirrors = start()
       await progress()
       await Promise.all(clusters.map((cluster) => cluster.restart(node)))
@@ -356,7 +365,9 @@ describe('quorate mirror', () => {
         expect(await contents(to, mode)).toEqual(wanted)
         expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(mode === 'siblings')
       }, POLL)
-      expect(names(await mirror.metrics())).toEqual(names(readFileSync(`${import.meta.dirname}/../../docs/mirror.md`, 'utf8')))
+      expect(names(await mirror.metrics())).toEqual(
+        names(readFileSync(`${import.meta.dirname}/../../docs/mirror.md`, 'utf8')),
+      )
       expect(await mirror.metric('full_copies_total')).toBe(0)
       expect(await mirror.kill('SIGTERM')).toBe(0)
       expect(await mirrorOnce(mode)).toMatchObject({ written: 0, deleted: 0, inDoubt: 0 })

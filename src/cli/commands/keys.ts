@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { expectJson } from '../answers.ts'
 import { print, printStatus, warn, type CommandIo } from '../command-io.ts'
-import { UsageError } from '../exit-status.ts'
+import { CommandError, UsageError } from '../exit-status.ts'
 import { integer, oneOf } from '../flag-values.ts'
 import { flagAt, textAt, textsAt } from '../json-object.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
@@ -44,6 +44,8 @@ export function register(command: Command, io: CommandIo): void {
         let left = flags.limit ?? Number.POSITIVE_INFINITY
         let count = 0
         let hasWarned = false
+        const { ORDER_IGNORED, orderCheck } = await import('../../client/listing.ts')
+        const isInOrder = orderCheck({ order, start, end })
         for (;;) {
           const query = { prefix, order, start, end, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
           const answer = await node.ask('GET', path, { query })
@@ -51,6 +53,7 @@ export function register(command: Command, io: CommandIo): void {
             printStatus(io, `${count} keys so far; resume with --cursor ${cursor ?? ''}`)
           const page = expectJson(answer, 'keys', json)
           const keys = textsAt(page, 'keys')
+          if (!isInOrder(keys)) throw new CommandError(ORDER_IGNORED)
           const more = flagAt(page, 'more')
           cursor = textAt(page, 'cursor') ?? undefined
           if (!hasWarned && terminator !== null && keys.some((key) => key.includes(terminator))) {

@@ -140,7 +140,7 @@ export async function* readKeys(
       throw new CommandError(`cannot read ${quote(key)} in ${quote(bucket)}: ${escapeText(failure.reason)}`, status)
     }
     connection.retries += failed.size
-    if (failure !== undefined) connection.lastFailure = failure.reason
+    if (failure !== undefined) connection.onRetry?.(failure.reason)
     open = [...failed.keys()]
   }
 }

@@ -216,7 +216,7 @@ export class BucketWriter {
       await this.#write(open, options)
       const failed = open.filter(({ failure }) => failure !== null)
       if (failed.length === 0) continue
-      this.#connection.lastFailure = failed[0]?.failure?.reason ?? ''
+      this.#connection.onRetry?.(failed[0]?.failure?.reason ?? '')
       if (failed.some(({ failure }) => failure?.code === 'quorum-not-met')) level++
       if (!this.#isStopped && (await backoff.wait())) this.#connection.retries += failed.length
       else for (const job of failed) this.#end(job, { type: 'failed', reason: job.failure?.reason ?? '' })

@@ -41,8 +41,8 @@ export class Connection implements AsyncDisposable {
   hasBatches = true
   /** The number of requests and records that were sent again. */
   retries = 0
-  /** Why the latest of them failed. */
-  lastFailure = ''
+  /** Gets the reason of a failure that is retried. */
+  onRetry: ((reason: string) => void) | null = null
   readonly #client: Client
   readonly #aborted = new AbortController()
 
@@ -51,7 +51,8 @@ export class Connection implements AsyncDisposable {
     const retryMs = flags.retryFor * 1000
     const origins = originsOf(flags, io)
     const credentials = credentialsOf(flags, io)
-    const backoff = new Backoff(retryMs)
+    // Nothing reports these retries, so they must end.
+    const backoff = new Backoff(retryMs === Infinity ? TIMEOUT_MS_MAX : retryMs)
     for (;;) {
       const probes = await Promise.all(origins.map((origin) => probe(origin, credentials)))
       const id = probes.find((one) => 'id' in one)?.id
@@ -99,10 +100,10 @@ export class Connection implements AsyncDisposable {
       try {
         const answer = await this.send(request(attempts))
         if (!isTransient(answer.status) || !(await backoff.wait())) return answer
-        this.lastFailure = failure(answer, false).message
+        this.onRetry?.(failure(answer, false).message)
       } catch (error) {
         if (!(error instanceof NoAnswerError) || !(await backoff.wait())) throw error
-        this.lastFailure = error.message
+        this.onRetry?.(error.message)
       }
     }
   }

@@ -137,13 +137,13 @@ export class MirrorTarget {
         else failed.set(key, result)
         if (result?.type === 'failed' && mayApply(result.status)) this.#doubt(key)
       }
-      for (const [key, { status, reason }] of failed) {
-        if (!isTransient(status) && status !== 412) return this.#fail(key, reason)
-        this.#connection.lastFailure = reason
-      }
+      const lasting = [...failed].find(([, { status }]) => !isTransient(status) && status !== 412)
+      const [key, failure] = lasting ?? [...failed][0] ?? []
+      if (key === undefined || failure === undefined) return
+      if (lasting !== undefined || !(await backoff.wait())) return this.#fail(key, failure.reason)
+      this.#connection.onRetry?.(failure.reason)
+      this.#connection.retries += failed.size
       open = [...failed.keys()]
-      if (open[0] !== undefined && !(await backoff.wait())) return this.#fail(open[0], this.#connection.lastFailure)
-      this.#connection.retries += open.length
     }
   }
 }

@@ -8,7 +8,7 @@ import { type CommandIo, print, printJson, printStatus, warn } from '../command-
 import { counted, formatAge } from '../display.ts'
 import { CommandError, UsageError } from '../exit-status.ts'
 import { onSignals, statusOfSignal } from '../guarded-command.ts'
-import { startProgress } from '../progress.ts'
+import { every, startProgress } from '../progress.ts'
 import { quote } from '../terminal-text.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { lookUpBucket } from './buckets.ts'
@@ -73,6 +73,7 @@ export async function runMirror(flags: MirrorFlags, io: CommandIo): Promise<void
 /** The shared code words its messages for `--url`, `--token` and their variables, which the mirror has twice. */
 async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Promise<Side> {
   const variable = `QUORATE_${side.toUpperCase()}`
+  const name = side === 'from' ? 'source' : 'target'
   const ask: Side['ask'] = (work) =>
     work.catch((error: unknown) => {
       if (!(error instanceof CommandError)) throw error
@@ -80,7 +81,7 @@ async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Prom
         .replaceAll('--url', `--${side}`)
         .replace(/--(?=token|tls-ca|tls-name)/g, `--${side}-`)
         .replace(/QUORATE(?=_TOKEN|_TLS_CA)/g, variable)
-      throw new CommandError(`${side === 'from' ? 'source' : 'target'}: ${message}`, error.status)
+      throw new CommandError(`${name}: ${message}`, error.status)
     })
   const options = {
     url: flags[side],
@@ -90,7 +91,12 @@ async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Prom
     retryFor: flags.retryFor ?? (flags.once ? 30 : Infinity),
   }
   const env = { QUORATE_TOKEN: io.env[`${variable}_TOKEN`], QUORATE_TLS_CA: io.env[`${variable}_TLS_CA`] }
-  return { connection: await ask(Connection.open(options, { ...io, env })), ask }
+  const connection = await ask(Connection.open(options, { ...io, env }))
+  const isDue = every(WARNING_MS)
+  connection.onRetry = (reason) => {
+    if (isDue()) warn(io, `${name}: retrying after: ${reason.replace(/\n */g, ' ')}`)
+  }
+  return { connection, ask }
 }
 
 async function supervise(loop: MirrorLoop, parts: MirrorParts, flags: MirrorFlags): Promise<void> {
@@ -148,28 +154,12 @@ function describe({ counts: { written, deleted, unchanged } }: MirrorTarget): st
   return `${written} written, ${deleted} deleted, ${unchanged} unchanged`
 }
 
-/** Shows the progress while there is any, and why requests are retried. Returns a function that stops. */
-async function report(
-  loop: MirrorLoop,
-  { from, to, target, io }: MirrorParts,
-  flags: MirrorFlags,
-): Promise<() => void> {
+/** Shows the progress. Returns a function that stops. */
+async function report(loop: MirrorLoop, { target, io }: MirrorParts, flags: MirrorFlags): Promise<() => void> {
   const progress = await startProgress(io, flags.quiet === true, false)
-  const sides = Object.entries({ source: from, target: to }).map(([name, side]) => ({
-    name,
-    ...side,
-    seen: 0,
-    dueAt: 0,
-  }))
   const timer = setInterval(() => {
     const lag = loop.isCaughtUp && loop.lagSeconds < 1 ? 'caught up' : `${formatAge(loop.lagSeconds * 1000)} behind`
     progress.update(null, `${describe(target)}; ${lag}`)
-    for (const side of sides) {
-      const { retries, lastFailure } = side.connection
-      if (retries === side.seen || performance.now() < side.dueAt) continue
-      warn(io, `${side.name}: retried after: ${lastFailure.replace(/\n */g, ' ')}`)
-      Object.assign(side, { seen: retries, dueAt: performance.now() + WARNING_MS })
-    }
   }, REPORT_MS)
   return () => {
     clearInterval(timer)
