@@ -68,6 +68,8 @@ export class FeedPage {
   readonly #question: PageQuestion
   readonly #cursor: FeedCursor
   readonly #quorum: number
+  /** A read is strict only if W replicas hold its result, and it learns that only of those that it asks. */
+  readonly #readQuorum: number
   /** The members that have failed to answer. */
   readonly #failed = new Set<string>()
   #bytes = 0
@@ -82,6 +84,7 @@ export class FeedPage {
     this.#question = question
     this.#cursor = cursor
     this.#quorum = conflict === 'atomic' ? effectiveQuorum('quorum', size) : overlapping
+    this.#readQuorum = conflict === 'atomic' ? this.#quorum : Math.max(overlapping, effectiveQuorum(w, size))
   }
 
   get #isFull(): boolean {
@@ -247,7 +250,7 @@ export class FeedPage {
   async #read({ key, dots, revision, isLive }: ChangedKey): Promise<Found | NotFound | null> {
     const { stored, timeoutMs } = this.#question
     const { bucket, generation } = parseStoredName(stored)
-    const options = { bucket, key, r: this.#quorum, sloppy: false, timeoutMs, isFresh: true }
+    const options = { bucket, key, r: this.#readQuorum, sloppy: false, timeoutMs, isFresh: true }
     const seen = decodeDotSet(dots)
     for (const context of [undefined, { ...EMPTY_CONTEXT, seen, generation }]) {
       const outcome = await this.#deps.get(context ? { ...options, context } : options)
