@@ -29,6 +29,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --atomic       run the short workload of atomic buckets instead, and check that it is linearizable
   --data-types   run the short workload of counters, sets and maps instead, and check it against the clients' ledger
   --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
+  --followers    of any workload's seeds, run only those with ordered listings, watchers and feed consumers, about a third
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
   --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a lane for each client and node, arrows for messages
   --guarantee G  with --shrink: the guarantee to shrink for (default: the first one violated)
@@ -66,8 +67,8 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   trace: ['seed', 'trace-all', 'atomic', 'data-types'],
   'trace-all': ['seed', 'atomic', 'data-types'],
   seed: MANY,
-  hours: ['from', 'on-disk', ...MANY],
-  seeds: ['on-disk', ...MANY],
+  hours: ['from', 'on-disk', 'followers', ...MANY],
+  seeds: ['on-disk', 'followers', ...MANY],
 }
 
 /** Limited because all results are kept in memory until the end. */
@@ -94,6 +95,7 @@ async function main(args: readonly string[]): Promise<number> {
         atomic: { type: 'boolean' },
         'data-types': { type: 'boolean' },
         'on-disk': { type: 'boolean' },
+        followers: { type: 'boolean' },
         shrink: { type: 'boolean' },
         html: { type: 'string' },
         guarantee: { type: 'string' },
@@ -163,7 +165,7 @@ async function main(args: readonly string[]): Promise<number> {
   if (values['on-disk'] && workloadOf(values) !== 'ordinary')
     refuse(`--on-disk does not go with --${workloadOf(values)}`, USAGE)
   const isGood = await runMany(rangeOf(seed, values), {
-    isWanted: (one) => !values['on-disk'] || planOf(one).valueLimits !== null,
+    isWanted: (one) => (!values['on-disk'] || planOf(one).valueLimits !== null) && (!values.followers || planOf(one).followers !== null),
     jobs,
     stopAt: guarantees === null ? (values['stop-first'] ? 'any' : null) : new Set(guarantees),
     json: values.json === true,

@@ -4,6 +4,7 @@
 
 import { ATOMIC_MUTANTS } from './atomic.ts'
 import { VALUE_MUTANTS } from './values.ts'
+import { WATCH_MUTANTS } from './watch.ts'
 
 export interface Edit {
   readonly file: string
@@ -590,6 +591,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...ATOMIC_MUTANTS,
   ...VALUE_MUTANTS,
+  ...WATCH_MUTANTS,
   {
     name: 'counter-retries-count-twice',
     guarantee: 'G20',

@@ -12,6 +12,7 @@ import { describeError } from './describe.ts'
 import { effectsIn } from './effects.ts'
 import { Ending } from './ending.ts'
 import { FaultInjector } from './faults/injector.ts'
+import { Followers } from './followers/followers.ts'
 import { History } from './history.ts'
 import { combineHashes } from './io-hash.ts'
 import { Observation } from './observation.ts'
@@ -239,14 +240,20 @@ class SeedRun {
       clients: this.#clients,
       faults: this.#faults,
     }
+    const followers = this.#plan.followers && new Followers(this.#world, this.#plan.followers)
     const endWatch = this.#watch()
+    followers?.start()
     await (this.#script ? this.#script(stage) : this.#work())
+    followers?.quieten()
     endWatch()
     if (this.#isStopped) return
     const ending = new Ending(this.#world, this.#observation, this.#faults)
     await ending.recover()
+    await followers?.judge()
     await this.#afterwards?.(stage)
+    if (this.#afterwards) await followers?.judge()
     if (!this.#isStopped) await ending.judge()
+    if (!this.#isStopped) await followers?.finish()
   }
 
   async #form(): Promise<void> {

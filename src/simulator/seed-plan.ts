@@ -12,6 +12,7 @@ import {
   type NodeTimings,
 } from '../node/options.ts'
 import type { ValueLimits } from '../storage/value-store.ts'
+import { type FollowerPlan, withFollowers } from './followers/plan.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { VALUE_DAMAGE_KINDS, VALUE_KINDS, withValuesOnDisk } from './value-plan.ts'
 
@@ -183,6 +184,8 @@ export interface SeedPlan {
   readonly files: Pick<NodeLimits, 'segmentBytesMax' | 'checkpointBytesMin'>
   /** Null for the defaults, with which values move to disk only if `bytesMax` is small. */
   readonly valueLimits: ValueLimits | null
+  /** Null if nothing lists in order, watches or follows a feed. */
+  readonly followers: FollowerPlan | null
   /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
   /**
@@ -198,10 +201,10 @@ export interface SeedPlan {
 }
 
 export function planOf(seed: number): SeedPlan {
-  return withValuesOnDisk(basePlanOf(seed))
+  return withFollowers(withValuesOnDisk(basePlanOf(seed)))
 }
 
-/** The plan without the limits and faults for values on disk. The other workloads start from it. */
+/** The plan without followers and values on disk. The other workloads start from it. */
 export function basePlanOf(seed: number): SeedPlan {
   const random = new SeededRandom(`plan ${seed}`)
   const nodes = random.pick([3, 3, 4, 5, 5, 5, 6, 7, 9])
@@ -262,6 +265,7 @@ export function basePlanOf(seed: number): SeedPlan {
     endedActorsMax: random.fork('lives').pick([-1000, -1000, 0, 1000]),
     valueBytesMax: random.pick([60, 300, 3000]),
     valueLimits: null,
+    followers: null,
     ...constantsOf(random.fork('constants')),
   }
 }

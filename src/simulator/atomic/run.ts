@@ -5,6 +5,7 @@
 import { PROGRAM_LEVEL } from '../../core/atomic/steps.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import { whyNotLinearizable } from '../checkers/linearizability.ts'
+import { withFollowers } from '../followers/plan.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -31,7 +32,7 @@ export async function runAtomicSeed(seed: number, options: RunOptions = {}): Pro
   const workload = new Workload(commands)
   const result = await runSeed(seed, {
     ...options,
-    plan: atomicPlanOf(seed),
+    plan: withFollowers(atomicPlanOf(seed), commands.hasOlderNode),
     onWorld: (world) => {
       const older = commands.hasOlderNode ? world.cluster.hosts.at(-1) : undefined
       if (older) older.attributes = { ...older.attributes, featureLevel: PROGRAM_LEVEL - 1 }

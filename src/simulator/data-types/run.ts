@@ -1,6 +1,7 @@
 // Runs one seed of counters, sets and maps: a few clients share one key of each type while faults come and go. Afterwards
 // every node must show the same value for each key, and that value must match the clients' ledger.
 
+import { withFollowers } from '../followers/plan.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import { wait } from '../virtual-clock.ts'
@@ -65,7 +66,7 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
     await checkHeldUpWrites(world, 'G20', DATA_TYPES)
   }
 
-  const result = await runSeed(seed, { ...options, plan: dataTypePlanOf(seed), work, afterwards })
+  const result = await runSeed(seed, { ...options, plan: withFollowers(dataTypePlanOf(seed)), work, afterwards })
   return { ...result, operationCount }
 }
 

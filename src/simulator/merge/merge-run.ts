@@ -140,6 +140,7 @@ export function planFor(seed: number): SeedPlan {
     buckets: [{ name: BUCKET, settings: { ...DEFAULT_BUCKET, sloppy }, keys: [...KEYS] }],
     faults: plan.faults.filter((kind) => kind !== 'old-disk' && kind !== 'huge-values'),
     lossesMax: Math.min(plan.lossesMax, 1),
+    followers: null,
     siblingsMax: 100,
     bytesMax: 1 << 26,
   }

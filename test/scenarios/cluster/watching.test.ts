@@ -5,7 +5,7 @@ import type { GetOutcome, ListOptions } from '../../../src/coordinator/operation
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import type { ChangesOptions, ChangesOutcome } from '../../../src/watch/feed.ts'
-import { nodeOf, Scenario } from './scenario.ts'
+import { nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const bucket = 'kitchen'
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
@@ -14,8 +14,8 @@ const textOf = (outcome: GetOutcome): string =>
     ? outcome.versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString()).join()
     : outcome.type
 
-async function begin(settings: Partial<BucketSettings>) {
-  const scenario = await Scenario.begin({ partitions: 16, bucket: settings })
+async function begin(settings: Partial<BucketSettings>, options: ScenarioOptions = {}) {
+  const scenario = await Scenario.begin({ partitions: 16, bucket: settings, ...options })
   const { time } = scenario.cluster
   const run = <T>(work: Promise<T>): Promise<T> => time.runToCompletion(work)
   const through = (host: Host = scenario.r0) => nodeOf(host).coordinator
@@ -143,4 +143,76 @@ describe.each(['siblings', 'lww', 'atomic'] as const)('in a bucket with conflict
     await time.runFor(2000)
     expect(await catchUp()).toEqual(['cursor-expired'])
   })
+})
+
+describe('the tombstones of a bucket with a feed', () => {
+  const SMALL = { nodes: 3, partitions: 4 }
+  const isPurged = (scenario: Scenario) => () => scenario.cluster.hosts.every((host) => scenario.records(host) === 0)
+
+  test('are purged while actors keep retiring', async () => {
+    const { scenario, time, put, remove } = await begin(
+      { changesSeconds: 5 },
+      { ...SMALL, limits: { endedActorsMax: -1000 } },
+    )
+    await put('gone', 'value')
+    await remove('gone')
+    expect(await time.runUntilCondition(isPurged(scenario), 60_000)).toBe(true)
+  })
+
+  test('are purged after the clocks were far ahead for a while', async () => {
+    const { scenario, time, put, remove } = await begin(
+      { changesSeconds: 20 },
+      { ...SMALL, timings: { clockStepHoldMs: 1000 } },
+    )
+    await put('gone', 'value')
+    await remove('gone')
+    await scenario.stepClocks(3_600_000)
+    await time.runFor(12_000)
+    await scenario.stepClocks(-3_600_000)
+    expect(await time.runUntilCondition(isPurged(scenario), 90_000)).toBe(true)
+  })
+
+  test('expire an old cursor also on a replica that was rebuilt after their purge', async () => {
+    const { scenario, time, run, put, remove } = await begin({ changesSeconds: 5 }, SMALL)
+    const { r0 } = scenario
+    const ask = (cursor: string | null): Promise<ChangesOutcome> =>
+      run(nodeOf(r0).changes({ bucket, cursor, prefix: '', shard: null, limit: 5, waitMs: 0, timeoutMs: 5000 }))
+    await put('gone', 'value')
+    const first = await ask(null)
+    expect(first).toMatchObject({ changes: [{ key: 'gone' }], more: false })
+    await remove('gone')
+    expect(await time.runUntilCondition(isPurged(scenario), 60_000)).toBe(true)
+    await scenario.kill(r0)
+    r0.disk.wipe()
+    await scenario.restart(r0)
+    await scenario.untilFull(r0)
+    expect((await ask('cursor' in first ? first.cursor : null)).type).toBe('cursor-expired')
+  })
+})
+
+test('a watcher of a set hears when the older of two concurrent states expires', async () => {
+  const { scenario, time, run } = await begin({ conflict: 'set' }, { nodes: 3 })
+  const add = (host: Host, name: string, ttlMs: number | null) =>
+    run(
+      nodeOf(host).coordinator.update({ bucket, key: 'tags', add: [name], remove: [], ttlMs, r: 1, w: 1, timeoutMs: 5000 }),
+    )
+  await scenario.cutOff(scenario.r0)
+  await add(scenario.r0, 'brief', 40_000)
+  const addedAt = time.now
+  await add(scenario.r1, 'lasting', null)
+  await scenario.reunite()
+  const heard: string[] = []
+  nodeOf(scenario.r1).watch({ bucket, key: 'tags' }, (outcome) => heard.push(textOf(outcome)))
+  await time.runFor(1000)
+  expect(heard.at(-1)).toContain('brief')
+  await scenario.until(() => heard.at(-1)?.includes('brief') === false)
+  expect(time.now - addedAt).toBeLessThan(40_200)
+  expect(heard.at(-1)).toContain('lasting')
+})
+
+test.each([{ w: 'all' }, { r: 1, w: 'all' }, { r: 1, w: 1 }] as const)('a bucket with %o has a feed', async (levels) => {
+  const { scenario, run, put } = await begin({ ...levels, changesSeconds: 30 }, { nodes: 3, partitions: 4 })
+  await put('kettle', 'one')
+  const asked = { bucket, cursor: null, prefix: '', shard: null, limit: 5, waitMs: 0, timeoutMs: 5000 }
+  expect(await run(nodeOf(scenario.r0).changes(asked))).toMatchObject({ changes: [{ key: 'kettle' }], more: false })
 })

@@ -1,0 +1,43 @@
+// Deliberate bugs in ordered listings (G22), watches and the change feed (G23). See `list.ts`.
+
+import type { Edit, Mutant } from './list.ts'
+
+function edit(file: string, find: string, replace: string): Edit {
+  return { file: `src/${file}`, find, replace }
+}
+
+export const WATCH_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'feed-item-from-one-replica',
+    guarantee: 'G23',
+    edits: [
+      edit('watch/feed-page.ts', 'r: this.#readQuorum, sloppy: false', 'r: 1, sloppy: false'),
+      edit('watch/feed-page.ts', "guarantee === 'strict' && (context ||", "guarantee !== undefined && (context ||"),
+    ],
+  },
+  {
+    name: 'purge-ignores-floor',
+    guarantee: 'G23',
+    edits: [edit('repair/tombstone-gc.ts', 'floor: held?.floor,', '')],
+  },
+  {
+    name: 'cursor-below-floor-accepted',
+    guarantee: 'G23',
+    edits: [edit('watch/feed-page.ts', 'this.isExpired ||= reply.isExpired', '')],
+  },
+  {
+    name: 'sync-omits-floors',
+    guarantee: 'G23',
+    edits: [edit('repair/sync-service.ts', '...(floors && { floors }),', '')],
+  },
+  {
+    name: 'nudge-during-read-dropped',
+    guarantee: 'G23',
+    edits: [edit('watch/watches.ts', "if (watched.state === 'reading') watched.state = 'outdated'", '')],
+  },
+  {
+    name: 'index-lacks-earlier-keys',
+    guarantee: 'G22',
+    edits: [edit('replica/key-indexes.ts', 'memtable.usageOf(bucket).keys === 0 ? []', 'index.n > 0 ? []')],
+  },
+]

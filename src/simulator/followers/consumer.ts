@@ -1,0 +1,180 @@
+// Keeps a copy of a bucket, or of a prefix or shard of it, through its change feed. It asks for small pages through changing
+// nodes, sometimes waits for changes, and sometimes stays away until its cursor has expired.
+
+import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
+import type { ChangesOptions, ChangesOutcome } from '../../node/api.ts'
+import { FollowerCopy, startOf } from '../checkers/following.ts'
+import { describeOutcome } from '../describe.ts'
+import type { PlannedBucket } from '../seed-plan.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { wait } from '../virtual-clock.ts'
+import { tally, type World } from '../world.ts'
+import { Access, TIMEOUT_MS } from './access.ts'
+
+type Selection = Pick<ChangesOptions, 'prefix' | 'shard'>
+
+interface Position {
+  readonly cursor: string | null
+  readonly copy: FollowerCopy
+  /** When the last request began that was told of nothing more. */
+  readonly caughtUpAt: number
+  /** It began with `now`, and so holds only the keys that have changed since. */
+  readonly isPartial: boolean
+}
+
+/** How a request ended: `more`, `caught up`, `silent` for a first page with nothing at all, or the type of a failure. */
+type Ending = string
+
+/** The time for the steps of a page, beyond its wait. */
+const PAGE_MS_MAX = 10 * TIMEOUT_MS
+/** At rest, a consumer must have caught up, and its feed must have fallen silent, after this long. */
+const REST_MS_MAX = 20_000
+const RETRY_MS = 200
+const SILENT_NODES = 3
+
+export class Consumer {
+  readonly #world: World
+  readonly #bucket: PlannedBucket
+  readonly #name: string
+  readonly #access: Access
+  readonly #selection: Selection
+  #position: Position
+  /** An earlier position, as a consumer has it that was stopped then. */
+  #saved: Position | null = null
+
+  constructor(world: World, bucket: PlannedBucket, isWhole: boolean) {
+    this.#world = world
+    this.#bucket = bucket
+    this.#name = `${isWhole ? 'consumer' : 'partial consumer'} of ${bucket.name}`
+    this.#access = new Access(world, this.#name)
+    const { random } = this.#access
+    const count = random.integer(2, 4)
+    this.#selection = {
+      prefix: isWhole ? '' : random.pick(['', bucket.keys[0]?.[0] ?? 'a', bucket.keys[0]?.slice(0, 2) ?? 'k1']),
+      shard: isWhole || random.chance(0.3) ? null : { index: random.integer(0, count), count },
+    }
+    this.#position = this.#beginning(!isWhole && random.chance(0.3))
+  }
+
+  async run(isOver: () => boolean): Promise<void> {
+    const { time } = this.#world.cluster
+    const access = this.#access
+    const { random } = access
+    await access.pause(2)
+    for (let pages = 1; !isOver(); pages++) {
+      const ending = await this.#poll(access.host(), random.pick([1, 2, 5, 100]), random.pick([0, 0, 300, 1500]))
+      if (random.chance(2 / pages)) this.#saved = this.#copied(this.#position)
+      if (ending === 'more' && random.chance(0.8)) continue
+      const awayMs = random.chance(0.04) ? 3000 * this.#bucket.settings.changesSeconds + 2000 : 0
+      for (const until = time.now + awayMs; time.now < until && !isOver();) await wait(time, RETRY_MS)
+      await access.pause()
+    }
+  }
+
+  /** Call once all faults have ended. */
+  async judge(): Promise<void> {
+    const { cluster, operations } = this.#world
+    const until = cluster.time.now + REST_MS_MAX
+    if (!(await this.#checkCopy(until))) return
+    // Replicas may still write by themselves, for example when they sweep an atomic key.
+    for (let isSilent = false; !isSilent;) {
+      if (cluster.time.now > until) return this.#violate('is still sent changes of an idle bucket')
+      isSilent = true
+      for (const host of this.#access.random.shuffle(cluster.serving).slice(0, SILENT_NODES))
+        if ((await this.#poll(host, 100, 0)) !== 'silent') isSilent = false
+      if (!isSilent) await wait(cluster.time, RETRY_MS)
+    }
+    tally(operations, 'feed fell silent')
+  }
+
+  /** Goes on from an earlier position. Call at rest, after the tombstones that it has not seen were purged. */
+  async judgeSaved(through: Host | undefined): Promise<void> {
+    if (this.#saved === null) return
+    this.#position = this.#saved
+    if (through) await this.#poll(through, 100, 0)
+    await this.#checkCopy(this.#world.cluster.time.now + REST_MS_MAX)
+  }
+
+  /** Catches up, and compares the copy with strict reads. Returns whether it has caught up. */
+  async #checkCopy(until: number): Promise<boolean> {
+    const { cluster, operations } = this.#world
+    const access = this.#access
+    for (let ending = ''; ending !== 'silent' && ending !== 'caught up';) {
+      // A feed cannot pass a key whose value is lost. G21 judges whether it may be.
+      if (ending === 'value-lost') return false
+      if (cluster.time.now > until) {
+        this.#violate(`cannot catch up after all faults were cleared: ${ending}`)
+        return false
+      }
+      if (ending !== '') await wait(cluster.time, ending === 'more' ? 10 : RETRY_MS)
+      ending = await this.#poll(access.host(), access.random.pick([3, 100]), 0)
+    }
+    const { copy, isPartial } = this.#position
+    const stored = isPartial ? [] : access.keysOf(this.#bucket).filter((key) => this.#selects(key))
+    const compare = async (key: string): Promise<void> => {
+      const read = await access.readStrictly(this.#bucket, key)
+      if (read) tally(operations, 'feed key checked')
+      if (read && copy.differs(key, read, false)) copy.reportDifference(key, read)
+    }
+    await Promise.all([...new Set([...stored, ...copy.states.keys()])].map(compare))
+    return true
+  }
+
+  async #poll(host: Host | undefined, limit: number, waitMs: number): Promise<Ending> {
+    const world = this.#world
+    const { cursor, copy, isPartial } = this.#position
+    const bucket = this.#bucket.name
+    const start = startOf(world, bucket, (key) => this.#selects(key))
+    const outcome: ChangesOutcome | null = await this.#access.ask(host, waitMs + PAGE_MS_MAX, (node) =>
+      node.changes({ bucket, cursor, ...this.#selection, limit, waitMs, timeoutMs: TIMEOUT_MS }),
+    )
+    const type = outcome?.type ?? 'broken'
+    const what = `${this.#name} through ${host?.name} since ${start.at.toFixed(1)}`
+    tally(world.operations, `feed ${type}`)
+    if (outcome?.type !== 'changes') {
+      world.trace(`${what}: ${type}`)
+      if (type === 'bad-cursor') this.#violate('has its own cursor refused')
+      if (type === 'cursor-expired') this.#expire()
+      return type
+    }
+    const { changes, more } = outcome
+    world.trace(`${what}: ${changes.length} changes${more ? ' and more' : ''}`)
+    if (changes.length > limit) this.#violate(`gets ${changes.length} changes with a limit of ${limit}`)
+    for (const { key, outcome: state } of changes) {
+      tally(world.operations, `feed item ${state.type}`)
+      world.trace(`${this.#name} has ${key}: ${describeOutcome(state)}`)
+      if (!this.#selects(key)) this.#violate(`gets ${key}, which is outside ${JSON.stringify(this.#selection)}`)
+      copy.take(key, state, start)
+    }
+    this.#position = { ...this.#position, cursor: outcome.cursor, ...(!more && { caughtUpAt: start.at }) }
+    if (!more && !isPartial) copy.checkCaughtUp(start)
+    return more ? 'more' : changes.length > 0 ? 'caught up' : 'silent'
+  }
+
+  #expire(): void {
+    const { cluster, clockStepsMs } = this.#world
+    const awayMs = cluster.time.now - this.#position.caughtUpAt
+    if (awayMs + clockStepsMs <= 1000 * this.#bucket.settings.changesSeconds)
+      this.#violate(`is told that its cursor has expired ${awayMs.toFixed(0)} ms after it had caught up`)
+    this.#position = this.#beginning(false)
+  }
+
+  #beginning(isPartial: boolean): Position {
+    const copy = new FollowerCopy(this.#world, this.#bucket.name, this.#name)
+    return { cursor: isPartial ? 'now' : null, copy, caughtUpAt: -Infinity, isPartial }
+  }
+
+  #copied(position: Position): Position {
+    return { ...position, copy: new FollowerCopy(this.#world, this.#bucket.name, this.#name, position.copy) }
+  }
+
+  #selects(key: string): boolean {
+    const { prefix, shard } = this.#selection
+    if (!key.startsWith(prefix) || shard === null) return key.startsWith(prefix)
+    return partitionOfHash(keyHash(this.#bucket.name, key), this.#world.plan.partitions) % shard.count === shard.index
+  }
+
+  #violate(what: string): void {
+    if (this.#world.disksTrusted) this.#world.violations.add('G23', `the ${this.#name} ${what}`)
+  }
+}

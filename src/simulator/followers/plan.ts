@@ -1,0 +1,44 @@
+// The part of a seed's plan that adds followers: ordered listings, watchers and consumers of change feeds. About a third
+// of the seeds of every workload have one. A feed keeps tombstones so briefly that a run sees them purged.
+
+import type { PlannedBucket, SeedPlan } from '../seed-plan.ts'
+import { SeededRandom } from '../seeded-random.ts'
+
+export interface FollowerPlan {
+  /** The bucket that is listed in order. Unless its settings say so, it becomes `ordered` during the run. */
+  readonly listed: string | null
+  readonly watchers: number
+  /** The mean pause between a follower's requests. */
+  readonly meanPauseMs: number
+}
+
+const BUCKETS_WITH_FEED_MAX = 3
+/** UTF-16 puts these two in the opposite order of their bytes. */
+const KEY_SUFFIXES = ['\uffff', '😀']
+
+/** It draws from a stream of its own. With `hasOlderNode` there are only watchers, since the rest needs new settings. */
+export function withFollowers(plan: SeedPlan, hasOlderNode = false): SeedPlan {
+  const random = new SeededRandom(`followed ${plan.seed}`)
+  if (!random.chance(0.35)) return plan
+  const listed = hasOlderNode ? null : random.pick(plan.buckets)
+  const withFeed = random.shuffle(plan.buckets.filter(({ settings }) => !settings.eviction && !hasOlderNode))
+  const followed = (bucket: PlannedBucket): PlannedBucket => {
+    const { name, settings, keys } = bucket
+    const hasFeed = withFeed.slice(0, BUCKETS_WITH_FEED_MAX).includes(bucket)
+    const added = bucket === listed ? keys.slice(0, 1).flatMap((key) => KEY_SUFFIXES.map((end) => key[0] + end)) : []
+    return {
+      name,
+      keys: [...keys, ...added],
+      settings: {
+        ...settings,
+        ordered: bucket === listed && random.chance(0.5),
+        changesSeconds: hasFeed ? random.pick([1, 1, 2]) : 0,
+      },
+    }
+  }
+  return {
+    ...plan,
+    buckets: plan.buckets.map(followed),
+    followers: { listed: listed?.name ?? null, watchers: random.integer(3, 7), meanPauseMs: 3 * plan.meanThinkMs },
+  }
+}
