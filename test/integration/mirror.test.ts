@@ -91,7 +91,7 @@ class Mirror {
 
   /** Returns the exit status. Fails if the mirror has exited by itself. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<unknown> {
-    expect(this.#child.exitCode, this.output).toBeNull()
+    if (this.#child.exitCode !== null) throw new Error(`the mirror has exited: ${this.output}`)
     this.#child.kill(signal)
     return (await this.#closed)[0]
   }

@@ -67,9 +67,9 @@ async function* states(
   flags: WatchFlags,
   options: FollowOptions,
 ): AsyncGenerator<State> {
-  if (key !== undefined) return yield* bucket.watch(key, options)
-  const feed = bucket.changes({ ...options, prefix: flags.prefix, cursor: flags.cursor, shard: flags.shard })
-  for await (const page of feed) yield* page.changes
+  const feed = { ...options, prefix: flags.prefix, cursor: flags.cursor, shard: flags.shard }
+  if (key === undefined) for await (const page of bucket.changes(feed)) yield* page.changes
+  else yield* bucket.watch(key, options)
 }
 
 /** Values are always quoted, so none can pass for a deletion or start a line. */
