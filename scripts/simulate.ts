@@ -165,7 +165,8 @@ async function main(args: readonly string[]): Promise<number> {
   if (values['on-disk'] && workloadOf(values) !== 'ordinary')
     refuse(`--on-disk does not go with --${workloadOf(values)}`, USAGE)
   const isGood = await runMany(rangeOf(seed, values), {
-    isWanted: (one) => (!values['on-disk'] || planOf(one).valueLimits !== null) && (!values.followers || planOf(one).followers !== null),
+    isWanted: (one) =>
+      (!values['on-disk'] || planOf(one).valueLimits !== null) && (!values.followers || planOf(one).followers !== null),
     jobs,
     stopAt: guarantees === null ? (values['stop-first'] ? 'any' : null) : new Set(guarantees),
     json: values.json === true,

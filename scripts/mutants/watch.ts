@@ -12,7 +12,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     guarantee: 'G23',
     edits: [
       edit('watch/feed-page.ts', 'r: this.#readQuorum, sloppy: false', 'r: 1, sloppy: false'),
-      edit('watch/feed-page.ts', "guarantee === 'strict' && (context ||", "guarantee !== undefined && (context ||"),
+      edit('watch/feed-page.ts', "guarantee === 'strict' && (context ||", 'guarantee !== undefined && (context ||'),
     ],
   },
   {

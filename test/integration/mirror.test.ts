@@ -6,6 +6,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
+import { releaseOf } from '../../scripts/release/releases.ts'
+import { Cluster } from '../../scripts/torture/cluster.ts'
 import { MAIN, WITHOUT_SETTINGS } from '../../scripts/torture/node-process.ts'
 import { type BucketChanges, type Client, connect, UnavailableError } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
@@ -141,6 +144,20 @@ describe('ranges and watches', () => {
     expect(JSON.parse(stdout)).toMatchObject({ key: 'a\nb', siblings: [{ text: '\u001b[2J\u009b\n' }] })
     expect(await cli('watch shown none --limit 1')).toMatchObject({ stdout: 'none\t(no value)\n' })
     expect(await cli('watch plain')).toMatchObject({ status: 1, stderr: saying('changesSeconds') })
+  })
+
+  test('locks still take turns on release 0.2.0, which has no watches and no ranges', async ({ skip }) => {
+    const why = whyUnavailable(releaseOf('0.2.0').commit)
+    if (why !== null) skip(why)
+    using release = checkOut(releaseOf('0.2.0').commit)
+    await using old = await Cluster.start({ nodes: 1, main: release.main })
+    await using db = await connect(old.node(0).url, { timeout: '60s' })
+    await db.createBucket('locks', { preset: 'locks' })
+    const locks = db.bucket('locks')
+    const dead = await locks.set('k', 'a holder that has died', { ttl: '2s' })
+    expect((await locks.lock('k')).fencingToken).toBeGreaterThan(dead.revision ?? Infinity)
+    await expect(locks.watch('k').next()).rejects.toMatchObject({ code: 'unknown-route' })
+    await expect(locks.keys({ order: 'asc', end: 'a' }).next()).rejects.toMatchObject({ code: 'upgrade-required' })
   })
 
   test('a consumer whose node is killed goes on through another, misses nothing and gets no key again', async () => {

@@ -14,9 +14,9 @@ import { quote } from '../terminal-text.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { areEqual, changeOf, plainValueOf, whyNotOfType } from './data-types.ts'
-import { type Failed, type Found, KeyStore, type Put } from './key-store.ts'
+import { type Failed, type Found, KeyStore, mayApply, type Put } from './key-store.ts'
 import { type KeyRecord, sizeOf, type Value } from './record.ts'
-import { Backoff, isTransient, mayApply } from './retry.ts'
+import { Backoff, isTransient } from './retry.ts'
 import { planWrite, type Policy } from './write-plan.ts'
 
 export interface WriterOptions {
@@ -274,7 +274,7 @@ export class BucketWriter {
     for (const [at, job] of ready.entries()) {
       const result = results[at]
       const [put, next, ...rest] = job.puts ?? []
-      if (result?.type === 'failed' && mayApply(result.status)) this.#options.onDoubt?.(job.key)
+      if (result?.type === 'failed' && mayApply(result)) this.#options.onDoubt?.(job.key)
       if (result?.type === 'stored') {
         // An increment or update answers 200 also when it creates the key.
         job.created ||= this.#bucket.dataType ? job.puts?.[0]?.onlyIfAbsent === true : result.created

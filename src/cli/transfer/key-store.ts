@@ -17,6 +17,13 @@ export interface Failed {
   readonly status: number
   readonly code: string
   readonly reason: string
+  /** The problem's `outcome`, if a node sent one. */
+  readonly outcome?: string | null
+}
+
+/** Whether a write that failed may take effect all the same. */
+export function mayApply({ status, outcome }: Failed): boolean {
+  return (status === 0 || status >= 500) && outcome !== 'not-applied'
 }
 
 export interface Found {
@@ -256,6 +263,7 @@ function failureIn(problem: JsonObject, status: number): Failed {
     type: 'failed',
     status,
     code,
+    outcome: textAt(problem, 'outcome'),
     reason: `${code}: ${textAt(problem, 'detail') ?? textAt(problem, 'title') ?? ''}`,
   }
 }

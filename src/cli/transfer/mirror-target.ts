@@ -13,9 +13,9 @@ import { escapeText, quote } from '../terminal-text.ts'
 import { BucketWriter, type Outcome } from './bucket-writer.ts'
 import { type Bucket, configuredBuckets, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
-import { type Deletion, type Failed, KeyStore } from './key-store.ts'
+import { type Deletion, type Failed, KeyStore, mayApply } from './key-store.ts'
 import type { KeyRecord } from './record.ts'
-import { Backoff, isTransient, mayApply } from './retry.ts'
+import { Backoff, isTransient } from './retry.ts'
 
 /** Gives a bucket that is not configured the source's settings, and refuses one of another mode. */
 export async function prepareTarget(
@@ -135,7 +135,7 @@ export class MirrorTarget {
         const result = results[at]
         if (result?.type !== 'failed') this.counts.deleted++
         else failed.set(key, result)
-        if (result?.type === 'failed' && mayApply(result.status)) this.#doubt(key)
+        if (result?.type === 'failed' && mayApply(result)) this.#doubt(key)
       }
       const lasting = [...failed].find(([, { status }]) => !isTransient(status) && status !== 412)
       const [key, failure] = lasting ?? [...failed][0] ?? []

@@ -11,11 +11,6 @@ export function isTransient(status: number): boolean {
   return TRANSIENT_STATUSES.has(status)
 }
 
-/** Whether a write that failed with this status may take effect all the same. */
-export function mayApply(status: number): boolean {
-  return status === 0 || status >= 500
-}
-
 /** Exponential backoff with jitter, for one piece of work. Its time limit counts from the first failure. */
 export class Backoff {
   readonly #retryMs: number

@@ -194,7 +194,16 @@ test('a watcher of a set hears when the older of two concurrent states expires',
   const { scenario, time, run } = await begin({ conflict: 'set' }, { nodes: 3 })
   const add = (host: Host, name: string, ttlMs: number | null) =>
     run(
-      nodeOf(host).coordinator.update({ bucket, key: 'tags', add: [name], remove: [], ttlMs, r: 1, w: 1, timeoutMs: 5000 }),
+      nodeOf(host).coordinator.update({
+        bucket,
+        key: 'tags',
+        add: [name],
+        remove: [],
+        ttlMs,
+        r: 1,
+        w: 1,
+        timeoutMs: 5000,
+      }),
     )
   await scenario.cutOff(scenario.r0)
   await add(scenario.r0, 'brief', 40_000)
@@ -210,9 +219,12 @@ test('a watcher of a set hears when the older of two concurrent states expires',
   expect(heard.at(-1)).toContain('lasting')
 })
 
-test.each([{ w: 'all' }, { r: 1, w: 'all' }, { r: 1, w: 1 }] as const)('a bucket with %o has a feed', async (levels) => {
-  const { scenario, run, put } = await begin({ ...levels, changesSeconds: 30 }, { nodes: 3, partitions: 4 })
-  await put('kettle', 'one')
-  const asked = { bucket, cursor: null, prefix: '', shard: null, limit: 5, waitMs: 0, timeoutMs: 5000 }
-  expect(await run(nodeOf(scenario.r0).changes(asked))).toMatchObject({ changes: [{ key: 'kettle' }], more: false })
-})
+test.each([{ w: 'all' }, { r: 1, w: 'all' }, { r: 1, w: 1 }] as const)(
+  'a bucket with %o has a feed',
+  async (levels) => {
+    const { scenario, run, put } = await begin({ ...levels, changesSeconds: 30 }, { nodes: 3, partitions: 4 })
+    await put('kettle', 'one')
+    const asked = { bucket, cursor: null, prefix: '', shard: null, limit: 5, waitMs: 0, timeoutMs: 5000 }
+    expect(await run(nodeOf(scenario.r0).changes(asked))).toMatchObject({ changes: [{ key: 'kettle' }], more: false })
+  },
+)
