@@ -28,7 +28,7 @@ async function operator(): Promise<void> {
   const workers = cluster.urls.map((url) => fork(import.meta.filename, [url]))
   const reports = workers.map((child) => on(child, 'message', { close: ['exit'] }))
   const show = async (when: string): Promise<void> => {
-    const levels = await Promise.all(reports.map(async (report) => String((await report.next()).value)))
+    const levels = await Promise.all(reports.map(async (report) => ((await report.next()).value as string[])[0]))
     console.log(`${when}, the workers log at: ${levels.join(', ')}`)
   }
 
