@@ -40,7 +40,7 @@ describe('an ordered bucket', () => {
     const hosts = cluster.hosts.filter(({ node }) => node)
     for (let page = 0, cursor: string | null = null; page === 0 || cursor !== null; page++) {
       const asked: ListOptions = { bucket, prefix: '', limit: 7, cursor, timeoutMs: 3000, order: 'asc', ...options }
-      const outcome = await cluster.time.runToCompletion(nodeOf(hosts[page % hosts.length]!).coordinator.list(asked))
+      const outcome = await cluster.time.runToCompletion(nodeOf(hosts[page % hosts.length]).coordinator.list(asked))
       if (outcome.type !== 'page') return [outcome.type]
       keys.push(...outcome.keys)
       cursor = outcome.cursor
