@@ -31,7 +31,7 @@ await inSession(async (session) => {
   const rows: string[][] = []
   const report = (what: string, result: string): void =>
     printStatus(`${what}: ${rows[rows.push([what, result]) - 1]?.[1]}`)
-  const call = async (node: number, method: string, path: string, body?: string): Promise<Answer> => {
+  const call = async (node: number, method: 'GET' | 'POST' | 'PUT', path: string, body?: string): Promise<Answer> => {
     const options = {
       headers: { 'content-type': 'application/json' },
       timeoutMs: 60_000,
