@@ -8,6 +8,7 @@
 import { resolve } from 'node:path'
 import Table from 'cli-table3'
 import type { SeedResult } from '../../src/simulator/run.ts'
+import { planOf } from '../../src/simulator/seed-plan.ts'
 import type { Violation } from '../../src/simulator/violation.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { inMutant, NoLongerFits, type RunScript } from './copy.ts'
@@ -155,7 +156,12 @@ async function resultsOf(
   workload: Workload,
 ): Promise<SeedResult[]> {
   const stop = guarantees.length === 0 ? [] : ['--stop-at', guarantees.join(',')]
-  const args = ['--seeds', `${from}..${through}`, '--jobs', String(workers), ...stop, '--json', ...flagsOf(workload)]
+  // Only seeds with followers check G22 and G23.
+  const needsFollowers = guarantees.includes('G22') || guarantees.includes('G23')
+  const seeds = Array.from({ length: through - from + 1 }, (_, at) => from + at)
+  const count = seeds.filter((seed) => !needsFollowers || planOf(seed).followers !== null).length
+  const selection = [...flagsOf(workload), ...(needsFollowers ? ['--followers'] : [])]
+  const args = ['--seeds', `${from}..${through}`, '--jobs', String(workers), ...stop, '--json', ...selection]
   const { child, status } = run('scripts/simulate.ts', args, 'pipe')
   let output = ''
   child.stdout?.on('data', (bytes: Buffer) => (output += bytes.toString()))
@@ -164,8 +170,8 @@ async function resultsOf(
   // The output comes from our own simulator, so it needs no validation.
   const results = lines.map((text) => JSON.parse(text) as SeedResult).sort((a, b) => a.seed - b.seed)
   const isStopped = results.some(({ violations }) => violations.some(({ guarantee }) => guarantees.includes(guarantee)))
-  if (!isStopped && results.length <= through - from)
-    throw new NotAllRan(`${results.length} of ${through - from + 1} seeds ran; it ended with status ${ended}`)
+  if (!isStopped && results.length < count)
+    throw new NotAllRan(`${results.length} of ${count} seeds ran; it ended with status ${ended}`)
   return results
 }
 

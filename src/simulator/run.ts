@@ -253,7 +253,7 @@ class SeedRun {
     await this.#afterwards?.(stage)
     if (this.#afterwards) await followers?.judge()
     if (!this.#isStopped) await ending.judge()
-    if (!this.#isStopped) await followers?.finish()
+    if (!this.#isStopped) await followers?.finish(this.#clients)
   }
 
   async #form(): Promise<void> {

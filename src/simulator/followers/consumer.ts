@@ -10,6 +10,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import { Access, TIMEOUT_MS } from './access.ts'
+import { BRIEF_SECONDS_MAX } from './plan.ts'
 
 type Selection = Pick<ChangesOptions, 'prefix' | 'shard'>
 
@@ -65,7 +66,7 @@ export class Consumer {
       const ending = await this.#poll(access.host(), random.pick([1, 2, 5, 100]), random.pick([0, 0, 300, 1500]))
       if (random.chance(2 / pages)) this.#saved = this.#copied(this.#position)
       if (ending === 'more' && random.chance(0.8)) continue
-      const awayMs = random.chance(0.04) ? 3000 * this.#bucket.settings.changesSeconds + 2000 : 0
+      const awayMs = random.chance(0.04) ? random.integer(1000, 4000 * BRIEF_SECONDS_MAX) : 0
       for (const until = time.now + awayMs; time.now < until && !isOver();) await wait(time, RETRY_MS)
       await access.pause()
     }

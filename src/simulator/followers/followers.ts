@@ -1,12 +1,14 @@
 // Runs a seed's followers beside its workload, whichever that is, and judges them once the cluster is at rest.
 
+import type { Client } from '../clients/client.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 import { Consumer } from './consumer.ts'
 import { Lister } from './lister.ts'
-import type { FollowerPlan } from './plan.ts'
+import { BRIEF_SECONDS_MAX, type FollowerPlan } from './plan.ts'
 import { Watcher } from './watcher.ts'
 
+const ROUNDS_AT_REST = 2
 const REBUILD_MS_MAX = 30_000
 const JUDGING_MS_MAX = 120_000
 
@@ -50,12 +52,19 @@ export class Followers {
     await this.#all([...this.#listers, ...this.#consumers].map((one) => one.judge()))
   }
 
-  /** Waits until the last tombstones are purged, and brings back consumers that have been away since the faults. */
-  async finish(): Promise<void> {
+  /**
+   * Changes the watched keys, now that no reconnect can make up for a lost nudge. Then waits until the last tombstones are
+   * purged, and brings back consumers that have been away since the faults.
+   */
+  async finish(clients: readonly Client[]): Promise<void> {
     const { cluster, plan } = this.#world
+    for (let round = 0; round < ROUNDS_AT_REST && clients.length > 0; round++) {
+      await this.#all(this.#watchers.map((one) => one.change(clients)))
+      await this.#all(this.#watchers.map((one) => one.judge()))
+    }
     for (const watcher of this.#watchers) watcher.end()
     const seconds = Math.max(...plan.buckets.map(({ settings }) => settings.changesSeconds))
-    if (seconds > 0) await cluster.time.runFor(2000 * (seconds + 1))
+    if (seconds > 0) await cluster.time.runFor(2000 * (Math.min(seconds, BRIEF_SECONDS_MAX) + 1))
     const rebuilt = seconds > 0 ? await this.#rebuildOne() : undefined
     await this.#all(this.#consumers.map((one) => one.judgeSaved(rebuilt)))
   }

@@ -1,5 +1,5 @@
 // The part of a seed's plan that adds followers: ordered listings, watchers and consumers of change feeds. About a third
-// of the seeds of every workload have one. A feed keeps tombstones so briefly that a run sees them purged.
+// of the seeds of every workload have one. Most feeds keep tombstones so briefly that a run sees them purged.
 
 import type { PlannedBucket, SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
@@ -12,6 +12,8 @@ export interface FollowerPlan {
   readonly meanPauseMs: number
 }
 
+/** A run outlasts feeds that keep their tombstones up to this long. Atomic seeds have no others, since they wait for the purge. */
+export const BRIEF_SECONDS_MAX = 2
 const BUCKETS_WITH_FEED_MAX = 3
 /** UTF-16 puts these two in the opposite order of their bytes. */
 const KEY_SUFFIXES = ['\uffff', '😀']
@@ -32,7 +34,7 @@ export function withFollowers(plan: SeedPlan, hasOlderNode = false): SeedPlan {
       settings: {
         ...settings,
         ordered: bucket === listed && random.chance(0.5),
-        changesSeconds: hasFeed ? random.pick([1, 1, 2]) : 0,
+        changesSeconds: hasFeed ? random.pick([1, 1, BRIEF_SECONDS_MAX, settings.conflict === 'atomic' ? 1 : 60]) : 0,
       },
     }
   }

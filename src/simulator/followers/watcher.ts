@@ -3,6 +3,7 @@
 import type { GetOutcome } from '../../coordinator/operations.ts'
 import type { QuorateNode } from '../../node/node.ts'
 import { FollowerCopy, startOf } from '../checkers/following.ts'
+import type { Client } from '../clients/client.ts'
 import { describeOutcome } from '../describe.ts'
 import type { PlannedBucket } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -66,6 +67,18 @@ export class Watcher {
       else if (read) violations.add('G23', `${this.#name} is left with ${type ?? 'no answer'} for ${key} at rest`)
       return
     }
+  }
+
+  /** Writes the watched key twice, so closely that the second write may land during the watch's read. */
+  async change(clients: readonly Client[]): Promise<void> {
+    if (this.#subject === null) return
+    const { bucket, key } = this.#subject
+    const { random } = this.#access
+    const write = async (client: Client): Promise<void> => {
+      await wait(this.#world.cluster.time, random.exponential(2))
+      await client.perform(random.pick(['put', 'put', 'delete'] as const), bucket, key)
+    }
+    await Promise.all(random.shuffle(clients).slice(0, 2).map(write))
   }
 
   end(): void {
