@@ -31,9 +31,9 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     edits: [edit('repair/sync-service.ts', '...(floors && { floors }),', '')],
   },
   {
-    name: 'nudge-during-read-dropped',
+    name: 'only-first-nudge-sent',
     guarantee: 'G23',
-    edits: [edit('watch/watches.ts', "if (watched.state === 'reading') watched.state = 'outdated'", '')],
+    edits: [edit('watch/interests.ts', '    this.#unsent.delete(member)\n', '')],
   },
   {
     name: 'index-lacks-earlier-keys',
