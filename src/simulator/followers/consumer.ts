@@ -98,8 +98,11 @@ export class Consumer {
 
   /** Catches up, and compares the copy with strict reads. Returns whether it has caught up. */
   async #checkCopy(until: number): Promise<boolean> {
-    const { cluster, operations } = this.#world
+    const { cluster, operations, plan } = this.#world
     const access = this.#access
+    // Only anti-entropy ends a resync, and until then such a bucket may have no strict reads.
+    const isResyncing = cluster.hosts.some(({ node }) => node?.components?.resync.isActive)
+    if (isResyncing && this.#bucket.settings.durability === 'memory' && !plan.repairOptions.antiEntropy) return false
     for (let ending = ''; ending !== 'silent' && ending !== 'caught up';) {
       // A feed cannot pass a key whose value is lost. G21 judges whether it may be.
       if (ending === 'value-lost') return false
