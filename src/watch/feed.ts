@@ -105,7 +105,8 @@ export async function changes(deps: FeedDeps, options: ChangesOptions): Promise<
       if (isSkipping && page.more) cursor = newCursor(identity)
       else isSkipping = false
       if (isStuck || wasNudged) await sleep(clock, PAUSE_MS, signal)
-      if (!page.more) await sleep(clock, Math.min(Math.ceil(waitMs - waitedMs), IDLE_MS_MAX, changesSeconds * 250), woken.signal)
+      if (!page.more)
+        await sleep(clock, Math.min(Math.ceil(waitMs - waitedMs), IDLE_MS_MAX, changesSeconds * 250), woken.signal)
       wasNudged = woken.signal.aborted
     }
   } finally {
