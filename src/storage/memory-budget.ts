@@ -147,7 +147,7 @@ export class MemoryBudget {
     this.#dataMax = this.#isFull ? Math.max(this.#dataMax, data) : 0
     const isBeyond = this.#sample.resident > this.#near
     // Where the floor does not fit beside the overhead, a collection helps only for a moment, and discards compiled code.
-    const isCramped = this.#overhead + this.#floor > this.#limit
+    const isCramped = this.#overhead + this.#floor > this.#limit && this.canSpill()
     if (!isBeyond && !isCramped) this.#wasWithin = true
     const isGiven = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
     if (isBeyond || isGiven) this.#collectGarbage(now, isGiven)

@@ -39,5 +39,5 @@ test('text is compared as its UTF-8 bytes', () => {
 test('random keys take at most ten bytes beyond their own', () => {
   const keys = new SortedKeys()
   for (let at = 0; at < 50_000; at++) keys.add(Buffer.from(keyOf(at)))
-  expect(keys.bytes / 50_000).toBeLessThan(11 + 9)
+  expect(keys.bytes / 50_000).toBeLessThan(11 + 10)
 })

@@ -366,7 +366,7 @@ function areAmong(versions: readonly Version[], actors: ActorList): boolean {
 export function decodeRecord(bytes: Uint8Array | Split): KeyRecord {
   const reader = new ByteReader(bytes)
   const flags = reader.u8()
-  if (flags & STEADY)
+  if ((flags & ~HAS_REFS) >= STEADY)
     return { versions: [decodeSteady(flags, reader)], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
   if (flags & ~(SPAN | PAST | TOKEN_TOMBSTONES | HAS_REFS)) throw new MalformedBytes('unknown record flags')
   const count = reader.count(ACTOR_BYTES)

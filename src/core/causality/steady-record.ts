@@ -71,7 +71,8 @@ export function encodeSteady(writer: ByteWriter, { dot, timestamp, expiresAtMs, 
 
 /** Decodes what follows the flags byte. Throws `MalformedBytes`. The value is a view on the input. */
 export function decodeSteady(flags: number, reader: ByteReader): Version {
-  if (flags & ~(STEADY | EXPIRES | (flags & TOMBSTONE || HAS_REFS))) throw new MalformedBytes('unknown record flags')
+  if ((flags & ~HAS_REFS) > (STEADY | TOMBSTONE | EXPIRES) || (flags & HAS_REFS && flags & TOMBSTONE))
+    throw new MalformedBytes('unknown record flags')
   const dot = decodeDot(reader)
   const timestamp = reader.fixed(TIMESTAMP_BYTES)
   const expiresAtMs = flags & EXPIRES ? msFromHybrid(timestamp) + reader.varint() : null
@@ -94,7 +95,7 @@ export function decodeSteady(flags: number, reader: ByteReader): Version {
  */
 export function expiryOf(buffer: Uint8Array, at: number): number {
   const flags = buffer[at] as number
-  if (!(flags & STEADY) || flags & TOMBSTONE) return -1
+  if ((flags & ~HAS_REFS) < STEADY || flags & TOMBSTONE) return -1
   if (!(flags & EXPIRES)) return Infinity
   let place = at + 1 + ACTOR_BYTES
   while ((buffer[place++] ?? 0) >= 0x80);

@@ -151,7 +151,10 @@ test('other buckets keep their keys, and repair goes quiet', async () => {
 })
 
 test('memory and disk are given back, also when the storage is full and the WAL is below its target size', async () => {
-  const scenario = await Scenario.begin({ nodes: 3, limits: { checkpointBytesMin: 16 << 20, bytesMax: 2_000_000 } })
+  const scenario = await Scenario.begin({
+    nodes: 3,
+    limits: { checkpointBytesMin: 16 << 20, bytesMax: 2_000_000, diskValueBytesMin: Infinity },
+  })
   const { r0 } = scenario
   const { storage } = componentsOf(r0)
   for (let i = 0; !storage.isFull; i++) await scenario.put(r0, 'x'.repeat(20_000), {}, `key ${i}`)

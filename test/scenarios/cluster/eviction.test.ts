@@ -90,6 +90,7 @@ describe('the budget', () => {
   test('by default is what other buckets leave, and a growing durable bucket loses nothing', async () => {
     const scenario = await begin({ maxBytes: null }, { limits: { bytesMax: BUDGET } })
     const { r0 } = scenario
+    await scenario.cluster.time.runToCompletion(nodeOf(r0).putBucket('orders', { values: 'memory' }))
     await writeAll(scenario, keysOf('a', 5 * FITTING))
     expect(scenario.records(r0)).toBeGreaterThan(0.85 * FITTING)
     const orders = keysOf('order', 0.8 * FITTING)
@@ -97,6 +98,14 @@ describe('the budget', () => {
     await writeAll(scenario, keysOf('b', 5 * FITTING))
     expect(scenario.records(r0)).toBeLessThan(0.2 * FITTING)
     expect(await countFound(scenario, r0, orders, { bucket: 'orders', r: 3 })).toBe(orders.length)
+  })
+
+  test('does not give way to values that can move to disk', async () => {
+    const scenario = await begin({ maxBytes: null }, { limits: { bytesMax: BUDGET, valueFileBytesMin: BUDGET / 10 } })
+    const cached = keysOf('a', FITTING / 4)
+    await writeAll(scenario, cached)
+    await writeAll(scenario, keysOf('order', 1.5 * FITTING), { bucket: 'orders' })
+    expect(await countFound(scenario, scenario.r0, cached, {})).toBe(cached.length)
   })
 
   test('is met without writes after it was lowered, also after a restart', async () => {

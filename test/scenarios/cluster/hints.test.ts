@@ -133,7 +133,7 @@ test('hinted handoff does not push full primary replicas over their quota', asyn
 })
 
 test('fallbacks whose storage is full still accept a DELETE', async () => {
-  const scenario = await Scenario.begin({ limits: { bytesMax: 200_000 } })
+  const scenario = await Scenario.begin({ limits: { bytesMax: 200_000, diskValueBytesMin: Infinity } })
   const { r0, r2, f } = scenario
   await scenario.write(r0, 'v', { w: 3 })
   for (let i = 0; i < 60; i++) await scenario.put(f, 'x'.repeat(20_000), {}, `k${i}`)

@@ -163,11 +163,12 @@ export class Scenario {
   }
 
   /**
-   * Restarts the hosts with a storage quota that their data already exceeds. Nodes that start later get the same quota.
+   * Restarts the hosts with a storage quota that their data already exceeds, and keeps their values in memory. Nodes that
+   * start later get the same limits.
    */
   async fill(...hosts: readonly Host[]): Promise<void> {
     for (const host of hosts) await this.kill(host)
-    this.cluster.limits = { bytesMax: 4000 }
+    this.cluster.limits = { bytesMax: 4000, diskValueBytesMin: Infinity }
     for (const host of hosts) await this.restartAlone(host)
     await this.reunite()
   }
