@@ -55,10 +55,13 @@ export class ValueSpiller {
     return Math.min(this.#options.targetBytes(), this.#options.spillAtBytes)
   }
 
+  get marginBytes(): number {
+    return Math.min(MARGIN.bytesMax, this.#target * MARGIN.share)
+  }
+
   /** How much the data may grow before values are spilled, or with `margins` of 2, before that comes near. */
   roomBytes(margins: number = 1): number {
-    const target = this.#target
-    return target - margins * Math.min(MARGIN.bytesMax, target * MARGIN.share) - this.#options.liveBytes()
+    return this.#target - margins * this.marginBytes - this.#options.liveBytes()
   }
 
   /** Null unless writers should wait. The promise resolves when they may go on. */

@@ -149,7 +149,7 @@ export class ValueStore {
 
   /** Called after every WAL sync with the number of bytes synced. */
   noteWritten(bytes: number): void {
-    if ((this.#writtenBytes += bytes) < this.#mover.batchBytes) return
+    if ((this.#writtenBytes += bytes) < Math.min(this.#mover.batchBytes, this.spiller.marginBytes / 2)) return
     this.#writtenBytes = 0
     this.#wakers.get('spill')?.()
   }
