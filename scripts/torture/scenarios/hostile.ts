@@ -50,6 +50,8 @@ export async function hostile({ short, random, printStatus }: ScenarioOptions): 
 async function full(verdict: Verdict, what: string, limit: readonly string[]): Promise<void> {
   await using cluster = await Cluster.start({ nodes: 1, args: ['--log-level', 'warn', ...limit] })
   const node = cluster.node(0)
+  const settings = { headers: { 'content-type': 'application/json' }, body: JSON.stringify({ values: 'memory' }) }
+  await cluster.http.call(node.url, 'PUT', '/v1/buckets/full', settings)
   const body = Buffer.alloc(100_000, 'f')
   const put = (key: string): Promise<Answer> => cluster.http.call(node.url, 'PUT', kvPath('full', key), { body })
   let answer: Answer | null = null
