@@ -39,6 +39,7 @@ const PAST_VALIDATION = new Set([
   'touch-unsupported',
   'update-unsupported',
   'bad-lease-token',
+  'no-feed',
 ])
 
 it(
