@@ -482,7 +482,7 @@ export class PackedMemtable implements Memtable {
     })
   }
 
-  /** Of the item whose head is in `#head`. */
+  /** Whether the item that was last read into `#head` is large. */
   get #isLarge(): boolean {
     return this.#head.tail >= 0 || this.#head.recordBytes >= this.#largeBytes
   }

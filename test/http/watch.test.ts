@@ -128,8 +128,8 @@ describe('a long poll', () => {
     expect((await ask(`${WATCH}?after=none&wait=0`)).status).toBe(304)
     const etag = await put('k', 'one')
     const found = await node.get({ bucket: 'b', key: 'k', timeoutMs: 1 })
-    if (found.type === 'found') node.nextGet = { ...found, aliases: new Map([['twin', etag]]) }
-    for (const after of [etag, `W/"${etag}"`, 'twin']) {
+    if (found.type === 'found') node.nextGet = { ...found, aliases: new Map([['alias', etag]]) }
+    for (const after of [etag, `W/"${etag}"`, 'alias']) {
       const { status, headers } = await ask(`${WATCH}?after=${after}&wait=20ms`)
       expect([status, headers.get('etag')]).toEqual([304, `"${etag}"`])
     }

@@ -87,7 +87,7 @@ export class MirrorLoop {
     if (target.doubts.size > DOUBTS_MAX && (!flags.once || this.#wholeSince !== null)) await delay(RECHECK_MS)
     else await this.#copyPage()
     if (this.#pruneCursor !== undefined && this.#passes > 0) await this.#prunePage(this.#pruneCursor)
-    // The first pass may have begun in an earlier run, or before a long copy.
+    // Two passes are needed: the first may have begun before a restart of the mirror, or before a long copy.
     const isDone = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
     return !(flags.once && isDone && (target.doubts.size === 0 || (this.#wholeSince === null && this.#recheckAt > 0)))
   }
