@@ -1,4 +1,4 @@
-// `node scripts/walk/run.ts [file] [--write]` runs the console blocks of a Markdown page (docs/tutorial.md by default)
+// `node scripts/walk/run.ts [file] [--write]` runs the console blocks of a Markdown page (docs/guides/tutorial.md by default)
 // and compares their output with the page. With `--write` it records the output in the page instead.
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ const { values, positionals } = readArguments(
   { options: { write: { type: 'boolean' } }, allowPositionals: true },
   'scripts/walk/run.ts [file] [--write]',
 )
-const file = resolve(positionals[0] ?? resolve(import.meta.dirname, '../../docs/tutorial.md'))
+const file = resolve(positionals[0] ?? resolve(import.meta.dirname, '../../docs/guides/tutorial.md'))
 const markdown = readFileSync(file, 'utf8')
 const played = await play(markdown, values.write ?? false)
 if (values.write) {

@@ -1,5 +1,5 @@
 // The measured cost of a record and of a request. `npm run bench -- requests` measures the requests and the process
-// overhead, and `npm run bench -- sizing` the rest. A test holds these figures equal to those of `docs/performance.md`.
+// overhead, and `npm run bench -- sizing` the rest. A test holds these figures equal to those of `docs/reference/performance.md`.
 
 import { READ_ALL_RATE } from './traffic.ts'
 

@@ -24,7 +24,7 @@ import type { Storage } from '../storage/storage.ts'
  *   It orders touches by the write that they extend.
  *   It can delete buckets, and list the buckets that it holds keys of.
  *   Its hello says whether it encrypts links and serves HTTPS; encryption is negotiated for each link, at any level.
- * - 2: is release 0.3.0 or later. `docs/upgrading.md` lists what it adds.
+ * - 2: is release 0.3.0 or later. `docs/operations/upgrading.md` lists what it adds.
  */
 export const FEATURE_LEVEL = 2
 

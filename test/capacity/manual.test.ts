@@ -6,7 +6,7 @@ import { type Cost, MEASURED, MEASURED_ROWS, requestCost } from '../../src/capac
 import { runCli } from '../cli/fake-node.ts'
 
 const page = (name: string): string => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')
-const performance = page('performance')
+const performance = page('reference/performance')
 const numbersIn = (text = ''): number[] =>
   (text.match(/\d[\d,]*(?:\.\d+)?/g) ?? []).map((digits) => Number(digits.replaceAll(',', '')))
 const row = (label: string): number[] => numbersIn(performance.split(`\n| ${label} |`)[1]?.split('\n')[0])
@@ -54,7 +54,7 @@ test.each([
 })
 
 test('the examples print what the manual shows', async () => {
-  const examples = [...page('capacity').matchAll(/^\$ .* plan-capacity ((?:.*\\\n)*.*)\n([^`]+)```/gm)]
+  const examples = [...page('operations/capacity').matchAll(/^\$ .* plan-capacity ((?:.*\\\n)*.*)\n([^`]+)```/gm)]
   expect(examples).toHaveLength(3)
   for (const [, options = '', shown = ''] of examples) {
     const report = await planned(options)

@@ -12,7 +12,7 @@ interface Example {
 }
 
 test('the merge of the guide brings no removed item back, in any order', () => {
-  const guide = readFileSync(`${import.meta.dirname}/../../docs/client.md`, 'utf8')
+  const guide = readFileSync(`${import.meta.dirname}/../../docs/guides/client.md`, 'utf8')
   const code = stripTypeScriptTypes(/^type Cart =.*?(?=^const carts)/ms.exec(guide)?.[0] ?? '')
   const { merge, withQuantity } = runInThisContext(`(() => { ${code}; return { merge, withQuantity } })()`) as Example
   const shared = withQuantity('tea', 1)(withQuantity('milk', 2)())

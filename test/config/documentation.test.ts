@@ -1,4 +1,4 @@
-// docs/configuration.md lists every setting with its default, and no other.
+// docs/reference/configuration.md lists every setting with its default, and no other.
 
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
@@ -6,7 +6,7 @@ import { parseValue } from '../../src/config/parse-value.ts'
 import { SETTINGS } from '../../src/config/settings.ts'
 import { runCli } from '../cli/fake-node.ts'
 
-const page = readFileSync(new URL('../../docs/configuration.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/reference/configuration.md', import.meta.url), 'utf8')
 const rows = [...page.matchAll(/^\| `(--[a-z-]+)` \| (?:`([^`]+)`)?/gm)].map(([, flag, shown]) => ({ flag, shown }))
 
 it('has one row for each setting', () => {

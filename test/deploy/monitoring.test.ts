@@ -88,14 +88,14 @@ describe('the first scrape of a node', () => {
   })
 
   test('has no metric of its own that the reference page omits', () => {
-    const page = readFileSync(new URL('../../docs/monitoring.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../docs/operations/monitoring.md', import.meta.url), 'utf8')
     const own = types.map(([name]) => name).filter((name) => name.startsWith('quorate_') && !deprecated.has(name))
     expect(own.filter((name) => !page.includes(`\`${name}\``))).toEqual([])
   })
 })
 
 describe('the manual', () => {
-  const runbooks = readFileSync(`${DOCS}runbooks.md`, 'utf8')
+  const runbooks = readFileSync(`${DOCS}operations/runbooks.md`, 'utf8')
 
   test('names only metrics that a node exports', () => {
     // `quorate_version` is a field of the Redis protocol's INFO reply.
@@ -104,7 +104,7 @@ describe('the manual', () => {
     for (const name of readFileSync(`${DOCS}../src/cli/transfer/mirror.ts`, 'utf8').match(/quorate_mirror_\w+/g) ?? [])
       known.add(name)
     // A name that ends in an underscore is the start of a pattern.
-    const named = readdirSync(DOCS)
+    const named = readdirSync(DOCS, { recursive: true, encoding: 'utf8' })
       .filter((page) => page.endsWith('.md'))
       .flatMap((page) => readFileSync(DOCS + page, 'utf8').match(/\bquorate_\w*[a-z]\b/g) ?? [])
     expect(named.length).toBeGreaterThan(100)

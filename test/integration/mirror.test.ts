@@ -383,7 +383,7 @@ describe('quorate mirror', () => {
         expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(mode === 'siblings')
       }, POLL)
       expect(names(await mirror.metrics())).toEqual(
-        names(readFileSync(`${import.meta.dirname}/../../docs/mirror.md`, 'utf8')),
+        names(readFileSync(`${import.meta.dirname}/../../docs/operations/mirror.md`, 'utf8')),
       )
       expect(await mirror.metric('full_copies_total')).toBe(0)
       expect(await mirror.kill('SIGTERM')).toBe(0)

@@ -14,9 +14,9 @@ function page(path: string): string {
 describe('the examples in the manual', () => {
   it.for([
     ['README.md', 7],
-    ['docs/tutorial.md', 40],
-    ['docs/capacity.md', 1],
-    ['docs/caching.md', 10],
+    ['docs/guides/tutorial.md', 40],
+    ['docs/operations/capacity.md', 1],
+    ['docs/guides/caching.md', 10],
   ] as const)('print what %s shows', { timeout: 240_000 }, async ([path, stepsMin]) => {
     const markdown = page(path)
     const steps = stepsOf(markdown)
@@ -29,7 +29,7 @@ describe('the examples in the manual', () => {
 
   // `--write` would record wrong output too, so pin the results that the surrounding prose relies on.
   it('show the results that the tutorial describes', () => {
-    const steps = stepsOf(page('docs/tutorial.md'))
+    const steps = stepsOf(page('docs/guides/tutorial.md'))
     const statusOf = (command: RegExp): string[] =>
       steps.filter((step) => command.test(step.command)).map(({ expected: [line = ''] }) => line.split(' ')[1] ?? line)
     expect(statusOf(/-i.* -X PUT .*carts\/alice.*'(?:milk|bread)'/)).toEqual(['201', '204'])

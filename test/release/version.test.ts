@@ -19,7 +19,7 @@ test.each(releases())('the version is above that of release $version', (release)
 test('the changelog and the table of formats list this version and every release', () => {
   const versions = [...releases().map((release) => release.version), version]
   expect(found('CHANGELOG.md', /^## (\S+)/gm)).toEqual(versions.toReversed())
-  expect(found('docs/upgrading.md', /^\| (\d+\.\d+\.\S+) \|/gm)).toEqual(versions)
+  expect(found('docs/operations/upgrading.md', /^\| (\d+\.\d+\.\S+) \|/gm)).toEqual(versions)
 })
 
 test.each([
@@ -27,7 +27,7 @@ test.each([
   ['Dockerfile', /\bquorate:(\d[\w.-]*\w)/g],
   ['scripts/deploy/compose.yml', /-quorate:(.+)\}/g],
   ['scripts/deploy/swarm/stack.yml', /-quorate:(.+)\}/g],
-  ['docs/swarm.md', /(?:-t |`)quorate:(\d[\w.-]*\w)(?: \.|` \|)/g],
+  ['docs/operations/swarm.md', /(?:-t |`)quorate:(\d[\w.-]*\w)(?: \.|` \|)/g],
   ['README.md', /quorate-(\S+)\.tgz/g],
 ])('%s has the version', (file, pattern) => {
   expect(new Set(found(file, pattern))).toEqual(new Set([version]))

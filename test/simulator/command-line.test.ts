@@ -68,7 +68,7 @@ test("the printed replay command reproduces a mutant's violation", { timeout: 12
 
 test("the seed in the manual's shrink example violates the guarantee that it names", { timeout: 120_000 }, () => {
   const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
-  const [, args = '', guarantee = ''] = line.exec(readFileSync('docs/testing.md', 'utf8')) ?? []
+  const [, args = '', guarantee = ''] = line.exec(readFileSync('docs/internals/testing.md', 'utf8')) ?? []
   const { status, stdout } = simulate(...args.split(' '))
   expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
 })

@@ -1,4 +1,4 @@
-// Formats the results of the requests benchmark: as Markdown for docs/performance.md, and as code for the planner.
+// Formats the results of the requests benchmark: as Markdown for docs/reference/performance.md, and as code for the planner.
 
 import { MEASURED_ROWS } from '../../../src/capacity/measured.ts'
 import { markdown, whole } from '../parts/report.ts'

@@ -1,4 +1,4 @@
-# Makes the Prometheus of monitoring.yml scrape nodes that have tokens and TLS, as those of the Swarm stack do. See docs/monitoring.md.
+# Makes the Prometheus of monitoring.yml scrape nodes that have tokens and TLS, as those of the Swarm stack do. See docs/operations/monitoring.md.
 
 services:
   prometheus:

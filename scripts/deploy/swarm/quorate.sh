@@ -1,4 +1,4 @@
-# Bash functions for running Quorate on Docker Swarm; docs/swarm.md explains them, and try.sh runs them. Source this file on a manager.
+# Bash functions for running Quorate on Docker Swarm; docs/operations/swarm.md explains them, and try.sh runs them. Source this file on a manager.
 #
 #   QUORATE_IMAGE        the image of the nodes and of the `quorate` command
 #   QUORATE_ZONES        the zones, separated by spaces (default: a b c)

@@ -1,4 +1,4 @@
-# The nodes of one zone: one on each host whose label `quorate` names the zone. See docs/swarm.md.
+# The nodes of one zone: one on each host whose label `quorate` names the zone. See docs/operations/swarm.md.
 #
 #   source quorate.sh && QUORATE_EXPECT=5 deploy a
 

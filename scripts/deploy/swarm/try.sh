@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows docs/swarm.md on five hosts with the functions of quorate.sh: it forms a cluster of three nodes, grows it to five, upgrades it and
+# Follows docs/operations/swarm.md on five hosts with the functions of quorate.sh: it forms a cluster of three nodes, grows it to five, upgrades it and
 # shrinks it to three, while a client keeps writing with a token over TLS. It passes if every acknowledged write can be read at the end, and
 # removes what it made.
 #

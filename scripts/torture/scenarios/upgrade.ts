@@ -1,4 +1,4 @@
-// Follows docs/upgrading.md under audited load: from a recorded release to this working tree with tokens, TLS and
+// Follows docs/operations/upgrading.md under audited load: from a recorded release to this working tree with tokens, TLS and
 // encrypted peer links, with one node rolled back on the way. The audited clients stop choosing a node when it is sent
 // SIGTERM, as behind a load balancer, and only requests already sent to it may fail. Through `quorate/client` none may.
 
