@@ -248,6 +248,27 @@ it('restores a hash from a backup with its binary fields, their order and its ex
   ])
 })
 
+describe('a client that spins on a lock', WITHIN, () => {
+  async function connected(node: number): Promise<RawClient> {
+    const client = await RawClient.connect(portOf(node))
+    onTestFinished(() => client[Symbol.dispose]())
+    return client
+  }
+
+  it('is refused in the end, and no attempt follows the next command', async () => {
+    const [holder, waiter] = [await connected(0), await connected(1)]
+    const ok = await holder.send('SET', 'spin:held', 'holder', 'NX')
+    const refusal = await waiter.send('SET', 'spin:held', 'waiter', 'NX')
+    expect(refusal).not.toEqual(ok)
+    for (let repeat = 0; repeat < 15; repeat++)
+      expect(await waiter.send('SET', 'spin:held', 'waiter', 'NX')).toEqual(refusal)
+    await waiter.send('SET', 'spin:held', 'other', 'NX')
+    const [repeated] = await waiter.pipeline('SET spin:held other NX', 'DEL spin:held')
+    expect(repeated).toEqual(refusal)
+    expect(await holder.send('SET', 'spin:held', 'holder', 'NX')).toEqual(ok)
+  })
+})
+
 // This test comes last, because it leaves a node down.
 it('admits no more than the limit, and no call twice, when the first primary is killed', WITHIN, async () => {
   const [LIMIT, CALLS, CONNECTIONS, KILL_AT_ADMITTED] = [1000, 5000, 48, 300]
@@ -293,25 +314,4 @@ it('admits no more than the limit, and no call twice, when the first primary is 
   const throughSurvivors = calls.filter(({ node }) => node !== victim.index)
   const answered = throughSurvivors.filter(({ reply }) => reply.startsWith(':'))
   expect(answered.length).toBeGreaterThan(0.9 * throughSurvivors.length)
-})
-
-describe('a client that spins on a lock', WITHIN, () => {
-  async function connected(node: number): Promise<RawClient> {
-    const client = await RawClient.connect(portOf(node))
-    onTestFinished(() => client[Symbol.dispose]())
-    return client
-  }
-
-  it('is refused in the end, and no attempt follows the next command', async () => {
-    const [holder, waiter] = [await connected(0), await connected(1)]
-    const ok = await holder.send('SET', 'spin:held', 'holder', 'NX')
-    const refusal = await waiter.send('SET', 'spin:held', 'waiter', 'NX')
-    expect(refusal).not.toEqual(ok)
-    for (let repeat = 0; repeat < 15; repeat++)
-      expect(await waiter.send('SET', 'spin:held', 'waiter', 'NX')).toEqual(refusal)
-    await waiter.send('SET', 'spin:held', 'other', 'NX')
-    const [repeated] = await waiter.pipeline('SET spin:held other NX', 'DEL spin:held')
-    expect(repeated).toEqual(refusal)
-    expect(await holder.send('SET', 'spin:held', 'holder', 'NX')).toEqual(ok)
-  })
 })
