@@ -88,7 +88,7 @@ describe('the first scrape of a node', () => {
   })
 
   test('has no metric of its own that the reference page omits', () => {
-    const page = readFileSync(new URL('../../docs/operations/monitoring.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8')
     const own = types.map(([name]) => name).filter((name) => name.startsWith('quorate_') && !deprecated.has(name))
     expect(own.filter((name) => !page.includes(`\`${name}\``))).toEqual([])
   })
