@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { until } from '../../scripts/torture/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
@@ -31,6 +31,15 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
 
   const goTo = (name: string): Promise<void> => page.getByRole('navigation').getByRole('link', { name }).click()
   const rowOf = (member: string) => page.getByRole('table', { name: 'Members' }).getByRole('row', { name: member })
+  const put = (path: string, body: string): Promise<Response> =>
+    fetch(`${cluster.urls[0]}/v1/${path}`, { method: 'PUT', body, headers: { 'content-type': 'application/json' } })
+  /** The bucket lasts for one test, because its replication factor would count in the plans of later tests. */
+  const createBucket = async (name: string, settings: object): Promise<void> => {
+    expect((await put(`buckets/${name}`, JSON.stringify(settings))).ok).toBe(true)
+    onTestFinished(async () => {
+      expect((await fetch(`${cluster.urls[0]}/v1/buckets/${name}`, { method: 'DELETE' })).ok).toBe(true)
+    })
+  }
 
   beforeAll(async () => {
     cluster = await startCluster({
@@ -66,12 +75,21 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
   })
 
   test('the overview shows the values that the serving node has on disk', async () => {
-    const put = (path: string, body: string): Promise<Response> =>
-      fetch(`${cluster.urls[0]}/v1/${path}`, { method: 'PUT', body, headers: { 'content-type': 'application/json' } })
-    await put('buckets/files', '{"n": 5, "values": "disk"}')
+    await createBucket('files', { n: 5, values: 'disk' })
     await put('kv/files/one', 'x'.repeat(300 * 1024))
     const text = (): Promise<string> => page.getByRole('region', { name: 'Storage' }).innerText()
     await until('the value is shown', async () => /Values on disk\s+300/.test(await text()), WAIT_MS)
+  })
+
+  test('a plan says that it counts the replicas of every replication factor in use', async () => {
+    await createBucket('wide', { n: 5 })
+    await goTo('Members')
+    await press(page, 'Weight node-1')
+    await page.getByRole('textbox', { name: 'Weight' }).fill('2')
+    await shows(page, `of ${64 * (3 + 5)} partition replicas will move`)
+    await shows(page, 'summed over the replication factors that buckets use: 3 and 5')
+    await press(page, 'Cancel')
+    await goTo('Overview')
   })
 
   test('a killed node is shown within five seconds, and so is its return', async () => {

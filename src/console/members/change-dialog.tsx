@@ -33,13 +33,13 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
   const isValid = weight >= 0.01 && weight <= 100
   const isPlannable = kind !== 'weight' || (isValid && weight !== member.weight)
   // A plan depends on who is a member and who is reachable.
-  const basis = snapshot.cluster.members.map((one) => `${one.name} ${one.status === 'unreachable'}`).join()
+  const reachability = snapshot.cluster.members.map((one) => `${one.name} ${one.status === 'unreachable'}`).join()
   const plan = useLoad(
     async (signal) => {
       const json = kind === 'weight' ? { set: [{ name, weight }] } : { [kind]: [name] }
       return isPlannable ? request<Plan>('v1/cluster/plan', { method: 'POST', json, signal }) : null
     },
-    [planned, basis],
+    [planned, reachability],
   )
   const needsForce = kind === 'remove' && plan.value?.needsForce === true
   const isConfirmed = kind !== 'remove' || (confirmation === name && (isForced || !needsForce))
@@ -118,6 +118,11 @@ function PlanView({ plan, snapshot }: { plan: Plan; snapshot: Snapshot }) {
   return (
     <section class="stack" aria-label="Plan">
       <h3>{`${formatCount(plan.homesMoved)} of ${counted(plan.homes, 'partition replica')} will move (${formatShare(plan.homesMoved, plan.homes)})`}</h3>
+      {plan.replicationFactors.length > 1 && (
+        <p class="note">
+          {`The counts are summed over the replication factors that buckets use: ${listed(plan.replicationFactors.map(String))}.`}
+        </p>
+      )}
       <Table label="Partition replicas by member" head={['Member', '>Now', '>After', '>Change', 'Share after']}>
         <tbody>
           {plan.members
