@@ -73,8 +73,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'repair/tombstone-gc.ts',
-        '    if (spentAtMs < criteria.spentBeforeMs) onSpentRegister?.({ partition, bucket, key })\n',
-        '    if (spentAtMs < criteria.spentBeforeMs) replica.remove(partition, entry)\n',
+        '    if (expiresAtMs < criteria.purgeBeforeMs) onExpiredRegister?.({ partition, bucket, key })\n',
+        '    if (expiresAtMs < criteria.purgeBeforeMs) replica.remove(partition, entry)\n',
       ),
     ],
   },

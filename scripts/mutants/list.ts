@@ -111,8 +111,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/membership/transitions.ts',
-        "this.step === 'switching' && all('saw-cutover')",
-        "this.step === 'switching'",
+        "this.step === 'cutover' && all('saw-cutover')",
+        "this.step === 'cutover'",
       ),
     ],
   },
@@ -502,7 +502,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'stale-lease-writes',
     guarantee: 'G18',
     edits: [
-      edit('coordinator/lease-fill.ts', "if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }", ''),
+      edit('coordinator/lease-writing.ts', "if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }", ''),
     ],
   },
   {
@@ -543,7 +543,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/causality/record.ts',
-        'tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(spent, true)),',
+        'tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(purgeable, true)),',
         'tokenTombstones: record.tokenTombstones,',
       ),
     ],

@@ -29,14 +29,14 @@ export function tableStep(before: MemberTable | null, after: MemberTable, self: 
   const turn = isStable ? 'the change is committed' : is.step === was.step ? '' : TURNS[is.step]
   const isWaitedFor = was.waitingFor.includes(self)
   const hasReported = isWaitedFor && (isStable || is.step !== was.step || !is.waitingFor.includes(self))
-  const ack = hasReported ? (was.step === 'gathering' ? 'streaming is acknowledged' : 'cutover is acknowledged') : ''
+  const ack = hasReported ? (was.step === 'streaming' ? 'streaming is acknowledged' : 'cutover is acknowledged') : ''
   if (ack !== '' || turn !== '') return [ack, turn].filter((part) => part !== '').join(', and ')
   if (is.digest !== was.digest || is.names.size !== was.names.size) return 'another change is recorded'
   return "a peer's acknowledgement or address is recorded"
 }
 
 const TURNS = {
-  gathering: 'streaming starts',
-  switching: 'cutover starts',
-  settled: 'the change is committed',
+  streaming: 'streaming starts',
+  cutover: 'cutover starts',
+  committed: 'the change is committed',
 } as const

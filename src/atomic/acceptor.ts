@@ -13,7 +13,7 @@ import {
   NO_BALLOT,
   NOTHING_HELD,
 } from '../core/atomic/paxos.ts'
-import { decodeRegister, isCopy, marked, type Register, spentAtMsOf } from '../core/atomic/register.ts'
+import { decodeRegister, isCopy, marked, type Register, storedExpiryOf } from '../core/atomic/register.ts'
 import { MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { holds } from '../core/causality/key-state.ts'
@@ -130,7 +130,7 @@ export class Acceptor {
     if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
     const { record } = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww')
     if (record === null || !holds(record.versions, version.dot)) return reply(false)
-    if (register !== null) ballots.promises.settle(id)
+    if (register !== null) ballots.promises.drop(id)
     return this.#onceSynced(storage.lastLsn, reply(true), budgetMs)
   }
 
@@ -174,7 +174,7 @@ function versionOf({ ballot, actor, counter, register }: AcceptRequest, decoded:
   return {
     dot: { actor, counter },
     timestamp: ballot,
-    expiresAtMs: decoded && spentAtMsOf(decoded),
+    expiresAtMs: decoded && storedExpiryOf(decoded),
     token: null,
     content: register && { contentType: 'application/octet-stream', meta: NO_META, bytes: marked(register, 'vote') },
   }

@@ -34,7 +34,7 @@ export function registerStore(
         condition: base.value === null ? 'absent' : 'revision',
         versions: [base.revision],
       }
-      const guard: Step = { ...GET, op: 'measure', condition: 'revision', versions: [base.revision] }
+      const guard: Step = { ...GET, op: 'strlen', condition: 'revision', versions: [base.revision] }
       const reply = await execute(isExact ? [guard, change] : [change], deadlineAt)
       if (reply.results.at(-1)?.status !== 'unmet') return reply
       // Writing the register makes this node one of its writers, which stops the others from proposing themselves.

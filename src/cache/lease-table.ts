@@ -1,5 +1,5 @@
 // The leases that this node has granted as the first reachable primary replica of their keys. They live in memory only:
-// a forgotten lease costs one more computation, and never a wrong value (`coordinator/lease-fill.ts`).
+// a forgotten lease costs one more computation, and never a wrong value (`coordinator/lease-writing.ts`).
 
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { LEASE_MS_MAX } from '../core/causality/lease-token.ts'
@@ -19,8 +19,11 @@ export interface LeaseTableDeps {
 interface Entry {
   readonly id: number
   readonly endsAt: number
-  /** A replica that has anything as late refuses the fill, so the lease is void. Null until it is confirmed. */
-  readonly fillTimestamp: HybridTime | null
+  /**
+   * The timestamp that the holder's write will have, or null until the lease is confirmed. The lease is void once this
+   * replica reaches that timestamp, because it would refuse the write.
+   */
+  readonly writeTimestamp: HybridTime | null
 }
 
 export class LeaseTable {
@@ -34,7 +37,7 @@ export class LeaseTable {
 
   /** Returns whether another holder has the key's lease. In that case the request has no effect. */
   handle(request: Omit<LeaseRequest, 'type'>): boolean {
-    const { action, id, leaseMs, fillTimestamp } = request
+    const { action, id, leaseMs, writeTimestamp } = request
     const now = this.#deps.monotonic()
     const name = hexOf(hash64(idOf(request)))
     const entry = this.#entries.get(name)
@@ -46,11 +49,11 @@ export class LeaseTable {
       if (endsAt > now && this.#entries.size < LEASES_MAX) break
       this.#entries.delete(other)
     }
-    this.#entries.set(name, { id, endsAt: now + Math.min(leaseMs, LEASE_MS_MAX), fillTimestamp })
+    this.#entries.set(name, { id, endsAt: now + Math.min(leaseMs, LEASE_MS_MAX), writeTimestamp })
     return false
   }
 
-  #isVoid({ fillTimestamp }: Entry, name: KeyAddress): boolean {
-    return fillTimestamp !== null && this.#deps.latestTimestamp(name) >= fillTimestamp
+  #isVoid({ writeTimestamp }: Entry, name: KeyAddress): boolean {
+    return writeTimestamp !== null && this.#deps.latestTimestamp(name) >= writeTimestamp
   }
 }

@@ -1,6 +1,7 @@
-// The reads that wait on this node for another caller's lease to end. All waiters of one key share one poll of its grantor.
-// Polling keeps no state at the grantor, so it survives the grantor's crash, and it notices a fill, any other write, a
-// release and an expiry alike. The pause grows with the time waited, which bounds the added delay to an eighth of that.
+// The reads that wait on this node for another caller's lease to end. All waiters of one key share one poll of its lease
+// owner. Polling keeps no state at the owner, so it survives the owner's crash. It also detects every way in which a lease
+// ends: the holder's write, any other write, a release or expiry. The pause between polls is at most an eighth of the time
+// waited so far, which bounds the delay that polling adds.
 //
 // Invariant: a waiter does no work. It holds a timer and nothing else, and does not count as a request in flight.
 

@@ -1,12 +1,13 @@
-// Stampede protection. A lease read is an ordinary read that, on a miss, a stale value or a draw of early refresh, also asks
-// the key's grantor for the right to recompute the value. Buckets are named by their stored names.
+// Stampede protection. A lease read is an ordinary read that may also ask for the right to recompute the value: on a miss,
+// on a stale value, or when it is randomly chosen for early refresh. The lease owner is the node that grants the key's
+// leases, and the holder is the client that gets one. Buckets are named by their stored names.
 //
-// Invariants: a key is surveyed after its lease is granted, so a read that raced with the previous fill does not compute
-// again. A lease read never waits for another holder; it returns a function that does. This node asks for one lease per
-// key at a time.
+// Invariants: all primaries are read after the lease is granted, so a read that raced with the previous holder's write
+// does not compute the value again. A lease read never waits for another holder; it returns a function that does. This
+// node asks for one lease per key at a time.
 
 import { contextOf, emptyResult } from '../coordinator/answers.ts'
-import { fillTimestampOf, needsPlaceholder } from '../coordinator/lease-fill.ts'
+import { writeTimestampOf, needsPlaceholder } from '../coordinator/lease-writing.ts'
 import type {
   Failure,
   GetOptions,
@@ -19,21 +20,21 @@ import type {
   RenewOutcome,
 } from '../coordinator/operations.ts'
 import { type Plan, planFor, receiptOf } from '../coordinator/plan.ts'
-import { type Survey, survey, type SurveyDeps } from '../coordinator/survey.ts'
+import { type PrimariesRead, readAllPrimaries, type ReadPrimariesDeps } from '../coordinator/read-primaries.ts'
 import { parseStoredName } from '../core/bucket-generation.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { sameDot } from '../core/causality/dot.ts'
-import { isNegative } from '../core/causality/fill.ts'
+import { isNegative } from '../core/causality/lease-write.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { Random } from '../ports/random.ts'
-import { askGrantor, type GrantorDeps } from './lease-grantors.ts'
+import { askLeaseOwner, type LeaseOwnerDeps } from './lease-owner.ts'
 import { LeaseWaiters, type LeaseWaitersDeps } from './lease-waiters.ts'
 import { type Answer, idOf } from './shared-answer.ts'
 
-export interface LeasesDeps extends GrantorDeps, SurveyDeps, LeaseWaitersDeps {
+export interface LeasesDeps extends LeaseOwnerDeps, ReadPrimariesDeps, LeaseWaitersDeps {
   readonly random: Random
   /** The time by which this node judges expiry, in Unix milliseconds. */
   readonly nowMs: () => number
@@ -60,11 +61,11 @@ export interface LeaseStats extends Readonly<LeaseCounts> {
   readonly waiters: number
 }
 
-/** How long the grantor gets for a request that no caller waits for. */
+/** The timeout of a request to the lease owner that no caller waits for. */
 const BACKGROUND_MS = 1000
-/** The grantor holds a lease for at least this long until the survey ends, so that a short lease starts whole. */
-const SURVEY_MS = 1000
-const CHECK = { action: 'check', id: 0, leaseMs: 0, fillTimestamp: null } as const
+/** Minimum lease time while the primaries are being read, so that a short lease does not expire before its holder gets it. */
+const PROVISIONAL_LEASE_MS_MIN = 1000
+const CHECK = { action: 'check', id: 0, leaseMs: 0, writeTimestamp: null } as const
 
 type Leased = Exclude<LeaseReadOutcome, Failure>
 
@@ -110,8 +111,8 @@ export class Leases {
     if ('type' in plan) return plan
     const nothing = emptyResult(plan, 1)
     if (parseStoredName(options.bucket).generation !== lease.generation) return { type: 'lease-lost', ...nothing }
-    const question = { action: 'hold', id: lease.id, leaseMs, fillTimestamp: lease.timestamp } as const
-    const answer = await askGrantor(this.#deps, plan, question, options.timeoutMs)
+    const question = { action: 'hold', id: lease.id, leaseMs, writeTimestamp: lease.writeTimestamp } as const
+    const answer = await askLeaseOwner(this.#deps, plan, question, options.timeoutMs)
     if (answer === 'unknown') {
       const replicas = plan.primaries.map((node) => ({ node, answer: 'failed' }))
       const counts = { operation: 'read', required: 1, acknowledged: 0 } as const
@@ -121,13 +122,13 @@ export class Leases {
     return { type: answer === 'taken' && leaseMs > 0 ? 'lease-lost' : 'renewed', receipt }
   }
 
-  /** Ends the lease with its fill. After any other failure the holder may try again. */
+  /** Releases the lease once its write has succeeded or lost. After any other failure the holder may try again. */
   async ending<Outcome extends { readonly type: string }>(
     options: KeyOptions,
     { id }: Lease,
-    fill: Promise<Outcome>,
+    leaseWrite: Promise<Outcome>,
   ): Promise<Outcome> {
-    const outcome = await fill
+    const outcome = await leaseWrite
     if (outcome.type === 'lease-lost') this.#counts.lost++
     else if (outcome.type !== 'stored' && outcome.type !== 'deleted') return outcome
     const plan = this.#plan(options, 0)
@@ -144,13 +145,14 @@ export class Leases {
   /** Shows an expired value within its stale window, and recognizes a negative entry. */
   #judge({ settings }: Plan, answer: Answer): Leased {
     if (answer.type === 'found') return { ...answer, lease: {} }
-    const { spent, ...miss } = answer
+    const { expiredVersion, ...miss } = answer
     const nowMs = this.#deps.nowMs()
-    if (spent && isNegative(spent, nowMs)) return { ...miss, lease: { isNegative: true } }
+    if (expiredVersion && isNegative(expiredVersion, nowMs)) return { ...miss, lease: { isNegative: true } }
     const windowMs = settings.staleWhileRevalidateSeconds * 1000
-    if (!spent || !miss.context || windowMs === 0 || !isLive(spent, nowMs - windowMs)) return { ...miss, lease: {} }
+    if (!expiredVersion || !miss.context || windowMs === 0 || !isLive(expiredVersion, nowMs - windowMs))
+      return { ...miss, lease: {} }
     const receipt = { ...miss.receipt, guarantee: 'eventual' } as const
-    const value = { versions: [spent], etag: entityTag([spent]), context: miss.context }
+    const value = { versions: [expiredVersion], etag: entityTag([expiredVersion]), context: miss.context }
     return { ...miss, type: 'found', ...value, receipt, lease: { isStale: true } }
   }
 
@@ -163,10 +165,12 @@ export class Leases {
    * XFetch (Vattani, Chierichetti and Lowenstein, VLDB 2015) with β = 1. It is confined to the second half of the lifetime,
    * or a popular value with a short TTL would be recomputed without a pause.
    */
-  #drawsEarlyRefresh({ fill, expiresAtMs }: Version): boolean {
-    if (fill === undefined || expiresAtMs === null) return false
+  #drawsEarlyRefresh({ leaseWrite, expiresAtMs }: Version): boolean {
+    if (leaseWrite === undefined || expiresAtMs === null) return false
     const leftMs = expiresAtMs - this.#deps.nowMs()
-    return leftMs <= fill.lifetimeMs / 2 && leftMs <= -fill.computeMs * Math.log(1 - this.#deps.random.next())
+    return (
+      leftMs <= leaseWrite.lifetimeMs / 2 && leftMs <= -leaseWrite.computeMs * Math.log(1 - this.#deps.random.next())
+    )
   }
 
   async #withLease(plan: Plan, seen: Leased, leaseMs: number | null): Promise<Leased> {
@@ -178,15 +182,20 @@ export class Leases {
     const pending = (): Leased => (hasValue ? seen : { ...seen, lease: { wait: this.#waiting(plan) } })
     if (this.#asking.has(name)) return pending()
     if (leaseMs === null)
-      return !hasValue && (await askGrantor(this.#deps, plan, CHECK, leftMs)) === 'taken' ? pending() : seen
+      return !hasValue && (await askLeaseOwner(this.#deps, plan, CHECK, leftMs)) === 'taken' ? pending() : seen
     this.#asking.add(name)
     try {
       const id = 1 + Math.floor(this.#deps.random.next() * 2 ** 48)
       const bounded = { ...plan, deadlineAt: clock.monotonic() + leftMs }
-      const question = { action: 'hold', id, leaseMs: Math.max(leaseMs, SURVEY_MS), fillTimestamp: null } as const
-      const answer = await askGrantor(this.#deps, plan, question, leftMs / 2)
+      const question = {
+        action: 'hold',
+        id,
+        leaseMs: Math.max(leaseMs, PROVISIONAL_LEASE_MS_MIN),
+        writeTimestamp: null,
+      } as const
+      const answer = await askLeaseOwner(this.#deps, plan, question, leftMs / 2)
       if (answer === 'taken') return pending()
-      const known = answer === 'free' ? await survey(this.#deps, bounded) : null
+      const known = answer === 'free' ? await readAllPrimaries(this.#deps, bounded) : null
       let outcome = known?.replied ? this.#grant(plan, seen, known, id) : pending()
       let { granted } = outcome.lease
       if (granted && known && outcome.type === 'not-found' && needsPlaceholder(known, granted, leaseMs)) {
@@ -194,17 +203,17 @@ export class Leases {
         outcome = granted ? { ...outcome, lease: { granted } } : pending()
       }
       if (granted) this.#counts.granted++
-      this.#confirm(plan, id, granted ? leaseMs : 0, granted?.timestamp ?? null)
+      this.#confirm(plan, id, granted ? leaseMs : 0, granted?.writeTimestamp ?? null)
       return outcome
     } finally {
       this.#asking.delete(name)
     }
   }
 
-  /** Grants the lease, unless the survey has found a result that the read had not. */
-  #grant(plan: Plan, seen: Leased, known: Survey, id: number): Leased {
+  /** Grants the lease, unless the primaries have a fresh result that the first read missed. */
+  #grant(plan: Plan, seen: Leased, known: PrimariesRead, id: number): Leased {
     const nowMs = this.#deps.nowMs()
-    const basis = greatestTimestamp(known.keyState.versions)
+    const leaseTimestamp = greatestTimestamp(known.keyState.versions)
     const [latest] = known.keyState.versions
     const [shown] = seen.type === 'found' ? seen.versions : []
     const isShown = latest && shown && sameDot(shown.dot, latest.dot)
@@ -214,16 +223,16 @@ export class Leases {
     if (isNews && isCached) return current
     if (isCached) this.#counts.early++
     const { generation } = parseStoredName(plan.name.bucket)
-    const timestamp = fillTimestampOf(known, nowMs, this.#deps.clockBoundMs)
+    const writeTimestamp = writeTimestampOf(known, nowMs, this.#deps.clockBoundMs)
     return {
       ...current,
-      lease: { ...current.lease, granted: { id, generation, basis, timestamp, grantedAtMs: nowMs } },
+      lease: { ...current.lease, granted: { id, generation, leaseTimestamp, writeTimestamp, grantedAtMs: nowMs } },
     }
   }
 
-  /** Tells the grantor, without waiting for it, to hold the lease for `leaseMs` from now. Zero releases it. */
-  #confirm(plan: Plan, id: number, leaseMs: number, fillTimestamp: number | null): void {
-    void askGrantor(this.#deps, plan, { action: 'confirm', id, leaseMs, fillTimestamp }, BACKGROUND_MS)
+  /** Tells the lease owner, without waiting for it, to hold the lease for `leaseMs` from now. Zero releases it. */
+  #confirm(plan: Plan, id: number, leaseMs: number, writeTimestamp: number | null): void {
+    void askLeaseOwner(this.#deps, plan, { action: 'confirm', id, leaseMs, writeTimestamp }, BACKGROUND_MS)
   }
 
   #waiting(plan: Plan): NonNullable<LeaseState['wait']> {
@@ -231,7 +240,7 @@ export class Leases {
     const isTaken = async (): Promise<boolean> => {
       // The primaries may change during the wait.
       const now = this.#plan({ bucket, key, timeoutMs: BACKGROUND_MS }, 0)
-      return !('type' in now) && (await askGrantor(this.#deps, now, CHECK, BACKGROUND_MS)) !== 'free'
+      return !('type' in now) && (await askLeaseOwner(this.#deps, now, CHECK, BACKGROUND_MS)) !== 'free'
     }
     return async (signal) => {
       const waited = this.#waiters.wait(idOf(plan.name), isTaken, plan.deadlineAt, signal)
@@ -242,10 +251,10 @@ export class Leases {
   }
 }
 
-/** What a read of the surveyed replicas would return. It is `eventual`, because nothing was written back. */
+/** What an ordinary read of these primaries would return. It is `eventual`, because nothing was written back. */
 function answerOf(
   plan: Plan,
-  { keyState, evictedUpTo, replied }: Survey,
+  { keyState, evictedUpTo, replied }: PrimariesRead,
   before: CausalContext | null,
   nowMs: number,
 ): Answer {
@@ -253,6 +262,6 @@ function answerOf(
   const [version] = keyState.versions
   if (version === undefined || version.timestamp <= evictedUpTo) return { type: 'not-found', context: before, receipt }
   const context = contextOf(keyState, before ?? undefined)
-  if (!isLive(version, nowMs)) return { type: 'not-found', context, spent: version, receipt }
+  if (!isLive(version, nowMs)) return { type: 'not-found', context, expiredVersion: version, receipt }
   return { type: 'found', versions: [version], etag: entityTag([version]), context, receipt }
 }

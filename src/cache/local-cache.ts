@@ -77,7 +77,7 @@ export class LocalCache {
       // A fallback knows only its hints, so its answer is not worth repeating.
       const isKept = (outcome.type === 'found' || outcome.type === 'not-found') && outcome.receipt.hinted === 0
       // An expired value is not kept either: its bytes would not count against the budget.
-      const isStale = outcome.type === 'not-found' && Boolean(outcome.spent?.content)
+      const isStale = outcome.type === 'not-found' && Boolean(outcome.expiredVersion?.content)
       if (isKept && !isStale && this.#fills.get(id) === reading) this.#store(id, outcome, readAt, validity)
       return outcome
     } finally {

@@ -2,7 +2,7 @@
 // computation. A flight yields bytes, so that each caller decodes a value of its own.
 //
 // Invariant: a call shares no flight that began before a write of the key by this client. If it joins a computation
-// whose fill is then refused, it starts over, because the write that voided the lease may have preceded the call.
+// whose lease write is then refused, it starts over, because the write that voided the lease may have preceded the call.
 
 import { shownKey } from './arguments.ts'
 import { type Call, onAbort } from './call.ts'
@@ -17,7 +17,7 @@ import { clearTimeout, setTimeout, sleep } from './time.ts'
 export interface Computation {
   /** The lease read. */
   readonly get: Operation & { readonly leaseMs: number }
-  /** The fill, without its content and token. */
+  /** The lease write, without its content and token. */
   readonly put: Operation
   /** Runs the user's function and encodes its result. */
   readonly compute: () => Promise<Content | undefined>
@@ -174,7 +174,7 @@ export class Computations {
     try {
       const content = await computation.compute()
       values = content ? [storedOf(content)] : NO_VALUES
-      const isCurrent = (await holder?.fill(content)) ?? true
+      const isCurrent = (await holder?.write(content)) ?? true
       if (holder) this.#holders.delete(holder)
       return { type: isCurrent ? 'value' : 'outdated', values }
     } catch (error) {

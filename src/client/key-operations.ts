@@ -151,7 +151,7 @@ export async function write(session: Session, call: Call, operation: Operation):
 
 /**
  * A request of `getOrCompute`. Its lease reads include this client's recent writes, so that a deleted value is not
- * returned, and later reads include its fill. It may run outside the key's queue.
+ * returned, and later reads include its write. It may run outside the key's queue.
  */
 export async function leased(session: Session, call: Call, operation: Operation): Promise<Success> {
   const id = keyId(operation.bucket, operation.key)
@@ -165,8 +165,9 @@ export async function leased(session: Session, call: Call, operation: Operation)
     })
   }
   const result = await session.execute(call, operation)
-  const isFill = operation.op === 'put' || operation.op === 'delete'
-  if (isFill && session.contexts.get(id) === before) remember(session, operation, id, result, operation.op === 'put')
+  const isLeaseWrite = operation.op === 'put' || operation.op === 'delete'
+  if (isLeaseWrite && session.contexts.get(id) === before)
+    remember(session, operation, id, result, operation.op === 'put')
   return result
 }
 

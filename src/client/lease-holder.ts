@@ -1,4 +1,4 @@
-// Holds one lease while the user's function computes the value: renews it, and ends it with a fill or a release.
+// Holds one lease while the user's function computes the value: renews it, and ends it with a write or a release.
 
 import { isConflict } from './errors.ts'
 import type { Content, Operation, Success } from './operations.ts'
@@ -14,7 +14,7 @@ export class LeaseHolder {
   readonly #timer: NodeJS.Timeout
   #renewal: Promise<void> | null = null
 
-  /** `put` is the fill without its content. `onOverdue` is called if the lease is held for `HOLD_MS_MAX`. */
+  /** `put` is the lease write without its content. `onOverdue` is called if the lease is held for `HOLD_MS_MAX`. */
   constructor(
     send: (operation: Operation) => Promise<Success>,
     put: Operation,
@@ -35,7 +35,7 @@ export class LeaseHolder {
   }
 
   /** Stores the value, or a negative entry for `undefined`. Returns false if the key has changed since the grant. */
-  async fill(content: Content | undefined): Promise<boolean> {
+  async write(content: Content | undefined): Promise<boolean> {
     const { bucket, key, w, sloppy, leaseToken, expectConflict } = this.#put
     try {
       await this.#send(

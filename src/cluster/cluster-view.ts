@@ -52,7 +52,7 @@ function derive(self: string, { table, ring, buckets }: Source): ClusterView {
     membersDigest: table.digest,
     syncDigest: table.syncDigest,
     epochBounds: epochBoundsIn(table.epochs.current),
-    isStreaming: table.transitions.step === 'gathering' && !table.transitions.hasAllData(self),
+    isStreaming: table.transitions.step === 'streaming' && !table.transitions.hasAllData(self),
     participants: table.transitions.participants,
     storageOf: (member) => table.storageOf(member),
     settingsOf: (bucket) => buckets.settingsOf(bucket),

@@ -20,7 +20,7 @@ import type { Storage } from '../storage/storage.ts'
  *   It takes reads and writes in batches.
  *   It knows atomic buckets.
  *   It knows counter, set and map buckets.
- *   It grants leases and checks fills.
+ *   It grants leases and checks lease writes.
  *   It orders touches by the write that they extend.
  *   It can delete buckets, and list the buckets that it holds keys of.
  *   Its hello says whether it encrypts links and serves HTTPS; encryption is negotiated for each link, at any level.

@@ -35,7 +35,7 @@ export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Kno
 }
 
 const TABLE = 'members'
-/** Catalog entry that exists while the configured weight and zone still have to be proposed. */
+/** Catalog entry that exists while the configured weight and zone still have to be proposed. Its name is on disk. */
 const ATTRIBUTES = 'traits'
 /** The name under which this storage was first started. */
 const OWNER = 'owner'
@@ -414,11 +414,11 @@ export class Membership {
         const after = this.#with(table, removal)
         return after.revision === table.revision ? table : after
       })
-    if (this.#table?.transitions.step !== 'switching') return
+    if (this.#table?.transitions.step !== 'cutover') return
     this.#publishInBackground((table) => {
       const { transitions } = table
       const isBusy = transitions.isLeaving(this.#self.name) && !this.#deps.isFree()
-      return transitions.step !== 'switching' || isBusy ? table : table.moved(transitions.acknowledge(this.#self.name))
+      return transitions.step !== 'cutover' || isBusy ? table : table.moved(transitions.acknowledge(this.#self.name))
     })
   }
 }
@@ -446,6 +446,6 @@ function ringOf({ transitions, params }: MemberTable): Ring {
   return new Ring(
     layouts,
     params.partitions,
-    step === 'settled' ? null : { layout: next, isRead: step === 'switching' },
+    step === 'committed' ? null : { layout: next, isRead: step === 'cutover' },
   )
 }

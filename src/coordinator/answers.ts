@@ -36,7 +36,7 @@ import type { ReadResult } from './reading.ts'
 import type { WriteRoundResult } from './write-round.ts'
 
 export function shown(result: ReadResult): readonly Version[] {
-  return liveOf(result.keyState.versions, result.judgedAtMs)
+  return liveOf(result.keyState.versions, result.asOfMs)
 }
 
 /** Whether a version that the client would be shown lacks its value. */
@@ -63,11 +63,16 @@ export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): 
   const versions = shown(found)
   const context = contextOf(found.keyState, given)
   if (versions.length === 0)
-    return { type: 'not-found', context: context.seen.isEmpty ? null : context, receipt, ...spentIn(plan, held) }
+    return {
+      type: 'not-found',
+      context: context.seen.isEmpty ? null : context,
+      receipt,
+      ...expiredVersionIn(plan, held),
+    }
   const etag = shownTag(versions, held)
   const answer: Found = { type: 'found', versions, context, etag, aliases: aliasesOf(versions, held), receipt }
   if (held.length === versions.length || !held.some(hasRemovals)) return answer
-  return { ...answer, removals: { versions: held, judgedAtMs: found.judgedAtMs } }
+  return { ...answer, removals: { versions: held, asOfMs: found.asOfMs } }
 }
 
 /** Like `answerOf`, for a caller that ignores contexts. */
@@ -85,8 +90,11 @@ export function shownTag(versions: readonly Version[], held: readonly Version[])
   return removing.length === 0 ? entityTag(versions) : hexOf(hash64(`${entityTag(versions)} ${entityTag(removing)}`))
 }
 
-function spentIn({ settings }: Plan, [version]: readonly Version[]): { readonly spent: Version } | null {
-  return settings.eviction && version !== undefined && version.expiresAtMs !== null ? { spent: version } : null
+function expiredVersionIn(
+  { settings }: Plan,
+  [version]: readonly Version[],
+): { readonly expiredVersion: Version } | null {
+  return settings.eviction && version !== undefined && version.expiresAtMs !== null ? { expiredVersion: version } : null
 }
 
 /** The union of what the key state has seen and the client's earlier context. */

@@ -5,7 +5,7 @@ import { encodeKeyState } from '../core/causality/key-state.ts'
 import { valueLengthOf } from '../core/causality/value-ref.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { ReadBatchRequest, WriteBatchRequest } from '../protocol/batch-messages.ts'
-import type { Basis } from '../replica/replica-service.ts'
+import type { ConfigVersion } from '../replica/replica-service.ts'
 import { expectedDigest, type OutgoingWrite, type ReplicaRead } from './replica-answers.ts'
 
 const scratch = new ByteWriter()
@@ -13,7 +13,7 @@ const scratch = new ByteWriter()
 /** `isExtended`: the member knows the fields of `BATCH_EXTENSION_LEVEL`. */
 export function readBatchOf(
   reads: readonly ReplicaRead[],
-  basis: Basis,
+  configVersion: ConfigVersion,
   isExtended: boolean,
   ofVotes: boolean,
 ): ReadBatchRequest {
@@ -26,13 +26,17 @@ export function readBatchOf(
     return dot || expect === null ? null : expectedDigest(expect)
   })
   const extension = isExtended ? { traces: tracesOf(reads), expectDots: scratch.take(), ofVotes } : undefined
-  return { type: 'read-batch', ...namesOf(reads, basis), expectDigests, extension }
+  return { type: 'read-batch', ...namesOf(reads, configVersion), expectDigests, extension }
 }
 
-export function writeBatchOf(writes: readonly OutgoingWrite[], basis: Basis, isExtended: boolean): WriteBatchRequest {
+export function writeBatchOf(
+  writes: readonly OutgoingWrite[],
+  configVersion: ConfigVersion,
+  isExtended: boolean,
+): WriteBatchRequest {
   return {
     type: 'write-batch',
-    ...namesOf(writes, basis),
+    ...namesOf(writes, configVersion),
     durable: writes.some(({ durable }) => durable),
     keyStates: writes.map((write) => (write.encoded ??= encodeKeyState(write.keyState))),
     extension: isExtended ? { traces: tracesOf(writes) } : undefined,
@@ -41,8 +45,8 @@ export function writeBatchOf(writes: readonly OutgoingWrite[], basis: Basis, isE
 
 function namesOf(
   questions: readonly (ReplicaRead | OutgoingWrite)[],
-  { membersDigest, settingsVersion }: Basis,
-): Pick<ReadBatchRequest, 'bucket' | 'keys' | 'partitions' | keyof Basis> {
+  { membersDigest, settingsVersion }: ConfigVersion,
+): Pick<ReadBatchRequest, 'bucket' | 'keys' | 'partitions' | keyof ConfigVersion> {
   const keys = questions.map(({ name }) => name.key)
   const partitions = questions.map(({ name }) => name.partition)
   return { bucket: questions[0]?.name.bucket ?? '', membersDigest, settingsVersion, keys, partitions }

@@ -37,14 +37,14 @@ export class ExpiryRecorder {
     const expired = expiredIn(read)
     if (expired.length === 0) return read
     // A tombstone would destroy a value that lease reads may still be served, so the expiry is not final yet.
-    const staleSinceMs = read.judgedAtMs - plan.settings.staleWhileRevalidateSeconds * 1000
-    if (expired.some((version) => isLive(version, staleSinceMs)) && staleSinceMs < read.judgedAtMs)
+    const staleSinceMs = read.asOfMs - plan.settings.staleWhileRevalidateSeconds * 1000
+    if (expired.some((version) => isLive(version, staleSinceMs)) && staleSinceMs < read.asOfMs)
       return { ...read, guarantee: 'eventual' }
     return this.#record(plan, read, expired)
   }
 
   async #record(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<ReadResult> {
-    const isShown = liveOf(read.keyState.versions, read.judgedAtMs).some(({ dot }) =>
+    const isShown = liveOf(read.keyState.versions, read.asOfMs).some(({ dot }) =>
       expired.some((v) => sameDot(v.dot, dot)),
     )
     invariant(!isShown, 'an expiry tombstone replaces no version that the read shows')
@@ -67,8 +67,8 @@ export class ExpiryRecorder {
    * Returns the key's state with the tombstone in place of the expired versions, or null if the write was not strict.
    */
   async #writeTombstone(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<KeyState | null> {
-    const { keyState: before, judgedAtMs } = read
-    const joined = expired.some(hasRemovals) && joinedAfterExpiry(before.versions, plan.settings.conflict, judgedAtMs)
+    const { keyState: before, asOfMs } = read
+    const joined = expired.some(hasRemovals) && joinedAfterExpiry(before.versions, plan.settings.conflict, asOfMs)
     const replaced = joined ? before.versions : expired
     const version: Version = {
       dot: this.#deps.dotAllocator.next(plan.name.partition),
@@ -86,17 +86,21 @@ export class ExpiryRecorder {
     }
     // Sent as a repair, because the limits on client writes must not make a read fail.
     const started = { plan: atBucketW(plan), explanation: null }
-    const { result, judgedBy } = await write(this.#deps, this.#reach, started, { version, keyState, intent: 'repair' })
+    const { result, effectivePlan } = await write(this.#deps, this.#reach, started, {
+      version,
+      keyState,
+      intent: 'repair',
+    })
     if (result.verdict.state === 'lost' && result.verdict.outcome === 'not-applied')
       this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
-    return writeReceipt(judgedBy, result).guarantee === 'strict' ? keyState : null
+    return writeReceipt(effectivePlan, result).guarantee === 'strict' ? keyState : null
   }
 }
 
 /** All attempts of an idempotent write expire together, with the earliest. */
-function expiredIn({ keyState, judgedAtMs }: ReadResult): readonly Version[] {
+function expiredIn({ keyState, asOfMs }: ReadResult): readonly Version[] {
   const isExpired = (version: Version): boolean =>
-    version.content !== null && !isLive(version, judgedAtMs) && !isMarker(version)
+    version.content !== null && !isLive(version, asOfMs) && !isMarker(version)
   if (!keyState.versions.some(isExpired)) return []
   return writesOf(keyState.versions).flatMap(({ write, attempts }) => (isExpired(write) ? attempts : []))
 }

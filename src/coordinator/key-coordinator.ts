@@ -1,6 +1,6 @@
 // Runs a GET, PUT or DELETE of one key as a sequence of steps: plan, read if needed, allocate a dot, write, and build
 // one of the outcomes in `operations.ts`. This file determines which versions a write supersedes. A touch is passed on
-// to `touching.ts`, and a lease holder's write to `lease-fill.ts`.
+// to `touching.ts`, and a lease holder's write to `lease-writing.ts`.
 //
 // Most GETs and PUTs begin with an opening (`opening.ts`), which is nearly always all that they need.
 //
@@ -33,7 +33,7 @@ import { answer, type Eventually, type Item } from '../core/receiver.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
-import { writeFill, writePlaceholder } from './lease-fill.ts'
+import { writeWithLease, writePlaceholder } from './lease-writing.ts'
 import { lifetimeOf, needsPreparing, writeAgain, writeNewVersion, type WrittenVersion } from './new-version.ts'
 import type { HeadStart, Opener } from './opening.ts'
 import type {
@@ -173,7 +173,7 @@ export class KeyCoordinator {
       const refusal = { type: 'upgrade-required', feature: 'storing a content encoding', members } as const
       if (members.length > 0) return { ...refusal, ...emptyResult(started.plan, started.plan.w) }
     }
-    if (options.lease) return this.#fill(started, options, options.lease)
+    if (options.lease) return this.#putWithLease(started, options, options.lease)
     const arrivedAt = since ?? this.#arrival()
     if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined)
       return this.#putAfterRead(started, options, arrivedAt, head)
@@ -223,22 +223,26 @@ export class KeyCoordinator {
     return writePlaceholder(this.#deps, this.#reach, plan, lease)
   }
 
-  async #fill(started: Started, options: PutOptions, lease: Lease): Promise<PutOutcome> {
+  async #putWithLease(started: Started, options: PutOptions, lease: Lease): Promise<PutOutcome> {
     const lifetimeMs = this.#lifetimeMs(started.plan, options, this.#arrival())
-    const written = await writeFill(this.#deps, this.#reach, started, { lease, content: options.content, lifetimeMs })
+    const written = await writeWithLease(this.#deps, this.#reach, started, {
+      lease,
+      content: options.content,
+      lifetimeMs,
+    })
     return 'type' in written ? written : storedOutcome(this.#deps, started, options, written)
   }
 
-  async #fillNegative(started: Started, lease: Lease): Promise<DeleteOutcome> {
+  async #deleteWithLease(started: Started, lease: Lease): Promise<DeleteOutcome> {
     const lifetimeMs = started.plan.settings.negativeTtlSeconds * 1000 || null
-    const written = await writeFill(this.#deps, this.#reach, started, { lease, content: null, lifetimeMs })
-    return 'type' in written ? written : deletedOutcome(started, written, written.heldLive ? 1 : 0)
+    const written = await writeWithLease(this.#deps, this.#reach, started, { lease, content: null, lifetimeMs })
+    return 'type' in written ? written : deletedOutcome(started, written, written.hadLiveValue ? 1 : 0)
   }
 
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
     const started = this.#start(options)
     if ('type' in started) return started
-    if (options.lease) return this.#fillNegative(started, options.lease)
+    if (options.lease) return this.#deleteWithLease(started, options.lease)
     const arrivedAt = this.#arrival()
     const { explanation } = started
     const given =
@@ -282,13 +286,13 @@ export class KeyCoordinator {
       if (made && (recorded.guarantee !== 'strict' || plan.w > plan.bucketW)) {
         // The existing tombstone may come from an attempt that missed W. Replicate it to W before reporting the delete.
         const again: Attempt = { version: made, keyState: recorded.keyState, intent: 'repair' }
-        const { result, judgedBy } = await write(this.#deps, this.#reach, { plan, explanation }, again)
+        const { result, effectivePlan } = await write(this.#deps, this.#reach, { plan, explanation }, again)
         if (result.verdict.state === 'lost') {
           const diagnostics = {
-            receipt: writeReceipt(judgedBy, result),
+            receipt: writeReceipt(effectivePlan, result),
             ...(explanation && { explain: explanation.entries }),
           }
-          return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, diagnostics)
+          return lost(effectivePlan, { ...result, verdict: unknown(result.verdict) }, diagnostics)
         }
       }
       const receipt = { ...readReceipt(plan, recorded), superseded: 0 }

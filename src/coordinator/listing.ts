@@ -40,15 +40,15 @@ export async function list(deps: ListingDeps, options: ListOptions): Promise<Lis
   const { clock, clusterView } = deps
   const deadlineAt = clock.monotonic() + options.timeoutMs
   for (let attempt = 1; ; attempt++) {
-    const basis = basisOf(clusterView(), options.bucket)
+    const configVersion = configVersionOf(clusterView(), options.bucket)
     const outcome = await listOnce(deps, { ...options, timeoutMs: deadlineAt - clock.monotonic() })
-    const isCurrent = basis === basisOf(clusterView(), options.bucket)
+    const isCurrent = configVersion === configVersionOf(clusterView(), options.bucket)
     const isLast = attempt === ATTEMPTS_MAX || clock.monotonic() >= deadlineAt
     if (outcome.type !== 'quorum-not-met' || isCurrent || isLast) return outcome
   }
 }
 
-function basisOf(clusterView: ClusterView | null, bucket: string): string {
+function configVersionOf(clusterView: ClusterView | null, bucket: string): string {
   return `${clusterView?.membersDigest} ${clusterView?.settingsOf(bucket).version}`
 }
 

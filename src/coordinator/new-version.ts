@@ -75,9 +75,9 @@ export async function writeNewVersion(
     return 'context-too-large'
   }
   const sentAt = deps.clock.monotonic()
-  const { result, judgedBy, heldLive } = await write(deps, reach, started, attempt)
+  const { result, effectivePlan, hadLiveValue } = await write(deps, reach, started, attempt)
   const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
-  const first = { result, judgedBy, heldLive, attempt, context, isUnproven }
+  const first = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
   // A strict read has seen every earlier strict write, and the timestamp follows what it saw.
   return read?.guarantee === 'strict' && !isFuture ? first : inOrder(deps, reach, started, draft, first, sentAt)
 }
@@ -121,10 +121,10 @@ function inOrder(
   first: WrittenVersion,
   sentAt: number,
 ): Eventually<WrittenVersion> {
-  const { result, judgedBy } = first
+  const { result, effectivePlan } = first
   const isLww = policyOf(started.plan.settings).ordersByTimestamp
-  if (!isLww || result.verdict.state === 'lost' || isProvenLatest(judgedBy, result)) return first
-  return reissueIfLost(deps, reach, { ...started, plan: judgedBy }, draft, first, sentAt)
+  if (!isLww || result.verdict.state === 'lost' || isProvenLatest(effectivePlan, result)) return first
+  return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, first, sentAt)
 }
 
 /**
@@ -139,7 +139,8 @@ export async function writeAgain(
   context: CausalContext,
 ): Promise<WrittenVersion> {
   const again = await write(deps, reach, started, attempt)
-  const isLatest = holds(attempt.keyState.versions, attempt.version.dot) && isProvenLatest(again.judgedBy, again.result)
+  const isLatest =
+    holds(attempt.keyState.versions, attempt.version.dot) && isProvenLatest(again.effectivePlan, again.result)
   return { ...again, attempt, context, isUnproven: policyOf(started.plan.settings).ordersByTimestamp && !isLatest }
 }
 
@@ -166,7 +167,7 @@ async function reissueIfLost(
     if (winner === undefined) return { ...first, isUnproven: true }
     // That attempt may be on a single replica.
     const again = await writeAgain(deps, reach, started, { version: winner, keyState, intent: 'repair' }, first.context)
-    return { ...again, heldLive: first.heldLive }
+    return { ...again, hadLiveValue: first.hadLiveValue }
   }
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
   // While a write is held up, it or its retry can be read and then overwritten. Reissuing it would apply it twice.
@@ -175,10 +176,17 @@ async function reissueIfLost(
   // The second attempt supersedes the first, wherever that was stored.
   const context = following({ ...first.context, seen: sent.seen }, Math.max(version.timestamp, latestKnown(known)))
   const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
-  const { result, judgedBy } = await write(deps, reach, started, attempt)
+  const { result, effectivePlan } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   const verdict = result.verdict.state === 'lost' ? unknown(result.verdict) : result.verdict
-  return { result: { ...result, verdict }, judgedBy, heldLive: first.heldLive, attempt, context, isUnproven }
+  return {
+    result: { ...result, verdict },
+    effectivePlan,
+    hadLiveValue: first.hadLiveValue,
+    attempt,
+    context,
+    isUnproven,
+  }
 }
 
 /**
@@ -208,7 +216,7 @@ export function allocate(
 ): Attempt {
   const { clock, clockBoundMs, hybrid, dotAllocator } = deps
   const { content, token, arrivedAt, lifetimeMs } = draft
-  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.basis ?? 0))
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
   const timestamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
   // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
   const expiresAtMs =

@@ -65,7 +65,7 @@ export interface PutOptions extends KeyOptions, RetryOptions {
   /** The expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
   readonly expiresAtMs?: number
   readonly returnRepresentation?: boolean
-  /** Makes the write a fill. The context, precondition and idempotency key then have no effect. */
+  /** Makes this a lease write. The context, precondition and idempotency key then have no effect. */
   readonly lease?: Lease
 }
 
@@ -73,7 +73,7 @@ export interface DeleteOptions extends KeyOptions, RetryOptions {
   /** Defaults to `latest`. */
   readonly context?: CausalContext | 'latest'
   readonly precondition?: Precondition
-  /** Writes a negative entry as the lease's fill. The context and precondition then have no effect. */
+  /** Writes a negative entry as the lease holder's result. The context and precondition then have no effect. */
   readonly lease?: Lease
 }
 
@@ -172,7 +172,7 @@ export interface Found extends WithReceipt {
   /** Maps the ETag of each hidden duplicate attempt to that of the visible one. A client may have received either. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
   /** All versions of a counter, set or map that is yet to be joined, if some that are not live have removals. */
-  readonly removals?: { readonly versions: readonly Version[]; readonly judgedAtMs: number }
+  readonly removals?: { readonly versions: readonly Version[]; readonly asOfMs: number }
   /** For a counter, set or map that was joined from versions with different expiries: the earliest, when its value may change. */
   readonly changesAtMs?: number
 }
@@ -182,7 +182,7 @@ export interface NotFound extends WithReceipt {
   /** Present if the read found a tombstone or an expired version. */
   readonly context: CausalContext | null
   /** In a bucket with eviction: the expired value or negative entry that the read found. Only lease reads may show it. */
-  readonly spent?: Version
+  readonly expiredVersion?: Version
 }
 
 /** What a lease read adds to its answer. */

@@ -157,7 +157,10 @@ function baseForNewAttempt(
 ): Base {
   const token = idempotencyToken && {
     ...idempotencyToken,
-    basis: Math.max(context.timestamp, earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken)),
+    contextTimestamp: Math.max(
+      context.timestamp,
+      earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken),
+    ),
     replaces: read !== null && shown(read).length > 0,
   }
   return { started, context, attempt: null, token, read }
@@ -203,7 +206,7 @@ function attemptOf(keyState: KeyState, asked: Asked): Version | 'mismatch' | nul
 }
 
 /**
- * When the last earlier use of this idempotency key expires. A token with this basis is not confused with those writes'
+ * When the last earlier use of this idempotency key expires. A token with this context timestamp is not confused with those writes'
  * attempts.
  */
 function earlierUseExpiry({ versions, tokenTombstones }: KeyState, { id }: IdempotencyToken): HybridTime {
@@ -213,5 +216,5 @@ function earlierUseExpiry({ versions, tokenTombstones }: KeyState, { id }: Idemp
 
 /** Reconstructs a version, without its content, from its token tombstone. */
 function versionFromTombstone({ id, fingerprint, replaces, dot, timestamp }: TokenTombstone): Version {
-  return { dot, timestamp, expiresAtMs: null, token: { id, fingerprint, basis: 0, replaces }, content: null }
+  return { dot, timestamp, expiresAtMs: null, token: { id, fingerprint, contextTimestamp: 0, replaces }, content: null }
 }

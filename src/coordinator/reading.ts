@@ -48,7 +48,7 @@ export interface ReadResult {
   /** The key may have had an evicted version with a timestamp up to this, which a write must follow. 0 if not. */
   readonly evictedUpTo: HybridTime
   /** The time at which expiry was evaluated, in Unix milliseconds. */
-  readonly judgedAtMs: number
+  readonly asOfMs: number
   readonly guarantee: Guarantee
   readonly replied: number
   readonly hinted: number
@@ -128,7 +128,7 @@ export async function read(
       type: 'read',
       keyState,
       evictedUpTo: result.evictedUpTo,
-      judgedAtMs: nowMs,
+      asOfMs: nowMs,
       guarantee,
       replied: counts.counted.length,
       hinted: counts.fallbackCount,
@@ -143,14 +143,14 @@ export function agreedResult(
   plan: Plan,
   startedAt: number,
   keyState: KeyState,
-  judgedAtMs: number,
+  asOfMs: number,
   latestMs: number,
 ): ReadResult | null {
   for (const { expiresAtMs } of keyState.versions) if (expiresAtMs !== null && expiresAtMs <= latestMs) return null
   const { n, r, bucketW } = plan
   const primariesHolding = isPrompt(deps, plan, startedAt) ? r : 0
   const guarantee = readGuarantee({ n, requestR: r, bucketW, primariesCounted: r, fallbackCount: 0, primariesHolding })
-  return { type: 'read', keyState, evictedUpTo: 0, judgedAtMs, guarantee, replied: r, hinted: 0, mayMissWrites: false }
+  return { type: 'read', keyState, evictedUpTo: 0, asOfMs, guarantee, replied: r, hinted: 0, mayMissWrites: false }
 }
 
 /** Whether the replies that were collected since `startedAt` still prove what their replicas hold. */
@@ -321,7 +321,7 @@ function writeBack(
       const answer = answers.get(member)
       if (answer?.type !== 'written') continue
       // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the result.
-      const gone = !answer.heldLive && answer.refused.every(isOver) ? [] : answer.refused
+      const gone = !answer.hadLiveValue && answer.refused.every(isOver) ? [] : answer.refused
       back.refused.push(...gone)
       back.hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))
       if (gone.length === 0) back.holding++

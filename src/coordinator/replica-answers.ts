@@ -132,13 +132,13 @@ function dotsAmong(keyState: KeyState, named: DotSet): Dot[] {
 }
 
 export function remoteWriteAnswer({ keyState }: Pick<OutgoingWrite, 'keyState'>, reply: BatchedWrite): WriteAnswer {
-  const { durable, heldLive, siblings } = reply
-  if (reply.outcome === 'hinted') return { type: 'hinted', durable, heldLive, siblings }
+  const { durable, hadLiveValue, siblings } = reply
+  if (reply.outcome === 'hinted') return { type: 'hinted', durable, hadLiveValue, siblings }
   return {
     type: 'written',
     stored: reply.outcome === 'stored',
     durable,
-    heldLive,
+    hadLiveValue,
     siblings,
     context: reply.context && decodeDotSet(reply.context),
     refused: reply.refusedDots ? dotsAmong(keyState, decodeDotSet(reply.refusedDots)) : NO_DOTS,

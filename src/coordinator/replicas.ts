@@ -12,7 +12,7 @@ import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view
 import type { Peers, RequestOptions } from '../link/peers.ts'
 import { type AtomicReply, type AtomicRequest, BATCH_EXTENSION_LEVEL, BATCH_LEVEL } from '../protocol/batch-messages.ts'
 import type { ReadRequest, RefusalReason, ReplyOf, Request, WriteRequest } from '../protocol/messages.ts'
-import type { Basis, Reader, ReaderOptions, ReplicaService } from '../replica/replica-service.ts'
+import type { ConfigVersion, Reader, ReaderOptions, ReplicaService } from '../replica/replica-service.ts'
 import { readBatchOf, roughBytesOf, tracesOf, writeBatchOf } from './batch-requests.ts'
 import { FullReplicas } from './full-replicas.ts'
 import {
@@ -78,8 +78,12 @@ export class Replicas {
   readonly #votes: ReplicaBatches<ReplicaRead, ReadAnswer>
   readonly #writes: ReplicaBatches<OutgoingWrite, WriteAnswer>
   readonly #atomic: ReplicaBatches<AtomicQuestion, AtomicReply>
-  #lastBasis: Basis | null = null
-  #lastWrite: { readonly write: OutgoingWrite; readonly basis: Basis; readonly request: WriteRequest } | null = null
+  #lastConfigVersion: ConfigVersion | null = null
+  #lastWrite: {
+    readonly write: OutgoingWrite
+    readonly configVersion: ConfigVersion
+    readonly request: WriteRequest
+  } | null = null
 
   constructor(deps: ReplicasDeps) {
     this.#clusterView = deps.clusterView
@@ -167,22 +171,22 @@ export class Replicas {
     deadlineAt: number,
     done: (answer: WriteAnswer) => void,
   ): void {
-    this.#attempt(write.name.bucket, deadlineAt, done, (basis, budgetMs, take) =>
+    this.#attempt(write.name.bucket, deadlineAt, done, (configVersion, budgetMs, take) =>
       member === this.#clusterView().self
-        ? this.#writeLocal(write, hintFor, basis, budgetMs, take)
-        : this.#writeRemote(member, write, hintFor, basis, budgetMs, take),
+        ? this.#writeLocal(write, hintFor, configVersion, budgetMs, take)
+        : this.#writeRemote(member, write, hintFor, configVersion, budgetMs, take),
     )
   }
 
   readonly #writeAll: BatchKind<OutgoingWrite, WriteAnswer>['sendAll'] = (member, writes, budgetMs, done) => {
-    const basis = this.#basisOf(writes[0]?.name.bucket ?? '')
-    if (basis === null) return done(NOT_FINAL)
+    const configVersion = this.#configVersionOf(writes[0]?.name.bucket ?? '')
+    if (configVersion === null) return done(NOT_FINAL)
     if (member === this.#clusterView().self) {
       const durable = writes.some((write) => write.durable)
-      const written = orLoss(() => this.#service.writeAll(member, writes, basis, { durable }))
+      const written = orLoss(() => this.#service.writeAll(member, writes, configVersion, { durable }))
       return written instanceof Promise ? void written.then(done, failWith(done)) : done(written)
     }
-    const request = writeBatchOf(writes, basis, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL)
+    const request = writeBatchOf(writes, configVersion, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL)
     this.call(member, request, { budgetMs }, (reply) => {
       if (reply.type !== 'write-batch') return done(reply)
       if (reply.results.length !== writes.length) return done(FAILED)
@@ -193,7 +197,7 @@ export class Replicas {
   #writeLocal(
     write: OutgoingWrite,
     hintFor: string | null,
-    basis: Basis,
+    configVersion: ConfigVersion,
     leftMs: number,
     take: (answer: WriteAnswer) => void,
   ): void {
@@ -201,12 +205,14 @@ export class Replicas {
     // A client's write waits for the local fsync without a limit, because a node keeps no hints for itself.
     const budgetMs = intent === 'client' ? Infinity : leftMs
     if (hintFor !== null) {
-      void this.#service.hint(name, keyState, basis, hintFor, { intent, durable, budgetMs }).then(take, failWith(take))
+      void this.#service
+        .hint(name, keyState, configVersion, hintFor, { intent, durable, budgetMs })
+        .then(take, failWith(take))
       return
     }
     const { self } = this.#clusterView()
     const result = orLoss(() =>
-      this.#service.write(self, name, keyState, basis, { intent, durable, budgetMs, mergedAway }),
+      this.#service.write(self, name, keyState, configVersion, { intent, durable, budgetMs, mergedAway }),
     )
     if (result instanceof Promise) void result.then(take, failWith(take))
     else take(result)
@@ -216,22 +222,26 @@ export class Replicas {
     member: string,
     write: OutgoingWrite,
     hintFor: string | null,
-    basis: Basis,
+    configVersion: ConfigVersion,
     budgetMs: number,
     take: (answer: WriteAnswer) => void,
   ): void {
-    this.call(member, this.#writeRequest(write, hintFor, basis), { budgetMs, trace: write.trace ?? null }, (reply) =>
-      take(reply.type === 'write' ? orLoss(() => remoteWriteAnswer(write, reply)) : reply),
+    this.call(
+      member,
+      this.#writeRequest(write, hintFor, configVersion),
+      { budgetMs, trace: write.trace ?? null },
+      (reply) => take(reply.type === 'write' ? orLoss(() => remoteWriteAnswer(write, reply)) : reply),
     )
   }
 
   /** Reuses the request object when the same write goes to several members, so that the links encode it only once. */
-  #writeRequest(write: OutgoingWrite, hintFor: string | null, basis: Basis): WriteRequest {
+  #writeRequest(write: OutgoingWrite, hintFor: string | null, configVersion: ConfigVersion): WriteRequest {
     const last = this.#lastWrite
-    if (last?.write === write && last.basis === basis && last.request.hintFor === hintFor) return last.request
+    if (last?.write === write && last.configVersion === configVersion && last.request.hintFor === hintFor)
+      return last.request
     const { name, keyState, intent, durable, mergedAway } = write
     const { partition, bucket, key } = name
-    const { membersDigest, settingsVersion } = basis
+    const { membersDigest, settingsVersion } = configVersion
     const plain: WriteRequest = {
       type: 'write',
       bucket,
@@ -245,7 +255,7 @@ export class Replicas {
       settingsVersion,
     }
     const request = mergedAway?.isEmpty === false ? { ...plain, mergedAway: encodeDotSet(mergedAway) } : plain
-    this.#lastWrite = { write, basis, request }
+    this.#lastWrite = { write, configVersion, request }
     return request
   }
 
@@ -253,9 +263,9 @@ export class Replicas {
   read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
     if (member === this.#clusterView().self) {
       const budgetMs = deadlineAt - this.#monotonic()
-      const basis = this.#basisOf(question.name.bucket)
-      if (budgetMs <= 0 || basis === null) done(budgetMs <= 0 ? NOT_SENT : NOT_FINAL)
-      else this.#readLocal(question, basis, budgetMs, done)
+      const configVersion = this.#configVersionOf(question.name.bucket)
+      if (budgetMs <= 0 || configVersion === null) done(budgetMs <= 0 ? NOT_SENT : NOT_FINAL)
+      else this.#readLocal(question, configVersion, budgetMs, done)
     } else if (question.fallback || question.mustInclude) this.#readAlone(member, question, deadlineAt, done)
     else this.#reads.add(member, question.name.bucket, question.name.key.length, { question, deadlineAt, done })
   }
@@ -270,8 +280,8 @@ export class Replicas {
 
   /** See `ReplicaService.reader`. */
   localReader(bucket: string, options: ReaderOptions): Reader | null {
-    const basis = this.#basisOf(bucket)
-    return basis && this.#service.reader(bucket, basis, options)
+    const configVersion = this.#configVersionOf(bucket)
+    return configVersion && this.#service.reader(bucket, configVersion, options)
   }
 
   #readAll(
@@ -281,9 +291,9 @@ export class Replicas {
     budgetMs: number,
     done: (answers: readonly (ReadAnswer | null)[] | Loss) => void,
   ): void {
-    const basis = this.#basisOf(reads[0]?.name.bucket ?? '')
-    if (basis === null) return done(NOT_FINAL)
-    const request = readBatchOf(reads, basis, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL, ofVotes)
+    const configVersion = this.#configVersionOf(reads[0]?.name.bucket ?? '')
+    if (configVersion === null) return done(NOT_FINAL)
+    const request = readBatchOf(reads, configVersion, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL, ofVotes)
     this.call(member, request, { budgetMs }, (reply, time = 0) => {
       if (reply.type !== 'read-batch') return done(reply)
       done(reply.results.map((one, at) => one && batchedReadAnswer(reads[at]?.expect ?? null, one, time)))
@@ -291,17 +301,22 @@ export class Replicas {
   }
 
   #readAlone(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    this.#attempt(question.name.bucket, deadlineAt, done, (basis, budgetMs, take) =>
-      this.#readRemote(member, question, basis, budgetMs, take),
+    this.#attempt(question.name.bucket, deadlineAt, done, (configVersion, budgetMs, take) =>
+      this.#readRemote(member, question, configVersion, budgetMs, take),
     )
   }
 
-  #readLocal(question: ReplicaRead, basis: Basis, budgetMs: number, take: (answer: ReadAnswer) => void): void {
+  #readLocal(
+    question: ReplicaRead,
+    configVersion: ConfigVersion,
+    budgetMs: number,
+    take: (answer: ReadAnswer) => void,
+  ): void {
     const { name, fallback, mustInclude = null } = question
     const time = this.#hybridNow()
     const localRead = fallback
-      ? this.#service.readHints(name, basis, mustInclude, budgetMs)
-      : this.#service.localRead(name, basis, mustInclude, budgetMs)
+      ? this.#service.readHints(name, configVersion, mustInclude, budgetMs)
+      : this.#service.localRead(name, configVersion, mustInclude, budgetMs)
     if (localRead instanceof Promise) void localRead.then((late) => take(localReadAnswer(late, time)), failWith(take))
     else take(localReadAnswer(localRead, time))
   }
@@ -309,7 +324,7 @@ export class Replicas {
   #readRemote(
     member: string,
     question: ReplicaRead,
-    basis: Basis,
+    configVersion: ConfigVersion,
     budgetMs: number,
     take: (answer: ReadAnswer) => void,
   ): void {
@@ -322,8 +337,8 @@ export class Replicas {
       expectDigest: expect && expectedDigest(expect),
       mustInclude: mustInclude && encodeDotSet(mustInclude),
       fallback,
-      membersDigest: basis.membersDigest,
-      settingsVersion: basis.settingsVersion,
+      membersDigest: configVersion.membersDigest,
+      settingsVersion: configVersion.settingsVersion,
       ...(question.ownCopyOnly && { ownCopyOnly: true }),
     }
     this.call(member, request, { budgetMs, trace, time: this.#hybridNow() }, (reply, time = 0) =>
@@ -383,14 +398,14 @@ export class Replicas {
     bucket: string,
     deadlineAt: number,
     done: (answer: A | Loss) => void,
-    ask: (basis: Basis, budgetMs: number, take: (answer: A | Loss) => void) => void,
+    ask: (configVersion: ConfigVersion, budgetMs: number, take: (answer: A | Loss) => void) => void,
     attempt: number = 1,
   ): void {
     const budgetMs = deadlineAt - this.#monotonic()
     if (budgetMs <= 0) return done(attempt === 1 ? NOT_SENT : { type: 'refused', reason: 'stale-members' })
-    const basis = this.#basisOf(bucket)
-    if (basis === null) return done(NOT_FINAL)
-    ask(basis, budgetMs, (answer) => {
+    const configVersion = this.#configVersionOf(bucket)
+    if (configVersion === null) return done(NOT_FINAL)
+    ask(configVersion, budgetMs, (answer) => {
       if (attempt < ATTEMPTS_MAX && isStale(answer)) this.#attempt(bucket, deadlineAt, done, ask, attempt + 1)
       else done(answer)
     })
@@ -399,12 +414,12 @@ export class Replicas {
   /**
    * Returns the same object while the members and settings are unchanged, or null while the bucket is being finalized.
    */
-  #basisOf(bucket: string): Basis | null {
+  #configVersionOf(bucket: string): ConfigVersion | null {
     const { membersDigest, settingsOf } = this.#clusterView()
     const settingsVersion = settingsOf(bucket).version
     if (settingsVersion === NOT_FINALIZED) return null
-    const last = this.#lastBasis
+    const last = this.#lastConfigVersion
     if (last?.membersDigest === membersDigest && last.settingsVersion === settingsVersion) return last
-    return (this.#lastBasis = { membersDigest, settingsVersion })
+    return (this.#lastConfigVersion = { membersDigest, settingsVersion })
   }
 }

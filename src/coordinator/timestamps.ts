@@ -25,7 +25,7 @@ import { readCurrent } from './put-base.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { Answered } from './read-round.ts'
 import type { ReadingDeps } from './reading.ts'
-import { type Known, knownTo, readEach } from './survey.ts'
+import { type Known, knownTo, readEach } from './read-primaries.ts'
 import type { WriteRoundResult } from './write-round.ts'
 import { write, type WritingDeps } from './writing.ts'
 

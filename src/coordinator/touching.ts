@@ -122,9 +122,9 @@ export class Touching {
     const context = contextOf(found.keyState)
     const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
     const attempt = { version, keyState, intent: 'client' } as const
-    const { result, judgedBy } = await write(this.#deps, this.#reach, started, attempt)
-    const receipt = writeReceipt(judgedBy, result)
-    if (result.verdict.state === 'lost') return lost(judgedBy, result, { receipt })
+    const { result, effectivePlan } = await write(this.#deps, this.#reach, started, attempt)
+    const receipt = writeReceipt(effectivePlan, result)
+    if (result.verdict.state === 'lost') return lost(effectivePlan, result, { receipt })
     return {
       type: 'touched',
       version: version.dot,

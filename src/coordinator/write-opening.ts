@@ -97,7 +97,7 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
   readonly #draft: Draft
   readonly #attempt: Attempt
   #acknowledged = 0
-  #heldLive = false
+  #hadLiveValue = false
   /** In monotonic time. Null until the caller has its outcome. */
   #concludedAt: number | null = null
 
@@ -148,7 +148,7 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
     if (reply.type !== 'written' || !reply.stored || reply.refused.length > 0 || reply.bootstrapping || reply.resyncing)
       return this.#handOver()
     const { deps, batch, plan, call } = this.#opener
-    this.#heldLive ||= reply.heldLive
+    this.#hadLiveValue ||= reply.hadLiveValue
     if (++this.#acknowledged === plan.w) {
       const now = deps.clock.monotonic()
       if (!batch.isCurrent(plan) || (!this.durable && now - batch.startedAt > VOLATILE_QUORUM_MS_MAX))
@@ -166,14 +166,22 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
     const opener = this.#opener
     const { deps, plan, call, context } = opener
     const attempt = this.#attempt
-    const heldLive = this.#heldLive
+    const hadLiveValue = this.#hadLiveValue
     if (call.options.ignoresContext === true) {
       const receipt = (opener.receipt ??= writeReceipt(plan, metBy(plan, this.#written())))
       const version = attempt.version.dot
-      return { type: 'stored', created: !heldLive, context: EMPTY_CONTEXT, version, siblings: 1, etag: null, receipt }
+      return {
+        type: 'stored',
+        created: !hadLiveValue,
+        context: EMPTY_CONTEXT,
+        version,
+        siblings: 1,
+        etag: null,
+        receipt,
+      }
     }
     const result = metBy(plan, this.#written())
-    const written = { result, judgedBy: plan, heldLive, attempt, context, isUnproven: false }
+    const written = { result, effectivePlan: plan, hadLiveValue, attempt, context, isUnproven: false }
     return storedOutcome(deps, { plan, explanation: null }, call.options, written)
   }
 

@@ -23,7 +23,7 @@ export function storedOutcome(
   options: Pick<PutOptions, 'returnRepresentation'>,
   sent: WrittenVersion,
 ): PutOutcome | Promise<PutOutcome> {
-  const { attempt, context, result, judgedBy: plan, heldLive } = sent
+  const { attempt, context, result, effectivePlan: plan, hadLiveValue } = sent
   const { version } = attempt
   const receipt = receiptOfVersion(sent)
   const diagnostics = explanation ? { receipt, explain: explanation.entries } : { receipt }
@@ -41,7 +41,7 @@ export function storedOutcome(
   let siblings = isShown ? 1 : 0
   for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
   // A retry must report the same outcome as the first attempt, so an idempotent write takes `created` from its token.
-  const created = version.token ? !version.token.replaces : !(heldLive ?? !context.seen.isEmpty)
+  const created = version.token ? !version.token.replaces : !(hadLiveValue ?? !context.seen.isEmpty)
   const stored: Stored = {
     type: 'stored',
     created,
@@ -77,11 +77,11 @@ function representationOf(
 }
 
 export function deletedOutcome({ explanation }: Started, written: WrittenVersion, superseded: number): DeleteOutcome {
-  const { result, judgedBy } = written
+  const { result, effectivePlan } = written
   const { version } = written.attempt
   const receipt = receiptOfVersion(written)
   const explained = explanation && { explain: explanation.entries }
-  if (result.verdict.state === 'lost') return lost(judgedBy, result, { receipt, ...explained })
+  if (result.verdict.state === 'lost') return lost(effectivePlan, result, { receipt, ...explained })
   return {
     type: 'deleted',
     version: version.dot,
@@ -96,8 +96,8 @@ function isRefused(written: readonly Written[], { dot }: Version): boolean {
   return false
 }
 
-function receiptOfVersion({ judgedBy, result, isUnproven }: WrittenVersion): Receipt {
-  const receipt = writeReceipt(judgedBy, result)
+function receiptOfVersion({ effectivePlan, result, isUnproven }: WrittenVersion): Receipt {
+  const receipt = writeReceipt(effectivePlan, result)
   return isUnproven ? notStrict(receipt) : receipt
 }
 

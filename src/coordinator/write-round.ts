@@ -96,7 +96,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   /** Null once the verdict has been delivered. */
   #verdict: ((result: WriteRoundResult) => void) | null
   readonly #startedAt: number
-  #judgedAt = 0
+  #decidedAt = 0
   /** Null unless a resyncing replica has acknowledged. */
   #resyncing: string[] | null = null
   /** The wait for an acknowledgement in place of a resyncing replica's. */
@@ -303,7 +303,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     this.end()
     const everywhere = writeCounts(this.#tally).primaries === this.#params.primaries.length
     if (!everywhere) this.#keepHints()
-    this.#onComplete(everywhere ? this.#deps.clock.monotonic() - this.#judgedAt : null)
+    this.#onComplete(everywhere ? this.#deps.clock.monotonic() - this.#decidedAt : null)
   }
 
   #deliver(callback: (result: WriteRoundResult) => void): void {
@@ -319,8 +319,8 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     this.#verdict = null
     const notAsked = this.#notAsked ?? NONE
     const written = this.#written.slice()
-    this.#judgedAt = this.#deps.clock.monotonic()
-    const isSlow = !this.#write.durable && this.#judgedAt - this.#startedAt > VOLATILE_QUORUM_MS_MAX
+    this.#decidedAt = this.#deps.clock.monotonic()
+    const isSlow = !this.#write.durable && this.#decidedAt - this.#startedAt > VOLATILE_QUORUM_MS_MAX
     const doubted = isSlow ? written.map(({ member }) => member) : (this.#resyncing ?? NO_MEMBERS)
     callback({ verdict: final, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
   }
@@ -396,8 +396,8 @@ export function metBy(
 
 /** A spread that adds a property is several times slower. */
 export function acknowledgementOf(member: string, written: Written): Acknowledgement {
-  const { type, stored, durable, heldLive, siblings, context, refused, bootstrapping, resyncing } = written
-  return { member, type, stored, durable, heldLive, siblings, context, refused, bootstrapping, resyncing }
+  const { type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing } = written
+  return { member, type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing }
 }
 
 function explain(answer: WriteAnswer): string {

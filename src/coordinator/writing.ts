@@ -51,12 +51,12 @@ export interface WritingDeps extends RoundDeps {
 export interface WriteResult {
   readonly result: WriteRoundResult
   /** The plan under which the verdict was reached. */
-  readonly judgedBy: Plan
+  readonly effectivePlan: Plan
   /**
    * Whether a replica held a live value before this write. Null if that is unknown, because a primary's first reply was
    * lost.
    */
-  readonly heldLive: boolean | null
+  readonly hadLiveValue: boolean | null
 }
 
 // Each extra round needs a storage replacement or a membership change during the previous one.
@@ -123,7 +123,7 @@ async function writeInRounds(
   if (reached) await reached
   // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
   const isQuorumUnreachable = reached !== undefined && !reach.canWrite(plan)
-  let heldLive: boolean | null = null
+  let hadLiveValue: boolean | null = null
   const newTo: string[] = []
   for (let round = 1; ; round++) {
     if (round > 1) await reach.enoughToWrite(plan)
@@ -131,13 +131,13 @@ async function writeInRounds(
     const digest = (head ? head.batch.view : deps.clusterView())?.membersDigest
     const result = await writeRound(deps, { ...started, plan }, attempt, keyState, isQuorumUnreachable, head)
     for (const { member, stored } of result.written) if (stored) newTo.push(member)
-    heldLive = heldLive === true || heldLiveIn(result, newTo)
+    hadLiveValue = hadLiveValue === true || hadLiveValueIn(result, newTo)
     // If a storage was replaced meanwhile, its acknowledgement is void. If the bucket settings changed, W may differ.
     // In both cases all replicas are asked again, which is cheap for those that already hold the write.
     const again = planAgain(plan, deps.clusterView())
     const now = deps.clusterView()
     const isCurrent = digest === now?.membersDigest && again === plan && plan.ring === now?.ring
-    const judgedBy = plan
+    const effectivePlan = plan
     plan = again
     if (round <= LINK_RETRIES_MAX && isInterrupted(result) && (await isBack(deps, reach, plan))) continue
     if (round < ROUNDS_MAX && !isCurrent && isRefusedAs(MISDIRECTED, result)) continue
@@ -151,11 +151,11 @@ async function writeInRounds(
       const { verdict } = result
       if (attempt.intent === 'client' && verdict.state === 'lost' && verdict.outcome === 'not-applied')
         deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
-      return { result, judgedBy, heldLive }
+      return { result, effectivePlan, hadLiveValue }
     }
-    if (isCurrent && result.verdict.state === 'met') return { result, judgedBy, heldLive }
+    if (isCurrent && result.verdict.state === 'met') return { result, effectivePlan, hadLiveValue }
     if (result.verdict.state === 'lost' || round === ROUNDS_MAX)
-      return { result: { ...result, verdict: unknown(result.verdict) }, judgedBy, heldLive }
+      return { result: { ...result, verdict: unknown(result.verdict) }, effectivePlan, hadLiveValue }
   }
 }
 
@@ -173,11 +173,11 @@ export function priorState({ written, hinted }: Pick<WriteRoundResult, 'written'
 }
 
 /**
- * Computes `WriteResult.heldLive`. Only a replica that received the write for the first time can report that nothing
+ * Computes `WriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that nothing
  * preceded it. `newTo` are those that did in earlier rounds.
  */
-function heldLiveIn(result: WriteRoundResult, newTo: readonly string[]): boolean | null {
-  if (priorState(result).some((answer) => answer.heldLive)) return true
+function hadLiveValueIn(result: WriteRoundResult, newTo: readonly string[]): boolean | null {
+  if (priorState(result).some((answer) => answer.hadLiveValue)) return true
   const { written } = result
   return written.length > 0 && written.every(({ member, stored }) => stored || newTo.includes(member)) ? false : null
 }

@@ -64,7 +64,7 @@ export class DataTypeCoordinator {
     if (outcome.type !== 'found') return outcome
     const { versions, removals, ...found } = outcome
     return this.#withWriter(plan, ({ kind }) => {
-      const state = stateOf(kind, removals?.versions ?? versions, removals?.judgedAtMs ?? 0)
+      const state = stateOf(kind, removals?.versions ?? versions, removals?.asOfMs ?? 0)
       const newest = versions.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
       const contentType = `application/json; quorate-type=${kind.name}`
       const shown: Version = { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }

@@ -62,8 +62,8 @@ interface Job<State> {
   readonly plan: Plan
   readonly options: EditOptions
   readonly edit: Edit<State>
-  /** Jobs with equal traits may share a write. Null if the job needs its own. */
-  readonly traits: string | null
+  /** Jobs with equal attributes may share a write. Null if the job needs its own. */
+  readonly attributes: string | null
   /** Whether a replica may hold the edit. */
   isExposed: boolean
   isOver: boolean
@@ -109,7 +109,7 @@ export class KeyWriter<State> {
       plan,
       options,
       edit,
-      traits: isAlone ? null : `${r} ${w} ${sloppy} ${edit.needsRead} ${edit.ownsShare}`,
+      attributes: isAlone ? null : `${r} ${w} ${sloppy} ${edit.needsRead} ${edit.ownsShare}`,
       isExposed: false,
       isOver: false,
       end: (outcome) => {
@@ -129,9 +129,9 @@ export class KeyWriter<State> {
     this.#queues.set(id, queue)
     try {
       for (let first = queue[0]; first !== undefined; first = queue[0]) {
-        const { traits } = first
+        const { attributes } = first
         const end = queue.findIndex(
-          (job, at) => at === this.kind.editsPerWrite || traits === null || job.traits !== traits,
+          (job, at) => at === this.kind.editsPerWrite || attributes === null || job.attributes !== attributes,
         )
         const jobs = queue.splice(0, end < 0 ? queue.length : Math.max(1, end)).filter(({ isOver }) => !isOver)
         if (jobs.length > 0) await this.#run(jobs)
@@ -185,17 +185,21 @@ export class KeyWriter<State> {
     const keyState = writeKeyState(version, known.seen, [])
     const wasExposed = new Set([...applied.keys()].filter(({ isExposed }) => isExposed))
     for (const job of applied.keys()) job.isExposed = true
-    const { result, judgedBy } = await this.#write(lead, { plan, explanation }, { version, keyState, intent: 'client' })
+    const { result, effectivePlan } = await this.#write(
+      lead,
+      { plan, explanation },
+      { version, keyState, intent: 'client' },
+    )
     const wasSent = result.tally.replicas.some((entry) => entry.state !== 'unreachable')
     if (ownsShare && wasSent && !replica.missing(plan.name, DotSet.of(version.dot)).isEmpty)
       dotAllocator.renew(partition)
 
-    const written = writeReceipt(judgedBy, result)
+    const written = writeReceipt(effectivePlan, result)
     const reported = {
       ...diagnostics,
       receipt: found.type === 'read' && found.mayMissWrites ? notStrict(written) : written,
     }
-    const failure = result.verdict.state === 'lost' ? lost(judgedBy, result, reported) : null
+    const failure = result.verdict.state === 'lost' ? lost(effectivePlan, result, reported) : null
     const last = [...applied.keys()].at(-1)
     for (const [job, after] of applied) {
       // An earlier attempt of a retried edit is stored, whatever became of this one.

@@ -66,7 +66,7 @@ export const HEADERS = {
   ),
   'quorate-lease-token': header(
     '^[A-Za-z0-9_-]{1,128}$',
-    'The token from a lease read of this key. A PUT with it fills the key, and a DELETE records that the value does not exist. Both fail with `lease-lost` if the key was written or deleted since the grant.',
+    'The token from a lease read of this key. A PUT with it stores the computed value, and a DELETE records that the value does not exist. Both fail with `lease-lost` if the key was written or deleted since the grant.',
   ),
   'idempotency-key': header(
     '^(?:[!#-+\\--\\[\\]-~]+|"(?:[ !#-\\[\\]-~]|\\\\["\\\\])+")$',

@@ -66,7 +66,7 @@ export type RevisionFloorOutcome = { readonly type: 'ok'; readonly floor: number
 export interface KeyEstimate {
   readonly keys: number
   /** How many of them have an expiry, and the mean time until then. */
-  readonly expiring: number
+  readonly withTtl: number
   readonly meanTtlMs: number
 }
 

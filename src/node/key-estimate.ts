@@ -26,7 +26,7 @@ export function estimateKeys(
     ring.isPrimary(id, self),
   )
   const records = (memtable.usageOf(stored).keys * ring.partitions) / Math.max(1, own.length)
-  let [visited, sampled, live, expiring, ttlMs] = [0, 0, 0, 0, 0]
+  let [visited, sampled, live, withTtl, ttlMs] = [0, 0, 0, 0, 0]
   const isWanted = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean =>
     ++visited > 0 && name === stored
   const isEnough = (): boolean => records === 0 || sampled >= SAMPLE_MAX || visited >= VISITED_MAX
@@ -38,13 +38,13 @@ export function estimateKeys(
       const version = decodeRecord(entry.bytes).versions.find((one) => isLive(one, nowMs))
       sampled++
       if (version) live++
-      if (version?.expiresAtMs) [expiring, ttlMs] = [expiring + 1, ttlMs + version.expiresAtMs - nowMs]
+      if (version?.expiresAtMs) [withTtl, ttlMs] = [withTtl + 1, ttlMs + version.expiresAtMs - nowMs]
     }
   }
   const scaled = (count: number): number => Math.round((records * count) / Math.max(1, sampled))
   return {
     keys: scaled(sampled === 0 ? 1 : live),
-    expiring: scaled(expiring),
-    meanTtlMs: Math.round(ttlMs / Math.max(1, expiring)),
+    withTtl: scaled(withTtl),
+    meanTtlMs: Math.round(ttlMs / Math.max(1, withTtl)),
   }
 }

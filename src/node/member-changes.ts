@@ -57,14 +57,14 @@ function planOfFactor(
   const { transitions, params } = table
   const { layouts, next, step, changes: inProgress } = transitions
   // Assume that the change in progress has completed by then.
-  const history = step === 'settled' ? layouts : [...layouts, next]
+  const history = step === 'committed' ? layouts : [...layouts, next]
   const before = new Ring(history, params.partitions)
   const after = new Ring([...history, layoutAfter(next, withReplacements(table, changes))], params.partitions)
   // Include removals in progress: two removals in a row are as risky as two at once.
   const gone = new Set([...inProgress, ...changes].flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
   // A joining node that has not received all its data can be removed without risk.
   const isNeeded = (primary: string): boolean =>
-    step !== 'gathering' || transitions.mayPropose(primary) || transitions.hasAllData(primary)
+    step !== 'streaming' || transitions.mayPropose(primary) || transitions.hasAllData(primary)
   const isAway = (primary: string): boolean => (gone.has(primary) ? isNeeded(primary) : !reachable(primary))
   const partitions = Array.from({ length: params.partitions }, (_, partition) => partitionId(partition, n))
   const moved = partitions.reduce((sum, partition) => {
@@ -72,7 +72,7 @@ function planOfFactor(
     return sum + after.primaries(partition).filter((primary) => !primaries.includes(primary)).length
   }, 0)
   // Until the change in progress completes, the old primaries count as well.
-  const effective = step === 'settled' ? [before] : [before, new Ring(layouts, params.partitions)]
+  const effective = step === 'committed' ? [before] : [before, new Ring(layouts, params.partitions)]
   const atRisk = partitions.filter((partition) =>
     effective.some((ring) => {
       const primaries = ring.primaries(partition)

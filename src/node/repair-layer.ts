@@ -96,7 +96,7 @@ export function buildRepairLayer(
     clockBoundMs: timings.clockBoundMs,
     isClockOff: () => lifecycle.clockWatch.isOff,
     steadyNow: () => lifecycle.steadyTime.now(),
-    onSpentRegister: (name) => below.atomic.sweeper.offer(name),
+    onExpiredRegister: (name) => below.atomic.sweeper.offer(name),
   })
   const actorRetirement = new ActorRetirement({
     ...repair,

@@ -2,6 +2,7 @@
 
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import { hexOf } from '../core/hash64.ts'
+import { LEGACY_STEP_NAMES } from '../core/membership/layout-history.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
@@ -48,10 +49,10 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
   })
   const { step } = transitions
   const change =
-    step === 'settled'
+    step === 'committed'
       ? null
       : {
-          step,
+          step: LEGACY_STEP_NAMES[step],
           joining: table.names.filter((name) => !ringMembers.has(name)),
           leaving: transitions.leaving,
           waitingFor: transitions.waitingFor,

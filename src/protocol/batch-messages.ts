@@ -75,7 +75,7 @@ export type BatchedWrite = Omit<WriteReply, 'type'>
 export const USUAL_WRITES: readonly BatchedWrite[] = [0, 1, 2, 3].map((index) => ({
   outcome: 'stored',
   durable: index >= 2,
-  heldLive: index % 2 === 1,
+  hadLiveValue: index % 2 === 1,
   siblings: 1,
   context: null,
   refusedDots: null,

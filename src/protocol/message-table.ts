@@ -94,7 +94,7 @@ const BOOTSTRAPPING: Field<Bootstrapping> = {
 const WRITTEN: Layout<BatchedWrite> = {
   outcome: oneOf(OUTCOMES),
   durable: BOOLEAN,
-  heldLive: BOOLEAN,
+  hadLiveValue: BOOLEAN,
   siblings: INTEGER,
   context: nullable(BINARY),
   refusedDots: nullable(BINARY),
@@ -238,7 +238,7 @@ const MESSAGES: Table = {
       action: oneOf(['hold', 'confirm', 'check']),
       id: AMOUNT,
       leaseMs: INTEGER,
-      fillTimestamp: nullable(AMOUNT),
+      writeTimestamp: nullable(AMOUNT),
     },
     reply: { isTaken: BOOLEAN },
   },

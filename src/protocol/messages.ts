@@ -76,7 +76,7 @@ export type RefusalReason =
   | 'not-serving' // starting, draining, or stopped by a failed disk
   | 'too-late' // the write comes from a retired actor, whose writes are final
   | 'not-live' // the write is a touch, and the receiver holds neither its value nor a later one live
-  | 'lease-lost' // the write is a fill, and the receiver holds or has evicted a version that is as late
+  | 'lease-lost' // a lease write, and the receiver holds or has evicted a version that is at least as late
 
 // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -237,7 +237,7 @@ export interface RatesRequest {
   readonly type: 'rates'
 }
 
-/** Asks the grantor of a key's lease (cache/lease-table.ts). Feature level 1. */
+/** Asks the lease owner of a key's lease (cache/lease-table.ts). Feature level 1. */
 export interface LeaseRequest extends KeyAddress {
   readonly type: 'lease'
   /**
@@ -250,7 +250,7 @@ export interface LeaseRequest extends KeyAddress {
   /** How long to hold the lease from now; 0 releases it. */
   readonly leaseMs: number
   /** A version or eviction mark that is as late ends the lease. Null while it is not known. */
-  readonly fillTimestamp: number | null
+  readonly writeTimestamp: number | null
 }
 
 export type Request =
@@ -294,7 +294,7 @@ export interface WriteReply {
   /** Whether the write was durable before this reply. */
   readonly durable: boolean
   /** Whether the key already had a live version, not counting duplicate attempts of this write. */
-  readonly heldLive: boolean
+  readonly hadLiveValue: boolean
   /** The number of live versions after the write; duplicate attempts count once. */
   readonly siblings: number
   /**

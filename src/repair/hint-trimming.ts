@@ -67,11 +67,11 @@ export class HintTrimming {
       if (version === NOT_FINALIZED) continue
       const known = this.#known.get(hint) ?? { expiresAtMs: 0, cycle: 0, digest: NOTHING_DIGEST, digestUntilMs: 0 }
       this.#known.set(hint, known)
-      const spentBeforeMs = beforeMs - settings.staleWhileRevalidateSeconds * 1000
-      if (known.expiresAtMs < spentBeforeMs && this.#mark(hint, known, settings.conflict, spentBeforeMs)) continue
+      const purgeBeforeMs = beforeMs - settings.staleWhileRevalidateSeconds * 1000
+      if (known.expiresAtMs < purgeBeforeMs && this.#mark(hint, known, settings.conflict, purgeBeforeMs)) continue
       if (known.cycle === this.#cycle || left.count <= 0 || left.bytes <= 0) continue
       known.cycle = this.#cycle
-      if (known.digestUntilMs < spentBeforeMs) known.digest = NOTHING_DIGEST
+      if (known.digestUntilMs < purgeBeforeMs) known.digest = NOTHING_DIGEST
       left.count--
       left.bytes -= hint.keyState.length
       comparing.push(this.#compare(hint, known, view))

@@ -35,7 +35,7 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
   /** Whether expired versions may become markers now. */
   readonly mayMark: () => boolean
   /** Called on every pass for each key of an atomic bucket that is deleted or has expired. */
-  readonly onSpentRegister?: (name: KeyName) => void
+  readonly onExpiredRegister?: (name: KeyName) => void
 }
 
 /** The inputs to one pass over one partition. */
@@ -107,10 +107,10 @@ export class TombstoneGc {
     // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
     // forward.
     const nowMs = steadyNow()
-    const spentBeforeMs = nowMs - 2 * clockBoundMs
+    const purgeBeforeMs = nowMs - 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)
     if (floors?.rewind(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
-    if (due.isIdle(spentBeforeMs) && !floors?.due(partition, nowMs).length) return
+    if (due.isIdle(purgeBeforeMs) && !floors?.due(partition, nowMs).length) return
     const own = await replica.syncedClock(partition)
     const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
     floors?.advance(partition, stable, steadyNow())
@@ -121,8 +121,8 @@ export class TombstoneGc {
     const dots = [stable, afterPull.stable].map((set) => encodeDotSet(set).toString('latin1'))
     const news = `${mayMark} ${pulled.untilMs} ${dots.join()}`
     const forgetTokensBeforeMs = nowMs - IDEMPOTENCY_WINDOW_MS
-    const criteria = { stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs: Infinity, mayMark }
-    const leaves = due.due(spentBeforeMs, news)
+    const criteria = { stable, purgeBeforeMs, forgetTokensBeforeMs, expiredBeforeMs: Infinity, mayMark }
+    const leaves = due.due(purgeBeforeMs, news)
     const isWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
     for (const first of isWhole ? [0] : leaves) {
       const last = isWhole ? LEAVES - 1 : first
@@ -151,7 +151,7 @@ export class TombstoneGc {
     const needsPruning: RecordTest = (buffer, at, _bytes, _bucket, _keyAt, hi) => {
       const expiresAtMs = expiryOf(buffer, at)
       if (expiresAtMs !== Infinity) leaf = indexes.leafOf({ hi, lo: 0 })
-      if (expiresAtMs < criteria.spentBeforeMs) return true
+      if (expiresAtMs < criteria.purgeBeforeMs) return true
       due.note(leaf, expiresAtMs)
       passedOver++
       return false
@@ -179,16 +179,16 @@ export class TombstoneGc {
    * deleted or expired register into one (atomic/sweeper.ts).
    */
   #pruneRegister(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
-    const { replica, onSpentRegister } = this.#deps
+    const { replica, onExpiredRegister } = this.#deps
     const { bucket, key } = entry
     const [version] = decodeRecord(entry.bytes).versions
-    const prune = (spentBeforeMs: number): Pruned =>
-      replica.prune(entry, partition, { ...criteria, spentBeforeMs, expiredBeforeMs: Infinity, mayMark: false })
+    const prune = (purgeBeforeMs: number): Pruned =>
+      replica.prune(entry, partition, { ...criteria, purgeBeforeMs, expiredBeforeMs: Infinity, mayMark: false })
     if (!version?.content) return prune(Infinity)
     const { isWaiting } = prune(-Infinity)
-    const spentAtMs = version.expiresAtMs ?? Infinity
-    if (spentAtMs < criteria.spentBeforeMs) onSpentRegister?.({ partition, bucket, key })
-    return { purged: 0, isWaiting, againAtMs: spentAtMs }
+    const expiresAtMs = version.expiresAtMs ?? Infinity
+    if (expiresAtMs < criteria.purgeBeforeMs) onExpiredRegister?.({ partition, bucket, key })
+    return { purged: 0, isWaiting, againAtMs: expiresAtMs }
   }
 
   /** Whether the pass must stop after a pause, because it was aborted or its stable set may no longer be valid. */

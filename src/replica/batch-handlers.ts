@@ -68,7 +68,7 @@ export function registerBatchHandlers(
     const resultOf = (one: Written | null): WriteBatchReply['results'][number] =>
       one &&
       (request.extension && isUsual(one)
-        ? 2 * Number(one.durable) + Number(one.heldLive)
+        ? 2 * Number(one.durable) + Number(one.hadLiveValue)
         : acknowledgementOf(one, knows))
     const replyOf = (all: readonly (Written | null)[]): WriteBatchReply => ({
       type: 'write-batch',

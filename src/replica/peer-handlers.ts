@@ -75,7 +75,7 @@ function hintReply(requests: PeerRequests, held: HintResult): WriteReply | Refus
     type: 'write',
     outcome: 'hinted',
     durable: held.durable,
-    heldLive: held.heldLive,
+    hadLiveValue: held.hadLiveValue,
     siblings: held.siblings,
     context: null,
     refusedDots: null,

@@ -18,12 +18,12 @@ export interface PruneCriteria {
   /** In a bucket with a change feed, only what this covers too is pruned (`purge-floors.ts`). */
   readonly floor?: DotSet | undefined
   /** A version may be purged if its `purgeTimeMs` is before this. */
-  readonly spentBeforeMs: number
+  readonly purgeBeforeMs: number
   readonly forgetTokensBeforeMs: number
   /** An expired version is purged only if it expired before this too, and the retention of its removals ended. */
   readonly expiredBeforeMs: number
   readonly mode: ConflictMode
-  /** Whether a version that expired before `spentBeforeMs` and cannot be purged may become an expiry marker. */
+  /** Whether a version that expired before `purgeBeforeMs` and cannot be purged may become an expiry marker. */
   readonly mayMark: boolean
 }
 
@@ -33,7 +33,7 @@ export interface Pruned {
   /** More can be pruned once more dots are stable. */
   readonly isWaiting: boolean
   /**
-   * The next expiry of a version or token tombstone, on the same scale as `spentBeforeMs`. Infinity if there is none.
+   * The next expiry of a version or token tombstone, on the same scale as `purgeBeforeMs`. Infinity if there is none.
    */
   readonly againAtMs: number
 }
@@ -52,13 +52,13 @@ export function pruneRecord(
     neverExpires(record.versions[0] as Version)
   )
     return stripRecord(record, clock, criteria)
-  const { stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs, mode, mayMark } = criteria
-  const isSpent = (version: Version): boolean => purgeTimeMs(version) < spentBeforeMs
+  const { stable, purgeBeforeMs, forgetTokensBeforeMs, expiredBeforeMs, mode, mayMark } = criteria
+  const isPurgeable = (version: Version): boolean => purgeTimeMs(version) < purgeBeforeMs
   // A version with removals says what is removed from its siblings, so it stays for as long as they do.
   const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
   // Another replica may receive a sibling at any time during which removals are retained.
   const isOver = (version: Version): boolean =>
-    isSpent(version) &&
+    isPurgeable(version) &&
     (hasRemovals(version) ? purgeTimeMs(version) : (writtenExpiryOf(version) ?? -Infinity)) < expiredBeforeMs
   const isFinal = (version: Version): boolean => isOver(version) && !isNeeded(version)
   const kept = purge(record, clock, stable, isFinal)
@@ -68,14 +68,14 @@ export function pruneRecord(
   const writes = withoutDuplicateAttempts(next.versions)
   const times = [
     ...writes.map(purgeTimeMs),
-    // The end of each token tombstone's idempotency window, shifted to the scale of `spentBeforeMs`.
-    ...next.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + spentBeforeMs - forgetTokensBeforeMs),
+    // The end of each token tombstone's idempotency window, shifted to the scale of `purgeBeforeMs`.
+    ...next.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
   ]
-  const ahead = times.filter((timeMs) => timeMs >= spentBeforeMs)
+  const ahead = times.filter((timeMs) => timeMs >= purgeBeforeMs)
   const isClean = next.span === null && next.past.isEmpty && ahead.length === times.length
   // Each version becomes a marker at its own expiry, which may be long before it is purged.
-  const expiries = next.versions.map((v) => v.expiresAtMs ?? Infinity).filter((atMs) => atMs >= spentBeforeMs)
-  const versions = withExpiryMarkers(next.versions, mode, spentBeforeMs)
+  const expiries = next.versions.map((v) => v.expiresAtMs ?? Infinity).filter((atMs) => atMs >= purgeBeforeMs)
+  const versions = withExpiryMarkers(next.versions, mode, purgeBeforeMs)
   const hasMarkers = versions !== next.versions
   return {
     next: hasMarkers && mayMark ? { ...next, versions } : next,
@@ -85,7 +85,7 @@ export function pruneRecord(
   }
 }
 
-/** Like `pruneRecord`, for a bucket with eviction. It purges nothing, because the evictor removes spent records. */
+/** Like `pruneRecord`, for a bucket with eviction. It purges nothing, because the evictor removes expired records. */
 export function stripRecord(
   record: KeyRecord,
   clock: DotSet,

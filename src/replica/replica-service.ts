@@ -30,7 +30,7 @@ import { bringsValue } from './write-limits.ts'
 import type { PriorState, Written } from './written.ts'
 
 /** The member table and bucket settings that a request was built on. */
-export interface Basis {
+export interface ConfigVersion {
   readonly membersDigest: string
   readonly settingsVersion: number
 }
@@ -66,7 +66,7 @@ export type LocalReadResult =
   | Refused
 
 // Shared between answers, which are never mutated.
-const NO_PRIOR_STATE: PriorState = { heldLive: false, siblings: 0 }
+const NO_PRIOR_STATE: PriorState = { hadLiveValue: false, siblings: 0 }
 const NOTHING_MISSING: DotSet = DotSet.empty()
 
 export class ReplicaService {
@@ -107,10 +107,10 @@ export class ReplicaService {
     asker: string,
     name: KeyName,
     keyState: KeyState,
-    basis: Basis,
+    configVersion: ConfigVersion,
     options: AdmissionOptions & Pick<WriteOptions, 'mergedAway'>,
   ): WriteResult | Promise<WriteResult> {
-    const admitted = this.#admit(name, basis)
+    const admitted = this.#admit(name, configVersion)
     return admitted.type === 'refused' ? admitted : this.#write(admitted, asker, name, keyState, options)
   }
 
@@ -148,11 +148,11 @@ export class ReplicaService {
   writeAll(
     asker: string,
     writes: readonly { readonly name: KeyName; readonly keyState: KeyState }[],
-    basis: Basis,
+    configVersion: ConfigVersion,
     { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
   ): (Written | null)[] | Promise<(Written | null)[]> {
     const bucket = writes[0]?.name.bucket ?? ''
-    const admitted = this.#admitBucket(bucket, basis, false)
+    const admitted = this.#admitBucket(bucket, configVersion, false)
     const batch = this.#replica.moment()
     if (admitted.type === 'refused' || batch.isFull) return writes.map(() => null)
     const options = { intent: 'client', durable, budgetMs, batch } as const
@@ -176,11 +176,11 @@ export class ReplicaService {
   async hint(
     name: KeyName,
     keyState: KeyState,
-    basis: Basis,
+    configVersion: ConfigVersion,
     target: string,
     { intent, durable, budgetMs }: AdmissionOptions,
   ): Promise<HintResult> {
-    const admitted = this.#admit(name, basis)
+    const admitted = this.#admit(name, configVersion)
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, target)) return { type: 'refused', reason: 'not-home' }
     if (isOfOtherMode(admitted.settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
@@ -214,12 +214,12 @@ export class ReplicaService {
   /** Reads the key's record, as a primary replica. */
   localRead(
     name: KeyName,
-    basis: Basis,
+    configVersion: ConfigVersion,
     mustInclude: DotSet | null,
     budgetMs?: number,
     load?: LoadOptions,
   ): LocalReadResult | Promise<LocalReadResult> {
-    const admitted = this.#admit(name, basis)
+    const admitted = this.#admit(name, configVersion)
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, admitted.clusterView.self))
       return { type: 'refused', reason: 'not-home' }
@@ -233,8 +233,12 @@ export class ReplicaService {
   }
 
   /** Reads keys of one bucket with `Replica.peek`, until anything is awaited. Null stands for any refusal, too. */
-  reader(bucket: string, basis: Basis, { ofVotes, withSeen, copies, loadBytesLeft }: ReaderOptions): Reader | null {
-    const admitted = this.#admitBucket(bucket, basis, ofVotes)
+  reader(
+    bucket: string,
+    configVersion: ConfigVersion,
+    { ofVotes, withSeen, copies, loadBytesLeft }: ReaderOptions,
+  ): Reader | null {
+    const admitted = this.#admitBucket(bucket, configVersion, ofVotes)
     if (admitted.type === 'refused') return null
     const { clusterView, settings } = admitted
     const how = { ofVotes, withSeen, copies, loadBytesLeft, durable: ofVotes || settings.durability === 'durable' }
@@ -247,8 +251,8 @@ export class ReplicaService {
   }
 
   /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */
-  admitAtomic(name: KeyName, basis: Basis, isAtomic: boolean): RefusalReason | null {
-    const admitted = this.#admit(name, basis, isAtomic)
+  admitAtomic(name: KeyName, configVersion: ConfigVersion, isAtomic: boolean): RefusalReason | null {
+    const admitted = this.#admit(name, configVersion, isAtomic)
     if (admitted.type === 'refused') return admitted.reason
     const { ring, self } = admitted.clusterView
     return ring.isPrimary(name.partition, self) ? null : 'not-home'
@@ -268,11 +272,11 @@ export class ReplicaService {
   /** Reads as a fallback. The key state is the union of the hints for the key, or null if there are none. */
   async readHints(
     name: KeyName,
-    basis: Basis,
+    configVersion: ConfigVersion,
     mustInclude: DotSet | null,
     budgetMs?: number,
   ): Promise<LocalReadResult> {
-    const admitted = this.#admit(name, basis)
+    const admitted = this.#admit(name, configVersion)
     if (admitted.type === 'refused') return admitted
     const hints = this.#storage.hints.get(name)
     if (hints.length === 0) return localReadResult(NO_HINTS, mustInclude ?? NOTHING_MISSING)
@@ -305,22 +309,26 @@ export class ReplicaService {
     return false
   }
 
-  #admit(name: KeyName, basis: Basis, isAtomic = false): Admitted | Refused {
-    const admitted = this.#admitBucket(name.bucket, basis, isAtomic)
+  #admit(name: KeyName, configVersion: ConfigVersion, isAtomic = false): Admitted | Refused {
+    const admitted = this.#admitBucket(name.bucket, configVersion, isAtomic)
     const reason = admitted.type === 'refused' ? null : this.#whyNotKey(admitted, name)
     return reason === null ? admitted : { type: 'refused', reason }
   }
 
-  #admitBucket(bucket: string, basis: Basis, isAtomic: boolean): Admitted | Refused {
+  #admitBucket(bucket: string, configVersion: ConfigVersion, isAtomic: boolean): Admitted | Refused {
     const clusterView = this.#clusterView()
     // The caller knows that this node is a member before this node does. The refusal triggers a member table sync and a
     // retry.
     if (!clusterView) return { type: 'refused', reason: 'stale-members' }
     if (!this.#serving()) return { type: 'refused', reason: 'not-serving' }
-    if (basis.membersDigest !== clusterView.membersDigest) return { type: 'refused', reason: 'stale-members' }
+    if (configVersion.membersDigest !== clusterView.membersDigest) return { type: 'refused', reason: 'stale-members' }
     const { settings, version } = clusterView.settingsOf(bucket)
     // An atomic bucket takes no plain reads, writes or hints. Their sender planned them before the bucket was configured.
-    if (version === NOT_FINALIZED || basis.settingsVersion !== version || (settings.conflict === 'atomic') !== isAtomic)
+    if (
+      version === NOT_FINALIZED ||
+      configVersion.settingsVersion !== version ||
+      (settings.conflict === 'atomic') !== isAtomic
+    )
       return { type: 'refused', reason: 'stale-settings' }
     return { type: 'admitted', clusterView, settings }
   }

@@ -480,7 +480,7 @@ export class Replica {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
     const pruned = (this.evictor.of(entry.bucket) ? stripRecord : pruneRecord)(record, clock, criteria)
-    if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.spentBeforeMs)
+    if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
     if (pruned.next !== record)
       this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, pruned.next, [])
     return pruned

@@ -28,7 +28,7 @@ export function acknowledgementOf(written: Written, knowsResync: () => boolean):
     type: 'write',
     outcome: written.stored ? 'stored' : 'already',
     durable: written.durable,
-    heldLive: written.heldLive,
+    hadLiveValue: written.hadLiveValue,
     siblings: written.siblings,
     context: written.context && encodeDotSet(written.context),
     refusedDots: written.refused.length > 0 ? encodeDotSet(DotSet.of(...written.refused)) : null,

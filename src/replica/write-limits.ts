@@ -1,12 +1,12 @@
 // The limits on which a replica refuses a client's write: storage quota, clock skew, idempotency conflicts, the
-// number and size of siblings, touches of values that are gone, and fills that a later write has overtaken.
+// number and size of siblings, touches of values that are gone, and lease writes that a later write has overtaken.
 //
 // Invariants: a write that the replica has already seen is never refused, and a delete is never refused for lack of
 // space.
 
 import { isSameKey, liveOf, tokenUseOf } from '../core/causality/attempts.ts'
 import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
-import { isFill } from '../core/causality/fill.ts'
+import { isLeaseWrite } from '../core/causality/lease-write.ts'
 import {
   expiryTimestampOf,
   hybridFromMs,
@@ -52,7 +52,7 @@ export function reasonToRefuse(
   // A touch that finds a later value is accepted and loses to it, as if it had come just before.
   if (arriving?.touch && !had.some((held) => isLive(held, nowMs) && compareOrigins(held, arriving) >= 0))
     return 'not-live'
-  if (arriving && isFill(arriving) && arriving.timestamp <= (before ? greatestTimestamp(had) : evictedUpTo))
+  if (arriving && isLeaseWrite(arriving) && arriving.timestamp <= (before ? greatestTimestamp(had) : evictedUpTo))
     return 'lease-lost'
   // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
   const stored = Math.max(greatestTimestamp(had), evictedUpTo)

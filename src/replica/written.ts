@@ -12,7 +12,7 @@ import type { KeyState } from '../core/causality/key-state.ts'
 /** What a write found on a replica. */
 export interface PriorState {
   /** The replica held a live version other than this write and its duplicate attempts. */
-  readonly heldLive: boolean
+  readonly hadLiveValue: boolean
   /** The number of live versions after the write. */
   readonly siblings: number
 }
@@ -53,12 +53,12 @@ export function writtenOf(
   const only = versions.length === 1 && keyState.versions.length === 1 && merged.refused.length === 0
   // The context is also withheld if it would cover superseded versions whose token tombstones the writer lacks.
   const reports = returnContext && only && !bootstrapping && record && !hasOtherTokenTombstones(record, keyState)
-  const { heldLive, siblings } = priorStateOf({ before, merged, keyState, nowMs })
+  const { hadLiveValue, siblings } = priorStateOf({ before, merged, keyState, nowMs })
   return {
     type: 'written',
     stored: merged.stored,
     durable,
-    heldLive,
+    hadLiveValue,
     siblings,
     context: reports ? contextOf(record, clock) : null,
     refused: merged.refused,
@@ -73,7 +73,7 @@ export function priorStateOf({
   nowMs,
 }: Pick<Facts, 'before' | 'merged' | 'keyState' | 'nowMs'>): PriorState {
   return {
-    heldLive: before !== undefined && hasOtherLiveVersion(before, keyState, nowMs),
+    hadLiveValue: before !== undefined && hasOtherLiveVersion(before, keyState, nowMs),
     siblings: liveOf(merged.record?.versions ?? NO_VERSIONS, nowMs).length,
   }
 }

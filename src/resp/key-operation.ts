@@ -41,7 +41,7 @@ const arrivedBeforeDrain = true
 const ignoresContext = true
 
 export function isRead({ op, condition }: Step): boolean {
-  return (op === 'get' || op === 'measure') && condition === 'always'
+  return (op === 'get' || op === 'strlen') && condition === 'always'
 }
 
 /**
@@ -111,7 +111,7 @@ function resultOfRead(outcome: FoundResult | NotFoundResult, step: Step): Result
   return version ? applyStep(cellOf(version), step, 0).result : ABSENT
 }
 
-/** Runs the steps one after another. The only condition that they may have is `expiring`, which costs a read. */
+/** Runs the steps one after another. The only condition that they may have is `has-ttl`, which costs a read. */
 async function runLww(service: KvService, request: KeyRequest, steps: readonly Step[]): Promise<readonly Result[]> {
   const read = async (step: Step): Promise<Result> => {
     const outcome = await service.call('get', request)
@@ -122,7 +122,7 @@ async function runLww(service: KvService, request: KeyRequest, steps: readonly S
   for (const step of steps) {
     if (isRead(step)) results.push(await read(step))
     else if (step.needsString && results.at(-1)?.status === 'wrong-type') results.push(ABSENT)
-    else if (step.condition === 'expiring' && (await read(GET)).expiresAtMs === null) results.push(ABSENT)
+    else if (step.condition === 'has-ttl' && (await read(GET)).expiresAtMs === null) results.push(ABSENT)
     else results.push(await write(service, { ...request, expectConflict: 'lww' }, step))
   }
   return results
@@ -130,14 +130,14 @@ async function runLww(service: KvService, request: KeyRequest, steps: readonly S
 
 async function write(service: KvService, request: KeyRequest, step: Step): Promise<Result> {
   const { op, content, ttlMs, expiresAtMs } = step
-  const expiring = { ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined }
+  const withExpiry = { ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined }
   // An expiry that has passed while the step waited means that the key is gone.
   const isGone = op === 'delete' || (expiresAtMs !== null && expiresAtMs <= Date.now() + 1)
   const outcome = await (isGone
     ? service.call('delete', request)
     : content === null
-      ? service.call('touch', expiring)
-      : service.call('put', { ...expiring, content }))
+      ? service.call('touch', withExpiry)
+      : service.call('put', { ...withExpiry, content }))
   switch (outcome.type) {
     case 'deleted':
       return { ...DONE, existed: (outcome.receipt.superseded ?? 0) > 0 }

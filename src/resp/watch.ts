@@ -3,7 +3,7 @@
 import type { StepResult } from '../core/atomic/steps.ts'
 import { keyOf } from './commands/arguments.ts'
 import type { Execution } from './commands/command.ts'
-import { MEASURE } from './commands/plans.ts'
+import { STAT } from './commands/plans.ts'
 import { needsAtomic } from './databases.ts'
 import { errorOf, isFailure, tryAgain, UnknownOutcome } from './failures.ts'
 import type { KeyOperation } from './key-operation.ts'
@@ -40,19 +40,19 @@ export class Watch {
 async function guardOf(key: string, { shared: { databases, service }, target }: Execution): Promise<KeyOperation> {
   const mode = await databases.open(target.bucket, target.principal, 'write')
   if (mode === 'lww') throw needsAtomic('WATCH', target.bucket)
-  const measure = async (idempotencyKey?: string): Promise<StepResult> => {
+  const stat = async (idempotencyKey?: string): Promise<StepResult> => {
     const outcome = await service.call('execute', {
       ...target,
       key,
-      steps: [MEASURE],
+      steps: [STAT],
       idempotencyKey,
       arrivedBeforeDrain: true,
     })
     if (outcome.type !== 'executed') throw errorOf(outcome)
     return outcome.results[0] as StepResult
   }
-  let result = await measure()
+  let result = await stat()
   // An absent key has a revision only while it has a register, which a remembered result keeps for five minutes.
-  if (!result.existed && mode === 'atomic') result = await measure(`watch ${performance.timeOrigin} ${++pins}`)
-  return { key, steps: [{ ...MEASURE, condition: 'revision', versions: [result.revision] }], atomicFeature: 'WATCH' }
+  if (!result.existed && mode === 'atomic') result = await stat(`watch ${performance.timeOrigin} ${++pins}`)
+  return { key, steps: [{ ...STAT, condition: 'revision', versions: [result.revision] }], atomicFeature: 'WATCH' }
 }

@@ -1,6 +1,6 @@
 // Validates the parts of a request. Each check returns the rejection, or null if the part is valid.
 
-import { FILL_META_NAME } from '../core/causality/fill.ts'
+import { LEASE_WRITE_META_NAME } from '../core/causality/lease-write.ts'
 import { TOUCH_META_NAME } from '../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../core/causality/content-encoding.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
@@ -101,7 +101,7 @@ export function checkContent({ bytes, contentType, meta }: Content, limits: Serv
   for (const [name, value] of meta) {
     if (!isMetadataName(name))
       return rejected('bad-metadata', "a metadata name must consist of letters, digits and !#$%&'*+-.^_`|~")
-    if (name === TOUCH_META_NAME || name === FILL_META_NAME)
+    if (name === TOUCH_META_NAME || name === LEASE_WRITE_META_NAME)
       return rejected('bad-metadata', `the metadata name ${name} is reserved`)
     if (name === CONTENT_ENCODING_NAME) return rejected('bad-metadata', 'a metadata name must be in lower case')
     if (!isMetadataValue(value))

@@ -112,7 +112,7 @@ export interface MethodRules<M extends Method> {
   readonly resultOf: (outcome: OutcomeOf<M>, request: RequestOf<M>, deps: MethodDeps) => ResultOf<M>
 }
 
-type Expiring = Pick<PutRequest, 'ttlMs' | 'expiresAtMs'>
+type ExpiryFields = Pick<PutRequest, 'ttlMs' | 'expiresAtMs'>
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 const BAD_CONTEXT = rejected('bad-context', 'the context is altered, or belongs to another key or cluster')
@@ -121,7 +121,7 @@ const BAD_LEASE_TOKEN = rejected(
   'bad-lease-token',
   'the lease token is altered, or belongs to another key or cluster; send the one from a lease read of this key unchanged',
 )
-const CONDITIONAL_FILL = rejected(
+const CONDITIONAL_LEASE_WRITE = rejected(
   'bad-option',
   'a write with a lease token takes no precondition or idempotency key: it already applies at most once, and only if the key has not changed',
 )
@@ -375,13 +375,13 @@ function prepare(request: KeyRequest, options: Mutable<KeyOptions>, deps: Method
   )
 }
 
-function prepareFill(
+function prepareLeaseWrite(
   request: DeleteRequest,
   token: string,
   options: Mutable<DeleteOptions>,
   deps: MethodDeps,
 ): Rejected | null {
-  if (request.precondition !== undefined || request.idempotencyKey !== undefined) return CONDITIONAL_FILL
+  if (request.precondition !== undefined || request.idempotencyKey !== undefined) return CONDITIONAL_LEASE_WRITE
   const lease = openLease(token, request.bucket, request.key, deps.node.sealer)
   if (lease === null) return BAD_LEASE_TOKEN
   options.lease = lease
@@ -389,7 +389,7 @@ function prepareFill(
 }
 
 function prepareWrite(request: DeleteRequest, options: Mutable<DeleteOptions>, deps: MethodDeps): Rejected | null {
-  if (request.leaseToken !== undefined) return prepareFill(request, request.leaseToken, options, deps)
+  if (request.leaseToken !== undefined) return prepareLeaseWrite(request, request.leaseToken, options, deps)
   if (request.precondition !== undefined) options.precondition = request.precondition
   if (request.context !== 'latest') return prepareContext(request, options, deps)
   options.context = 'latest'
@@ -403,12 +403,16 @@ function prepareEncoding({ content, contentEncoding }: PutRequest, options: Muta
   return null
 }
 
-function prepareTtl({ ttlMs }: Expiring, options: Mutable<Expiring>): Rejected | null {
+function prepareTtl({ ttlMs }: ExpiryFields, options: Mutable<ExpiryFields>): Rejected | null {
   if (ttlMs !== undefined) options.ttlMs = ttlMs
   return checkTtl(ttlMs)
 }
 
-function prepareExpiry({ expiresAtMs }: Expiring, options: Mutable<Expiring>, deps: MethodDeps): Rejected | null {
+function prepareExpiry(
+  { expiresAtMs }: ExpiryFields,
+  options: Mutable<ExpiryFields>,
+  deps: MethodDeps,
+): Rejected | null {
   if (expiresAtMs === undefined) return null
   options.expiresAtMs = expiresAtMs
   return checkExpiry(expiresAtMs, deps.node.nowMs())

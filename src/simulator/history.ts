@@ -39,7 +39,7 @@ export class WriteRecord {
   ttlMs: number | null
   isTouched = false
   /** Whether a lease holder made the write. */
-  isFill = false
+  isLeaseWrite = false
   /** Whether the value's metadata names the write. The items of a call have no metadata. */
   hasMeta = true
   /** The context that the client supplied, or null if the coordinator had to read one. */

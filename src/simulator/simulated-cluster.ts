@@ -184,7 +184,7 @@ export class SimulatedCluster {
   /** True if a membership change is in progress, a node has not learned that it is complete, or a node is down. */
   get isChanging(): boolean {
     const known = this.hosts.map(({ node }) => node?.components?.membership.table?.transitions)
-    return known.some((one) => one?.step !== 'settled' || one.digest !== known[0]?.digest)
+    return known.some((one) => one?.step !== 'committed' || one.digest !== known[0]?.digest)
   }
 
   /** Hosts whose node serves now. */

@@ -253,7 +253,11 @@ export const STATS_METRICS: readonly StatsMetric[] = [
   ),
   counter('quorate_leases_granted_total', 'leases.granted', 'Leases granted to reads through this node.'),
   counter('quorate_early_refreshes_total', 'leases.early', 'Leases granted with a value that had not expired yet.'),
-  counter('quorate_leases_lost_total', 'leases.lost', 'Fills refused because the key had changed since the grant.'),
+  counter(
+    'quorate_leases_lost_total',
+    'leases.lost',
+    'Lease writes refused because the key had changed since the grant.',
+  ),
   counter('quorate_stale_reads_total', 'leases.staleReads', 'Lease reads answered with an expired value.'),
   counter('quorate_negative_reads_total', 'leases.negativeReads', 'Lease reads answered with a negative entry.'),
   counter('quorate_lease_waits_total', 'leases.waits', 'Times that a lease read waited for another holder.'),

@@ -164,14 +164,14 @@ export class FeedPage {
       seen: seen && limit > 0 ? encodeDotSet(seen) : null,
       after: pass?.after ?? '',
     }))
-    const basis = { membersDigest: view.membersDigest, settingsVersion: view.settingsOf(stored).version }
+    const configVersion = { membersDigest: view.membersDigest, settingsVersion: view.settingsOf(stored).version }
     const request = {
       type: 'changes',
       bucket: stored,
       prefix,
       positions,
       limit: limit - this.changes.size,
-      ...basis,
+      ...configVersion,
     } as const
     return new Promise((done) => {
       if (member === view.self) void this.#deps.changesHere(request, timeoutMs / 2).then(done, failWith(done))

@@ -288,12 +288,12 @@ test('the table of a forcibly removed member cannot revive a step that the other
   await membership.propose(set)
   const { transitions } = membership.table!
   const agreed = membership.table!.moved(transitions.acknowledge('x').acknowledge('y').acknowledge('z'))
-  expect(agreed.transitions.step).toBe('switching')
+  expect(agreed.transitions.step).toBe('cutover')
   await membership.propose({ type: 'remove', name: 'z', isForced: true })
   membership.receive('z', { type: 'formed', table: agreed })
-  expect(membership.table!.transitions).toMatchObject({ step: 'gathering', participants: ['x', 'y'] })
+  expect(membership.table!.transitions).toMatchObject({ step: 'streaming', participants: ['x', 'y'] })
   membership.receive('y', { type: 'formed', table: agreed })
-  expect(membership.table!.transitions.step).toBe('switching')
+  expect(membership.table!.transitions.step).toBe('cutover')
 })
 
 // Otherwise the remaining nodes would form a second cluster.

@@ -28,7 +28,7 @@ const WRITTEN: WriteAnswer = {
   type: 'written',
   stored: true,
   durable: true,
-  heldLive: false,
+  hadLiveValue: false,
   siblings: 1,
   context: null,
   refused: [],

@@ -57,7 +57,14 @@ test('a read is repeated as soon as one primary refuses the write-back, without 
     write: (member, _write, _hintFor, _deadlineAt, done) => {
       if (member === plan.self) return
       hasMovedOn = true
-      const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, bootstrapping: false }
+      const facts = {
+        stored: false,
+        durable: true,
+        hadLiveValue: true,
+        siblings: 1,
+        context: null,
+        bootstrapping: false,
+      }
       const answer: WriteAnswer = { type: 'written', refused: dots, ...facts }
       void Promise.resolve().then(() => done(answer))
     },
@@ -83,7 +90,14 @@ test('a fallback that holds only purged versions does not count towards the answ
       )
     },
     write: (_member, _write, _hintFor, _deadlineAt, done) => {
-      const facts = { stored: false, durable: true, heldLive: false, siblings: 0, context: null, bootstrapping: false }
+      const facts = {
+        stored: false,
+        durable: true,
+        hadLiveValue: false,
+        siblings: 0,
+        context: null,
+        bootstrapping: false,
+      }
       time.after(1, () => done({ type: 'written', refused: [dot], ...facts }))
     },
   }
@@ -108,7 +122,14 @@ test('a read is repeated if a fallback answers before a primary, with a version 
       time.after(member === 'z' ? 2 : 1, () => done({ type: 'answered', keyState, ...facts }))
     },
     write: (_member, _write, _hintFor, _deadlineAt, done) => {
-      const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, bootstrapping: false }
+      const facts = {
+        stored: false,
+        durable: true,
+        hadLiveValue: true,
+        siblings: 1,
+        context: null,
+        bootstrapping: false,
+      }
       done({ type: 'written', refused: [second], ...facts })
     },
   }
@@ -140,7 +161,14 @@ test.each([
         }),
       write: (member, _write, _hintFor, _deadlineAt, done) => {
         reported.push(member)
-        const facts = { stored: true, durable: true, heldLive: true, siblings: 1, context: null, bootstrapping: true }
+        const facts = {
+          stored: true,
+          durable: true,
+          hadLiveValue: true,
+          siblings: 1,
+          context: null,
+          bootstrapping: true,
+        }
         const report = (): void => done({ type: 'written', refused: [], ...facts })
         if (member === 'x') report()
         else if (!silent.includes(member)) time.after(1, report)

@@ -21,7 +21,7 @@ const WRITTEN: WriteReply = {
   type: 'write',
   outcome: 'stored',
   durable: true,
-  heldLive: false,
+  hadLiveValue: false,
   siblings: 1,
   context: null,
   refusedDots: null,
@@ -130,9 +130,9 @@ test('local reads and repairs wait for the disk until their deadline, and client
     return Promise.reject(new QuorateError('timeout', 'the disk is full'))
   }
   const service: Partial<ReplicaService> = {
-    localRead: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-    readHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-    write: (_asker, _name, _keyState, _basis, { budgetMs }) => late(budgetMs),
+    localRead: (_name, _configVersion, _mustInclude, budgetMs) => late(budgetMs),
+    readHints: (_name, _configVersion, _mustInclude, budgetMs) => late(budgetMs),
+    write: (_asker, _name, _keyState, _configVersion, { budgetMs }) => late(budgetMs),
   }
   const replicas = replicasOver(primary!.clusterView, service as ReplicaService, WRITTEN)
   const name = keyIn(primary!.clusterView, 1)

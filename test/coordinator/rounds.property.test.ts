@@ -88,9 +88,9 @@ function writeAnswer(member: string, behaviour: ScriptedAnswer): WriteAnswer {
     case 'yes':
     case 'filling':
       return member.startsWith('f')
-        ? { type: 'hinted', durable: true, heldLive: false, siblings: 1 }
+        ? { type: 'hinted', durable: true, hadLiveValue: false, siblings: 1 }
         : {
-            ...{ type: 'written', stored: true, durable: true, heldLive: false, siblings: 1, context: null },
+            ...{ type: 'written', stored: true, durable: true, hadLiveValue: false, siblings: 1, context: null },
             ...{ refused: [], bootstrapping: behaviour === 'filling' },
           }
     case 'away':

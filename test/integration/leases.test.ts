@@ -31,7 +31,7 @@ function read(node: number, key: string, headers = {}, init: RequestInit = {}): 
   return call(node, 'GET', `kv/pages/${key}`, { 'quorate-lease': '60s', ...headers }, init)
 }
 
-function fill(key: string, token: string | null, body: string, headers = {}): Promise<Reply> {
+function leaseWrite(key: string, token: string | null, body: string, headers = {}): Promise<Reply> {
   return call(1, 'PUT', `kv/pages/${key}`, { 'quorate-lease-token': token, ...headers }, { body })
 }
 
@@ -64,7 +64,7 @@ describe('over HTTP', () => {
       if (token === null) return text
       computations++
       await sleep(1000)
-      expect((await fill('home', token, 'rendered')).status).toBe(201)
+      expect((await leaseWrite('home', token, 'rendered')).status).toBe(201)
       return 'rendered'
     }
     const values = await Promise.all(Array.from({ length: 100 }, (_, node) => client(node)))
@@ -75,14 +75,14 @@ describe('over HTTP', () => {
   test('one waiter takes over from a dead holder', async () => {
     expect((await read(0, 'dead', { 'quorate-lease': '500ms' })).token).not.toBeNull()
     const replies = Array.from({ length: 10 }, (_, node) => read(node, 'dead'))
-    await fill('dead', (await Promise.race(replies)).token, 'second')
+    await leaseWrite('dead', (await Promise.race(replies)).token, 'second')
     expect((await Promise.all(replies)).filter(({ text }) => text === 'second')).toHaveLength(9)
   })
 
   test('a DELETE during the computation is not overwritten', async () => {
     const { token } = await read(0, 'deleted')
     await call(2, 'DELETE', 'kv/pages/deleted')
-    expect(codeOf(await fill('deleted', token, 'outdated'))).toBe('412 lease-lost')
+    expect(codeOf(await leaseWrite('deleted', token, 'outdated'))).toBe('412 lease-lost')
     expect((await call(3, 'GET', 'kv/pages/deleted?r=all')).status).toBe(404)
   })
 
@@ -124,14 +124,14 @@ describe('over HTTP', () => {
     for (const lease of ['0', '61', '-1', 'soon', ''])
       expect(codeOf(await read(0, 'bad', { 'quorate-lease': lease }))).toBe('400 bad-header')
     for (const wrong of [token, context, '', 'é'.repeat(20)])
-      expect(codeOf(await fill('other', wrong, 'v'))).toBe('400 bad-lease-token')
-    expect(codeOf(await fill('bad', `${token}A`, 'v'))).toBe('400 bad-lease-token')
+      expect(codeOf(await leaseWrite('other', wrong, 'v'))).toBe('400 bad-lease-token')
+    expect(codeOf(await leaseWrite('bad', `${token}A`, 'v'))).toBe('400 bad-lease-token')
     expect(codeOf(await call(0, 'GET', 'kv/pages/bad', { 'quorate-context': token }))).toBe('400 bad-context')
-    expect(codeOf(await fill('bad', token, 'v', { 'if-none-match': '*' }))).toBe('400 bad-request')
+    expect(codeOf(await leaseWrite('bad', token, 'v', { 'if-none-match': '*' }))).toBe('400 bad-request')
     expect(codeOf(await call(0, 'GET', 'kv/plain/k', { 'quorate-lease': '1s' }))).toBe('409 lease-unsupported')
   })
 
-  test('a batch reads with leases without waiting, and fills', async () => {
+  test('a batch reads with leases without waiting, and writes with them', async () => {
     const batch = async (...ops: object[]): Promise<Record<string, unknown>[]> => {
       const body = JSON.stringify({ ops: ops.map((op) => ({ bucket: 'pages', key: 'batched', ...op })) })
       const { text } = await call(0, 'POST', 'batch', { 'content-type': 'application/json' }, { body })
@@ -234,7 +234,7 @@ describe('getOrCompute', () => {
     expect(await first).toBe('late')
   })
 
-  test("sees the client's own deletes and fills of a hot key, although other nodes have cached it", async () => {
+  test("sees the client's own deletes and lease writes of a hot key, although other nodes have cached it", async () => {
     await using db = await connect(cluster.urls, { timeout: '60s' })
     await db.createBucket('hot', { preset: 'cache', localCacheMs: 60_000 })
     const bucket = db.bucket<number>('hot')

@@ -144,7 +144,7 @@ export function stored(siblings: number = 1): Reply {
     type: 'write',
     outcome: 'stored',
     durable: true,
-    heldLive: false,
+    hadLiveValue: false,
     siblings,
     context: null,
     refusedDots: null,

@@ -61,7 +61,7 @@ test('a write that was merged and cannot be synced is not refused: it may be the
 test('merged-away dots are accepted only by a primary, and only if the key state has seen them', () => {
   const reported: (DotSet | undefined)[] = []
   const { handle } = routerOver({
-    write: (_asker, _name, _keyState, _basis, { mergedAway }) => {
+    write: (_asker, _name, _keyState, _configVersion, { mergedAway }) => {
       reported.push(mergedAway)
       return { type: 'refused', reason: 'not-home' }
     },
@@ -90,10 +90,10 @@ test('a write that fails before the merge is refused', () => {
 
 test('a request whose fsync times out gets neither a reply nor a refusal', async () => {
   const service: Partial<ReplicaService> = {
-    write: (_asker, _name, _keyState, _basis, { budgetMs }) => late(budgetMs),
-    hint: (_name, _keyState, _basis, _target, { budgetMs }) => late(budgetMs),
-    localRead: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-    readHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
+    write: (_asker, _name, _keyState, _configVersion, { budgetMs }) => late(budgetMs),
+    hint: (_name, _keyState, _configVersion, _target, { budgetMs }) => late(budgetMs),
+    localRead: (_name, _configVersion, _mustInclude, budgetMs) => late(budgetMs),
+    readHints: (_name, _configVersion, _mustInclude, budgetMs) => late(budgetMs),
   }
   const syncService: Partial<SyncService> = {
     compare: (_from, _request, budgetMs) => late(budgetMs),

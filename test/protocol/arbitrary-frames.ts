@@ -233,7 +233,7 @@ export const request: Arbitrary<Request> = fc.oneof(
     action: fc.constantFrom('hold' as const, 'check' as const),
     id: amount,
     leaseMs: uint,
-    fillTimestamp: orNull(amount),
+    writeTimestamp: orNull(amount),
   }),
   fc.record({ type: fc.constant('buckets' as const) }),
   fc.record({
@@ -269,7 +269,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     type: fc.constant('write' as const),
     outcome: fc.constantFrom('stored' as const, 'already' as const, 'hinted' as const),
     durable: fc.boolean(),
-    heldLive: fc.boolean(),
+    hadLiveValue: fc.boolean(),
     siblings: uint,
     context: orNull(binary),
     refusedDots: orNull(binary),
@@ -396,7 +396,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
         fc.record({
           outcome: fc.constantFrom('stored' as const, 'already' as const),
           durable: fc.boolean(),
-          heldLive: fc.boolean(),
+          hadLiveValue: fc.boolean(),
           siblings: uint,
           context: orNull(binary),
           refusedDots: orNull(binary),

@@ -64,7 +64,7 @@ test('a sync fails if the peer loses its storage between two pages', async () =>
 test('versions superseded by an attempt that a token tombstone rejected are removed by a sync', async () => {
   const [x, y] = await syncingPrimaries(NAMES)
   const key = keyIn(x!.clusterView, 1)
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const first = { actor: A, counter: 1 }
   for (const primary of [x!, y!]) {
     await primary.receive(key, write(version(first, 'first', token)))
@@ -171,7 +171,7 @@ test('a bootstrapping replica gets records with token tombstones once, and only 
   const token = (id: number): AttemptToken => ({
     id: `${id}`.padStart(16, '0'),
     fingerprint: '11111111',
-    basis: 0,
+    contextTimestamp: 0,
     replaces: false,
   })
   const keys = Array.from({ length: 100 }, (_, i) => keyIn(x!.clusterView, i)).filter(

@@ -65,7 +65,7 @@ class PurgingPrimary {
     const key = keyIn(this.primary.clusterView, number)
     const { keyState } = await this.primary.replica.localRead(key, false)
     const id = String(how.token ?? 0).padStart(16, '0')
-    const token = how.token === undefined ? null : { id, fingerprint: '00000000', basis: 0, replaces: false }
+    const token = how.token === undefined ? null : { id, fingerprint: '00000000', contextTimestamp: 0, replaces: false }
     const expiresAtMs = how.ttlMs === undefined ? null : this.nowMs + how.ttlMs
     const made = {
       ...version({ actor: ++this.#counter % 2 === 0 ? A : B, counter: this.#counter }, text, token),

@@ -33,8 +33,16 @@ async function replicaWith(bucket: string, keys: readonly string[]) {
       clock: STILL_CLOCK,
       ...overrides,
     }
-    const basis = { membersDigest: clusterView.membersDigest, settingsVersion: 0 }
-    const request = { type: 'scan', bucket, partitions: ALL, prefix: '', after: null, limit: 100, ...basis } as const
+    const configVersion = { membersDigest: clusterView.membersDigest, settingsVersion: 0 }
+    const request = {
+      type: 'scan',
+      bucket,
+      partitions: ALL,
+      prefix: '',
+      after: null,
+      limit: 100,
+      ...configVersion,
+    } as const
     return listKeys(deps, { ...request, ...asked }, 1000) as Promise<ScanReply>
   }
   /** Adds enough records of another bucket to the first partition that a scan of it yields. */

@@ -84,7 +84,7 @@ test('a replica refuses versions that it lost as old, but records no token tombs
   // Both attempts arrived, and then the record was lost from memory. A read finds them on other replicas and writes
   // them back.
   primary!.replica.joinClock(key.partition, DotSet.of(d0, d1))
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const versions = [d0, d1].map((dot) => ({ ...version(dot, 'value'), token }))
   const of = { id: '8888888888888888', fingerprint: '11111111', replaces: false, supersedesDuplicates: true }
   const older = { ...of, dot: { actor: A, counter: 7 }, timestamp: hybridFromMs(NOW_MS) }

@@ -17,9 +17,9 @@ async function written(asker: string, settingsVersion: number, place: (key: KeyN
   const [primary] = await memoryPrimaries(['x', 'y', 'z'], { bucket: DEFAULT_BUCKET, version: settingsVersion })
   const { clusterView, replica, storage } = primary!
   const service = new ReplicaService({ clusterView: () => clusterView, replica, storage, serving: () => true })
-  const basis = { membersDigest: clusterView.membersDigest, settingsVersion }
+  const configVersion = { membersDigest: clusterView.membersDigest, settingsVersion }
   const key = place(keyIn(clusterView, 1))
-  const result = await service.write(asker, key, keyState, basis, { intent: 'client', durable: false })
+  const result = await service.write(asker, key, keyState, configVersion, { intent: 'client', durable: false })
   expect(storage.memtable.totalKeys).toBe(result.type === 'refused' ? 0 : 1)
   return result
 }
@@ -83,11 +83,11 @@ test.each([
       const service = new ReplicaService({ clusterView: () => laterView, replica, storage, serving: () => true })
       const key = keyIn(laterView, 1)
       if (isKnown) replica.joinClock(key.partition, DotSet.of(dot))
-      const basis = { membersDigest: laterView.membersDigest, settingsVersion: 0 }
+      const configVersion = { membersDigest: laterView.membersDigest, settingsVersion: 0 }
       const options = { intent, durable: false }
-      const result = await service.write('y', key, write(version(dot, 'late')), basis, options)
+      const result = await service.write('y', key, write(version(dot, 'late')), configVersion, options)
       if (intent === 'client') {
-        const held = await service.hint(key, write(version(dot, 'late')), basis, 'y', options)
+        const held = await service.hint(key, write(version(dot, 'late')), configVersion, 'y', options)
         expect(held.type === 'refused' ? held.reason : 'written').toBe(ofClient)
       }
       return result.type === 'refused' ? result.reason : result.type

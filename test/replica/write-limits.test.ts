@@ -14,7 +14,7 @@ import { A, B, NOW_MS, version } from './memory-primary.ts'
 
 const LIMITS = { siblingsMax: 10, siblingBytesMax: 1 << 20, clockBoundMs: 500 }
 const TIME = { wallMs: NOW_MS, time: hybridFromMs(NOW_MS) }
-const TOKEN = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+const TOKEN = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
 
 function at(ms: number, of: Version): Version {
   return { ...of, timestamp: hybridFromMs(ms) }

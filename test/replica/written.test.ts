@@ -8,6 +8,6 @@ test('a replica that already has the version does not report an earlier live val
   const key = keyIn(primary!.clusterView, 1)
   const keyState = write(version({ actor: A, counter: 1 }, 'value'))
   const options = { intent: 'client', conflict: 'siblings', durable: false, returnContext: true } as const
-  expect(await primary!.replica.write(key, keyState, options)).toMatchObject({ stored: true, heldLive: false })
-  expect(await primary!.replica.write(key, keyState, options)).toMatchObject({ stored: false, heldLive: false })
+  expect(await primary!.replica.write(key, keyState, options)).toMatchObject({ stored: true, hadLiveValue: false })
+  expect(await primary!.replica.write(key, keyState, options)).toMatchObject({ stored: false, hadLiveValue: false })
 })

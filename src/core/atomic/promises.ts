@@ -1,7 +1,7 @@
 // The promises of one acceptor, for all keys. A promise cannot be forgotten, but it may be widened: the floor is a promise
 // for every key. So the table stays small by folding old entries into the floor, and it survives a restart as one number.
 //
-// Invariant: `of(key)` never decreases, except through `settle`, when the stored proposal takes over the promise.
+// Invariant: `of(key)` never decreases, except through `drop`, when the stored proposal takes over the promise.
 
 import { type Ballot, NO_BALLOT } from './paxos.ts'
 
@@ -50,7 +50,7 @@ export class Promises {
   }
 
   /** Drops the key's entry, once a register with a ballot of at least `of(key)` is stored. */
-  settle(key: string): void {
+  drop(key: string): void {
     if (this.size === 0) return
     this.#young.delete(key)
     this.#old.delete(key)

@@ -117,7 +117,7 @@ function decodeValue(reader: ByteReader, flags: number, revision: number): Value
 }
 
 /** The expiry of the stored version. From then on, listings skip the key and the sweeper looks at it. */
-export function spentAtMsOf({ value }: Register): number | null {
+export function storedExpiryOf({ value }: Register): number | null {
   return value === null ? 0 : value.expiresAtMs
 }
 

@@ -2,7 +2,8 @@
 // and with its own result: `[get, put]` returns the value that it replaces.
 //
 // To add an operation, append it to `OPS` and give it an entry in `CHANGES`. A new condition goes into `CONDITIONS` and
-// `HOLDS`. Steps and results travel as they are (protocol/atomic-layouts.ts), so the lists are append-only.
+// `HOLDS`. Operations, conditions and statuses travel as their positions in these lists (protocol/atomic-layouts.ts),
+// so the lists are append-only.
 
 import { type Content, NO_META } from '../causality/version.ts'
 import { decodeHash } from './hash.ts'
@@ -16,7 +17,7 @@ export const OPS = [
   'increment',
   'replace',
   'append',
-  'measure',
+  'strlen',
   'program',
   'clear',
 ] as const
@@ -25,11 +26,11 @@ export const CONDITIONS = [
   'exists',
   'absent',
   'version',
-  'expiring',
-  'lasting',
+  'has-ttl',
+  'no-ttl',
   'extends',
   'shortens',
-  'shortens-expiring',
+  'shortens-existing-ttl',
   'revision',
 ] as const
 /** Every status but `done` means that the step changed nothing. */
@@ -84,7 +85,7 @@ export interface StepResult {
   readonly expiresAtMs: number | null
   /** For `get`. For `program`, its reply. */
   readonly content: Content | null
-  /** For `increment`, the new value. For `append` and `measure`, the value's length in bytes. */
+  /** For `increment`, the new value. For `append` and `strlen`, the value's length in bytes. */
   readonly sum: bigint | null
 }
 
@@ -99,11 +100,11 @@ const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step, at: Mo
   exists: (value) => value !== null,
   absent: (value) => value === null,
   version: (value, { versions }) => value !== null && versions.includes(value.version),
-  expiring: (value) => value !== null && value.expiresAtMs !== null,
-  lasting: (value) => value !== null && value.expiresAtMs === null,
+  'has-ttl': (value) => value !== null && value.expiresAtMs !== null,
+  'no-ttl': (value) => value !== null && value.expiresAtMs === null,
   extends: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) > (value.expiresAtMs ?? Infinity),
   shortens: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) < (value.expiresAtMs ?? Infinity),
-  'shortens-expiring': (value, step, at) => HOLDS.expiring(value, step, at) && HOLDS.shortens(value, step, at),
+  'shortens-existing-ttl': (value, step, at) => HOLDS['has-ttl'](value, step, at) && HOLDS.shortens(value, step, at),
   revision: (_value, { versions }, { version }) => versions.includes(version - 1),
 }
 
@@ -136,7 +137,7 @@ const CHANGES: Readonly<Record<Op, Change>> = {
     const content = value === null ? tail : { ...head, bytes: Buffer.concat([head.bytes, tail.bytes]) }
     return written(content, value?.expiresAtMs ?? null, at)
   },
-  measure: (value) => value ?? 'absent',
+  strlen: (value) => value ?? 'absent',
   // `atomic/serial-batch.ts` runs programs, outside any round.
   program: () => 'unmet',
   // A delete that raises the revision even of an absent key, which a program may have set and deleted.
@@ -198,7 +199,7 @@ export function afterGuard([first]: readonly Step[], result: StepResult): StepRe
 
 function sumOf(op: Op, { bytes }: Content): bigint | null {
   if (op === 'increment') return integerOf(bytes)
-  return op === 'append' || op === 'measure' ? BigInt(bytes.length) : null
+  return op === 'append' || op === 'strlen' ? BigInt(bytes.length) : null
 }
 
 export function isInt64(value: bigint): boolean {

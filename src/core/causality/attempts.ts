@@ -109,8 +109,10 @@ export function areDuplicateAttempts(a: Version, b: Version): boolean {
 export function isObsoleteAttempt(version: Version, tokenTombstones: readonly TokenTombstone[]): boolean {
   const used = tokenUseOf(version)
   if (used === null) return false
-  const basis = version.token?.basis ?? 0
-  return tokenTombstones.some((dead) => dead.supersedesDuplicates && basis < dead.timestamp && isSameWrite(used, dead))
+  const contextTimestamp = version.token?.contextTimestamp ?? 0
+  return tokenTombstones.some(
+    (dead) => dead.supersedesDuplicates && contextTimestamp < dead.timestamp && isSameWrite(used, dead),
+  )
 }
 
 function haveTokens(versions: readonly Version[]): boolean {

@@ -1,19 +1,19 @@
-// A lease, and the opaque token in which its holder keeps it. The token has everything that a fill needs, so any node can
-// coordinate the fill, whatever became of the grantor. It is sealed like a context, to one cluster and key.
+// A lease, and the opaque token in which its holder keeps it. The token has everything that the lease write needs, so
+// any node can coordinate that write, even if the lease owner is down. Like a context, it is sealed to one cluster and key.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { SEAL_CHARS, type Sealer } from './context-token.ts'
 import type { HybridTime } from './hybrid-clock.ts'
 
 export interface Lease {
-  /** Tells the grantor this holder from others. */
+  /** Identifies this holder to the lease owner. */
   readonly id: number
   /** The generation of the bucket. */
   readonly generation: number
   /** The greatest timestamp that a primary replica held for the key at the grant, or 0. A later version voids the lease. */
-  readonly basis: HybridTime
-  /** The timestamp of the fill; see `coordinator/lease-fill.ts`. */
-  readonly timestamp: HybridTime
+  readonly leaseTimestamp: HybridTime
+  /** The timestamp that the holder's write gets; see `coordinator/lease-writing.ts`. */
+  readonly writeTimestamp: HybridTime
   /** In Unix milliseconds. */
   readonly grantedAtMs: number
 }
@@ -28,7 +28,7 @@ const DOMAIN = 'lease:'
 export function sealLease(lease: Lease, bucket: string, key: string, sealer: Sealer): string {
   const writer = new ByteWriter(48)
   writer.u8(FORMAT)
-  for (const field of [lease.id, lease.generation, lease.basis, lease.timestamp, lease.grantedAtMs])
+  for (const field of [lease.id, lease.generation, lease.leaseTimestamp, lease.writeTimestamp, lease.grantedAtMs])
     writer.varint(field)
   const payload = writer.finish().toString('base64url')
   return payload + sealer.seal(bucket, key, DOMAIN + payload)
@@ -42,8 +42,14 @@ export function openLease(token: string, bucket: string, key: string, sealer: Se
     const reader = new ByteReader(Buffer.from(payload, 'base64url'))
     if (reader.u8() !== FORMAT) return null
     const next = (): number => reader.varint()
-    const lease = { id: next(), generation: next(), basis: next(), timestamp: next(), grantedAtMs: next() }
-    return reader.remaining === 0 && lease.basis < lease.timestamp ? lease : null
+    const lease = {
+      id: next(),
+      generation: next(),
+      leaseTimestamp: next(),
+      writeTimestamp: next(),
+      grantedAtMs: next(),
+    }
+    return reader.remaining === 0 && lease.leaseTimestamp < lease.writeTimestamp ? lease : null
   } catch (error) {
     if (error instanceof MalformedBytes) return null
     throw error

@@ -278,7 +278,7 @@ export function unstrip(record: KeyRecord, clock: DotSet): KeyRecord {
 }
 
 /**
- * Tombstone GC. Removes the versions that `isSpent` selects (tombstones and long-expired versions) once `stable`, the
+ * Tombstone GC. Removes the versions that `isPurgeable` selects (tombstones and long-expired versions) once `stable`, the
  * intersection of the primary replicas' clocks, covers the record's whole context. From then on no replica can mistake
  * a superseded version for a new one. A duplicate attempt has its own dot and can still arrive, so a token tombstone
  * stays behind.
@@ -289,19 +289,21 @@ export function purge(
   record: KeyRecord,
   clock: DotSet,
   stable: DotSet,
-  isSpent: (version: Version) => boolean,
+  isPurgeable: (version: Version) => boolean,
 ): KeyRecord | null {
   // Purge the attempts of one write together; otherwise the first token tombstone would remove the others too early.
-  const spent = writesOf(record.versions).flatMap(({ write, attempts }) => (isSpent(write) ? attempts : NO_VERSIONS))
-  if (spent.length === 0) return record
+  const purgeable = writesOf(record.versions).flatMap(({ write, attempts }) =>
+    isPurgeable(write) ? attempts : NO_VERSIONS,
+  )
+  if (purgeable.length === 0) return record
   if (!record.past.subtract(clock).isEmpty) return record
   if (!contextOf(record, clock).isSubsetOf(stable)) return record
   const next: KeyRecord = {
     ...record,
     past: NO_DOTS,
-    versions: record.versions.filter((version) => !spent.includes(version)),
+    versions: record.versions.filter((version) => !purgeable.includes(version)),
     span: spanOf(record),
-    tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(spent, true)),
+    tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(purgeable, true)),
   }
   return isEmptyRecord(next) ? null : next
 }

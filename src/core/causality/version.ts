@@ -3,7 +3,7 @@
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { compareDots, type Dot, type Actor } from './dot.ts'
-import { type Fill, fillOfMeta, metaOfFill } from './fill.ts'
+import { type LeaseWrite, leaseWriteOfMeta, metaOfLeaseWrite } from './lease-write.ts'
 import type { HybridTime } from './hybrid-clock.ts'
 import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
@@ -21,7 +21,7 @@ export interface IdempotencyToken {
 /** The token together with the details of one attempt. */
 export interface AttemptToken extends IdempotencyToken {
   /** The greatest timestamp in the attempt's context. The attempt has seen nothing later. */
-  readonly basis: HybridTime
+  readonly contextTimestamp: HybridTime
   /** Whether the coordinator found a live value. Determines the status code of a retry. */
   readonly replaces: boolean
 }
@@ -44,7 +44,7 @@ export interface Version {
   /** Present if the version only gives an earlier write a new expiry. The timestamp is then that write's. */
   readonly touch?: Touch
   /** Present if a lease holder wrote the value. A touch does not keep it. */
-  readonly fill?: Fill
+  readonly leaseWrite?: LeaseWrite
 }
 
 /** Whether clients can see the version: it is neither a tombstone nor expired at `nowMs`. */
@@ -112,9 +112,9 @@ const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES | REF
  * other actor is missing.
  */
 export function encodeVersion(writer: ByteWriter, version: Version, actors: ActorList, retired: Actor): void {
-  const { content, touch, fill } = version
+  const { content, touch, leaseWrite } = version
   const own = content?.meta ?? NO_META
-  const meta = touch ? [...own, metaOfTouch(touch)] : fill ? [...own, metaOfFill(fill)] : own
+  const meta = touch ? [...own, metaOfTouch(touch)] : leaseWrite ? [...own, metaOfLeaseWrite(leaseWrite)] : own
   writer.u8(
     (content === null ? TOMBSTONE : 0) |
       (version.expiresAtMs === null ? 0 : EXPIRES) |
@@ -133,7 +133,7 @@ export function encodeVersion(writer: ByteWriter, version: Version, actors: Acto
   if (version.token !== null) {
     writer.hex(version.token.id, 8)
     writer.hex(version.token.fingerprint, 4)
-    writer.varint(version.token.basis)
+    writer.varint(version.token.contextTimestamp)
   }
   if (content === null) return
   const code = codeOfContentType(content.contentType)
@@ -165,25 +165,27 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
   const replaces = (flags & REPLACES) !== 0
   if (replaces && !(flags & HAS_TOKEN)) throw new MalformedBytes('replaces flag without an idempotency token')
   const token =
-    flags & HAS_TOKEN ? { id: reader.hex(8), fingerprint: reader.hex(4), basis: reader.varint(), replaces } : null
+    flags & HAS_TOKEN
+      ? { id: reader.hex(8), fingerprint: reader.hex(4), contextTimestamp: reader.varint(), replaces }
+      : null
   let content: Content | null = null
   let touch: Touch | undefined
-  let fill: Fill | undefined
+  let leaseWrite: LeaseWrite | undefined
   if (!(flags & TOMBSTONE)) {
     const code = reader.u8()
     const contentType = code === 0 ? reader.text() : contentTypeOf(code - 1)
     if (contentType === undefined) throw new MalformedBytes('unknown content type code')
     const meta = flags & META ? decodeMeta(reader) : NO_META
     touch = touchOfMeta(meta.at(-1))
-    fill = fillOfMeta(meta.at(-1))
-    const own = touch || fill ? meta.slice(0, -1) : meta
+    leaseWrite = leaseWriteOfMeta(meta.at(-1))
+    const own = touch || leaseWrite ? meta.slice(0, -1) : meta
     content =
       flags & REF
         ? new ReferencedContent(contentType, own, decodeRef(reader))
         : { contentType, meta: own, bytes: reader.bytes() }
   } else if (flags & REF) throw new MalformedBytes('a tombstone with a reference')
   const version = { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
-  return touch ? { ...version, touch } : fill ? { ...version, fill } : version
+  return touch ? { ...version, touch } : leaseWrite ? { ...version, leaseWrite } : version
 }
 
 function decodeMeta(reader: ByteReader): Content['meta'] {

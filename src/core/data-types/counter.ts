@@ -65,11 +65,11 @@ function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void
   writer.u8(Number(base.upTo !== NONE_RETIRED))
   if (base.upTo !== NONE_RETIRED) writer.actor(base.upTo)
   writeAmount(writer, base.sum)
-  writer.list(shares, ({ id, revision, total, settled }) => {
+  writer.list(shares, ({ id, revision, total, subtractedUpTo }) => {
     writeDot(writer, id)
     writer.varint(revision)
     writeAmount(writer, total)
-    writer.varint(settled)
+    writer.varint(subtractedUpTo)
   })
   writer.varint(attempts.length)
   let previous: Dot | undefined
@@ -87,7 +87,12 @@ function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void
 function readTally(reader: ByteReader): Tally {
   const base = { upTo: reader.u8() === 0 ? NONE_RETIRED : reader.actor(), sum: readAmount(reader) }
   const shares = reader.list(12, (): Share => {
-    return { id: readDot(reader), revision: reader.varint(), total: readAmount(reader), settled: reader.varint() }
+    return {
+      id: readDot(reader),
+      revision: reader.varint(),
+      total: readAmount(reader),
+      subtractedUpTo: reader.varint(),
+    }
   })
   let share: Dot | undefined
   const attempts = reader.list(12, (): Attempt => {

@@ -27,7 +27,7 @@ export interface Share {
   /** Includes the duplicates that the tally lists. */
   readonly total: bigint
   /** The revision that last subtracted the listed duplicates from `total`, and stopped listing them. */
-  readonly settled: number
+  readonly subtractedUpTo: number
 }
 
 /** One attempt of an idempotent increment. */
@@ -60,14 +60,14 @@ export function joinTallies(a: Tally, b: Tally): Tally {
   const isLater = a.base.upTo === b.base.upTo ? b.base.sum > a.base.sum : b.base.upTo > a.base.upTo
   const base = isLater ? b.base : a.base
   const shares = unite(a.shares, b.shares, compareShares, (x, y) => (y.revision > x.revision ? y : x))
-  const attempts = unite(unsettled(a, b), unsettled(b, a), compareAttempts, (x, y) => (y.isDuplicate ? y : x))
+  const attempts = unite(notSubtracted(a, b), notSubtracted(b, a), compareAttempts, (x, y) => (y.isDuplicate ? y : x))
   return { base, shares: shares.filter(({ id }) => id.actor > base.upTo), attempts }
 }
 
 /** The attempts of `mine`, without those that `theirs` has since subtracted from their share. */
-function unsettled(mine: Tally, theirs: Tally): readonly Attempt[] {
+function notSubtracted(mine: Tally, theirs: Tally): readonly Attempt[] {
   const ahead = theirs.shares.filter((share) =>
-    mine.shares.some((own) => compareShares(own, share) === 0 && own.settled < share.settled),
+    mine.shares.some((own) => compareShares(own, share) === 0 && own.subtractedUpTo < share.subtractedUpTo),
   )
   if (ahead.length === 0) return mine.attempts
   const nameOf = ({ share, revision, token }: Attempt): string => `${share.actor} ${revision} ${token}`
@@ -75,7 +75,7 @@ function unsettled(mine: Tally, theirs: Tally): readonly Attempt[] {
   return mine.attempts.filter(
     (one) =>
       listed.has(nameOf(one)) ||
-      !ahead.some(({ id, settled }) => compareDots(one.share, id) === 0 && one.revision <= settled),
+      !ahead.some(({ id, subtractedUpTo }) => compareDots(one.share, id) === 0 && one.revision <= subtractedUpTo),
   )
 }
 
@@ -93,7 +93,7 @@ export function add(
   atMs: number,
   isRetry = false,
 ): Tally {
-  const own = tally.shares.findLast(({ id }) => id.actor === dot.actor) ?? { id: dot, total: 0n, settled: 0 }
+  const own = tally.shares.findLast(({ id }) => id.actor === dot.actor) ?? { id: dot, total: 0n, subtractedUpTo: 0 }
   const share: Share = { ...own, revision: dot.counter, total: own.total + amount }
   const shares = unite(tally.shares, [share], compareShares, (_, next) => next)
   if (token === null) return { ...tally, shares }
@@ -125,7 +125,7 @@ export function compact(tally: Tally, retired: Actor, nowMs: number, writer: Dot
   const shares = tally.shares.slice(folded.length).map((share): Share => {
     const included = pendingIn(share, duplicates)
     if (share.id.actor === writer?.actor && included.length > DUPLICATES_MAX)
-      return { id: share.id, revision: writer.counter, total: netOf(share, included), settled: writer.counter }
+      return { id: share.id, revision: writer.counter, total: netOf(share, included), subtractedUpTo: writer.counter }
     for (const duplicate of included) pending.add(duplicate)
     return share
   })

@@ -7,6 +7,11 @@ import { memoByIdentity, memoByText } from '../memo.ts'
 import type { RingLayout } from '../ring/placement.ts'
 import { areSame, type Change, layoutAfter, textOf } from './changes.ts'
 
+export type Step = 'streaming' | 'cutover' | 'committed'
+
+/** The names of the steps in the public API and in digests, which members of different releases compare. */
+export const LEGACY_STEP_NAMES = { streaming: 'gathering', cutover: 'switching', committed: 'settled' } as const
+
 export class LayoutHistory {
   readonly layout: RingLayout
   /** The changes that produced this layout from the previous one. */
@@ -36,12 +41,15 @@ export class LayoutHistory {
   /** The history after `changes` are committed. */
   after(changes: readonly Change[]): LayoutHistory {
     if (this.#next !== null && areSame(this.#next.#changes, changes)) return this.#next
-    const seed = ['settled', ...changes.map(textOf)].reduce((before, field) => seedOf(field, before), this.#seed)
+    const seed = [LEGACY_STEP_NAMES.committed, ...changes.map(textOf)].reduce(
+      (before, field) => seedOf(field, before),
+      this.#seed,
+    )
     return (this.#next = new LayoutHistory(layoutAfter(this.layout, changes), changes, seed))
   }
 
   /** A digest (16 hex digits) of this history, followed by a transition with `changes` at `step`. */
-  digestWith(step: string, changes: readonly Change[]): string {
-    return hexOf(hashOfFields([step, ...changes.map(textOf)], this.#seed))
+  digestWith(step: Step, changes: readonly Change[]): string {
+    return hexOf(hashOfFields([LEGACY_STEP_NAMES[step], ...changes.map(textOf)], this.#seed))
   }
 }

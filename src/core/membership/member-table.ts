@@ -176,7 +176,7 @@ export class MemberTable {
 
   /** No epoch ends during a membership change, because all members must agree on where the data is. */
   #concluded(): MemberTable {
-    if (!this.epochs.isEnding || this.transitions.step !== 'settled') return this
+    if (!this.epochs.isEnding || this.transitions.step !== 'committed') return this
     return this.#in(this.epochs.concluded(this.names, this.syncDigest))
   }
 

@@ -1,13 +1,13 @@
 // A mergeable value with which the members change data placement without a leader. Transitions run one at a time. Each
 // is a set of changes and has three steps, and all members complete a step before any starts the next.
 //
-//   streaming  ('gathering')  Changes may still be added. Writes go to the old and new primary replicas, reads to the
-//                             old ones. Each member acknowledges once it has all the data that the changes assign to
-//                             it, which means that the new replicas have synced with the old ones.
-//   cutover    ('switching')  All members have acknowledged the same set, so it is agreed. Reads go to the new
-//                             replicas. Writes still go to both, since some members may not know of the cutover.
-//                             Each member acknowledges that it has seen it.
-//   committed  ('settled')    The old replicas get no more requests and may drop their copies.
+//   streaming  Changes may still be added. Writes go to the old and new primary replicas, reads to the
+//              old ones. Each member acknowledges once it has all the data that the changes assign to
+//              it, which means that the new replicas have synced with the old ones.
+//   cutover    All members have acknowledged the same set, so it is agreed. Reads go to the new
+//              replicas. Writes still go to both, since some members may not know of the cutover.
+//              Each member acknowledges that it has seen it.
+//   committed  The old replicas get no more requests and may drop their copies.
 //
 // A member that has acknowledged proposes further changes only for the next transition, so an agreed set cannot grow.
 // The exception is the removal of a member that has not acknowledged, since otherwise data would be assigned to a dead
@@ -32,10 +32,8 @@ import {
   layoutAfter,
   textOf,
 } from './changes.ts'
-import { LayoutHistory } from './layout-history.ts'
+import { LayoutHistory, type Step } from './layout-history.ts'
 import { encodeFacts, type Facts, type Proposal, readFacts, type Acknowledgement } from './transition-facts.ts'
-
-export type Step = 'settled' | 'gathering' | 'switching'
 
 /** A decoding cache: most table updates concern addresses or epochs and repeat the same transitions. */
 let lastRead: Transitions | null = null
@@ -72,17 +70,17 @@ export class Transitions {
     const now = layoutHistory.layout
     const streamed = proposals.filter(({ transition }) => transition === committed + 1).map(({ change }) => change)
     this.changes = agreed[committed] ?? readyChanges(inOrder(streamed), now)
-    this.step = agreed.length > committed ? 'switching' : this.changes.length > 0 ? 'gathering' : 'settled'
+    this.step = agreed.length > committed ? 'cutover' : this.changes.length > 0 ? 'streaming' : 'committed'
     this.layouts = layouts
     this.next = layoutAfter(now, this.changes)
     // A node that joins and leaves in one transition never owns data, but it may hold hints, which it must hand off
     // first.
     this.#joining = this.changes.flatMap(({ type, name }) => (type === 'join' ? [name] : []))
     const holding = [...now.ringMembers, ...this.next.ringMembers].map(({ name }) => name)
-    const names = [...new Set([...holding, ...(this.step === 'switching' ? this.#joining : [])])]
+    const names = [...new Set([...holding, ...(this.step === 'cutover' ? this.#joining : [])])]
     this.#facts = facts
     const isWaitedFor = ({ type, name }: Change): boolean =>
-      type !== 'remove' || this.step === 'settled' || (this.step === 'gathering' && !this.hasAllData(name))
+      type !== 'remove' || this.step === 'committed' || (this.step === 'streaming' && !this.hasAllData(name))
     const later = proposals.flatMap(({ change }) => (isWaitedFor(change) ? [] : [change]))
     const gone = removedBy([...this.changes, ...later], now)
     this.participants = names.filter((name) => !gone.has(name))
@@ -101,7 +99,7 @@ export class Transitions {
     const { proposals, committed } = this.#facts
     invariant(this.mayPropose(by), `${by} is not a ring member`)
     const isAdded = change.type === 'remove' && areInReach && !this.hasAllData(change.name)
-    const isLate = this.step === 'switching' || (!isAdded && this.#ackOf(by) !== null)
+    const isLate = this.step === 'cutover' || (!isAdded && this.#ackOf(by) !== null)
     const least = committed + (isLate ? 2 : 1)
     const joins = proposals.flatMap((other) =>
       other.change.type === 'join' && other.change.name === change.name ? [other.transition] : [],
@@ -127,7 +125,7 @@ export class Transitions {
   get overdueRemovals(): readonly Change[] {
     const isOverdue = ({ transition, change: { type, name } }: Proposal): boolean =>
       type === 'remove' && transition > this.#facts.committed + 1 && this.waitingFor.includes(name)
-    if (this.step !== 'gathering') return []
+    if (this.step !== 'streaming') return []
     return this.#facts.proposals.filter(isOverdue).map(({ change }) => change)
   }
 
@@ -139,13 +137,13 @@ export class Transitions {
   /** Whether the transition now streaming removes `name` and does not wait for it. */
   isBeingRemoved(name: string): boolean {
     const isRemoved = this.changes.some((change) => change.type === 'remove' && change.name === name)
-    return this.step === 'gathering' && isRemoved && !this.participants.includes(name)
+    return this.step === 'streaming' && isRemoved && !this.participants.includes(name)
   }
 
   /** Retracts the acknowledgement of a member that lost its storage, so that it has to acknowledge again. */
   retract(name: string): Transitions {
     const ack = this.#ackOf(name)
-    if (ack === null || this.step !== 'gathering') return this
+    if (ack === null || this.step !== 'streaming') return this
     return this.#with({ acks: new Map(this.#facts.acks).set(name, { ...ack, of: '', revision: ack.revision + 1 }) })
   }
 
@@ -153,14 +151,14 @@ export class Transitions {
    * Whether a new transition has started streaming since `older`. A change added to the same transition does not count.
    */
   isBegunSince(older: Transitions): boolean {
-    return this.step === 'gathering' && (older.step === 'settled' || older.layouts.length < this.layouts.length)
+    return this.step === 'streaming' && (older.step === 'committed' || older.layouts.length < this.layouts.length)
   }
 
   /** The participants that have not acknowledged the current step. */
   get waitingFor(): readonly string[] {
     const isAcknowledged = (name: string): boolean =>
-      this.step === 'gathering' ? this.hasAllData(name) : this.#ackOf(name)?.step === 'saw-cutover'
-    return this.step === 'settled' ? [] : this.participants.filter((name) => !isAcknowledged(name))
+      this.step === 'streaming' ? this.hasAllData(name) : this.#ackOf(name)?.step === 'saw-cutover'
+    return this.step === 'committed' ? [] : this.participants.filter((name) => !isAcknowledged(name))
   }
 
   /** The members that leave or are removed by current or pending changes. */
@@ -191,7 +189,7 @@ export class Transitions {
   /** Whether the member has acknowledged that it has all the data that the current changes assign to it. */
   hasAllData(name: string): boolean {
     const ack = this.#ackOf(name)
-    return ack !== null && (ack.step === 'saw-cutover' || ack.of === this.#digestIn('gathering'))
+    return ack !== null && (ack.step === 'saw-cutover' || ack.of === this.#digestIn('streaming'))
   }
 
   #digestIn(step: Step): string {
@@ -203,7 +201,7 @@ export class Transitions {
    */
   isLeaving(name: string): boolean {
     const isRingMember = this.next.ringMembers.some((ringMember) => ringMember.name === name)
-    return this.step === 'switching' && (this.#isInCurrentLayout(name) || this.#joining.includes(name)) && !isRingMember
+    return this.step === 'cutover' && (this.#isInCurrentLayout(name) || this.#joining.includes(name)) && !isRingMember
   }
 
   /**
@@ -227,8 +225,8 @@ export class Transitions {
   acknowledge(name: string): Transitions {
     const { acks, committed } = this.#facts
     const before = this.#ackOf(name)
-    const step = this.step === 'switching' ? 'saw-cutover' : 'has-all-data'
-    if (this.step === 'settled' || (before?.step === step && before.of === this.digest)) return this
+    const step = this.step === 'cutover' ? 'saw-cutover' : 'has-all-data'
+    if (this.step === 'committed' || (before?.step === step && before.of === this.digest)) return this
     const ack = { transition: committed + 1, step, of: this.digest, revision: (before?.revision ?? 0) + 1 } as const
     return this.#with({ acks: new Map(acks).set(name, ack) })
   }
@@ -339,8 +337,8 @@ export class Transitions {
         if (ack.transition > committed + 1 || ack.step === 'saw-cutover') return true
         return step === 'has-all-data' && ack.of === this.digest
       })
-    if (this.step === 'gathering' && all('has-all-data')) return this.#with({ agreed: [...agreed, this.changes] })
-    if (this.step === 'switching' && all('saw-cutover')) return this.#with({ committed: committed + 1 })
+    if (this.step === 'streaming' && all('has-all-data')) return this.#with({ agreed: [...agreed, this.changes] })
+    if (this.step === 'cutover' && all('saw-cutover')) return this.#with({ committed: committed + 1 })
     return this
   }
 }

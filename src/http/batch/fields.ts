@@ -148,7 +148,7 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   return request
 }
 
-export function readExpiringWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
+export function readWriteWithTtl(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
   const request: ParsedRequest = readWrite(fields, defaults, conditions)
   request.expiresAtMs = readExpiresAt(fields['expiresAt'])
   if (request.expiresAtMs === undefined) request.ttlMs = readTtl(fields, defaults)
@@ -157,13 +157,13 @@ export function readExpiringWrite(fields: Fields, defaults: Defaults, conditions
 }
 
 export function readTouch(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): TouchRequest {
-  const request = readExpiringWrite(fields, defaults, conditions)
+  const request = readWriteWithTtl(fields, defaults, conditions)
   if (request.ttlMs !== undefined || request.expiresAtMs !== undefined) return request
   throw new Refusal('bad-body', 'a touch needs expiresAt or ttl: a duration, or "none" to remove the expiry')
 }
 
 export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
-  const request = readExpiringWrite(fields, defaults, conditions)
+  const request = readWriteWithTtl(fields, defaults, conditions)
   request.contentEncoding = optionalText('contentEncoding', fields['contentEncoding'])
   const content = {
     contentType: optionalText('contentType', fields['contentType']) || 'application/octet-stream',

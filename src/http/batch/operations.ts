@@ -16,7 +16,7 @@ import {
   type Fields,
   isFields,
   readConditions,
-  readExpiringWrite,
+  readWriteWithTtl,
   readKeyRequest,
   readLease,
   readPut,
@@ -110,7 +110,7 @@ function write<M extends 'put' | 'delete' | 'touch' | 'increment' | 'update'>(
 }
 
 function readIncrement(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): RequestOf<'increment'> {
-  return Object.assign(readExpiringWrite(fields, defaults, conditions), { by: readAmount(fields['by'] ?? undefined) })
+  return Object.assign(readWriteWithTtl(fields, defaults, conditions), { by: readAmount(fields['by'] ?? undefined) })
 }
 
 function readUpdate(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): RequestOf<'update'> {
@@ -118,7 +118,7 @@ function readUpdate(fields: Fields, defaults: Defaults, conditions: IncomingHttp
   if (hasBody && (fields['add'] ?? fields['set'] ?? fields['remove'] ?? null) !== null)
     throw new Refusal('bad-body', 'an update takes either add, set and remove, or its JSON body as text, not both')
   const changes = hasBody ? readUpdateBody(readValue(fields)) : readChanges(fields)
-  return Object.assign(readExpiringWrite(fields, defaults, conditions), changes)
+  return Object.assign(readWriteWithTtl(fields, defaults, conditions), changes)
 }
 
 /** `kind` is null if the entry names no known operation. */

@@ -4,7 +4,7 @@
 // exceptions are partitions that leave the node and buckets that are deleted.
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
-import { isPlaceholder } from '../../core/causality/fill.ts'
+import { isPlaceholder } from '../../core/causality/lease-write.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { decodeRecord, type KeyRecord, type Merged, mergeIntoRecord } from '../../core/causality/record.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
@@ -13,7 +13,7 @@ import { type PartitionId, partitionId } from '../../core/ring/partition.ts'
 import { INDEX_BYTES_PER_KEY } from '../../storage/index-page.ts'
 import type { MemtableEntry } from '../../storage/memtable.ts'
 import type { Storage } from '../../storage/storage.ts'
-import { ExpirySweep, spentAtMs } from './expiry-sweep.ts'
+import { ExpirySweep, removableAtMs } from './expiry-sweep.ts'
 import { EvictionMarks, hasReceived } from './marks.ts'
 import { S3Fifo } from './s3-fifo.ts'
 
@@ -114,8 +114,8 @@ export class CacheBucket {
 
   /** Call after a record was stored for a key that had none, or with a new version. */
   noteStored(partition: PartitionId, hash: number, record: KeyRecord, before: KeyRecord | undefined): void {
-    this.#sweep.note(partition, spentAtMs(record))
-    // A fill that follows its lease's placeholder is the key's first write, not a second use.
+    this.#sweep.note(partition, removableAtMs(record))
+    // A lease write that follows its placeholder is the key's first write, not a second use.
     if (before?.versions.some(isPlaceholder)) return
     if (before) return void this.policy.use(hash)
     this.policy.add(hash)

@@ -1,4 +1,4 @@
-// Finds the spent records of one eviction bucket: expired values and old tombstones. It keeps the earliest such time per
+// Finds the removable records of one eviction bucket: expired values and old tombstones. It keeps the earliest such time per
 // partition instead of any state per key, and scans the partitions that are due, a bounded step at a time.
 //
 // Invariant: a partition that is not being scanned is due no later than any of its records.
@@ -17,7 +17,7 @@ export const TOMBSTONE_KEPT_MS = 65_000
 const DECODING_COST = 16
 
 /** From when a record is of no use, apart from the bucket's stale window. */
-export function spentAtMs({ versions: [version] }: KeyRecord): number {
+export function removableAtMs({ versions: [version] }: KeyRecord): number {
   if (version === undefined) return 0
   const { content, expiresAtMs, timestamp } = version
   // Removing a record before the clock has passed its timestamp would put the eviction mark in the future.
@@ -34,7 +34,7 @@ export class ExpirySweep {
   /** No later than any time in `#dueAtMs`, except while a pass is under way. */
   #earliestMs = Infinity
   #pass: Iterator<number> | null = null
-  #spentByMs = 0
+  #removableByMs = 0
 
   constructor(
     memtable: Memtable,
@@ -46,19 +46,19 @@ export class ExpirySweep {
     this.#remove = remove
   }
 
-  /** Notes that a record of the partition is spent at `atMs`. */
+  /** Notes that a record of the partition is removable at `atMs`. */
   note(partition: PartitionId, atMs: number): void {
     if (atMs < (this.#dueAtMs.get(partition) ?? Infinity)) this.#dueAtMs.set(partition, atMs)
     if (atMs < this.#earliestMs) this.#earliestMs = atMs
   }
 
   /**
-   * Looks for records that are spent by `spentByMs`, and removes at most one. Returns the work done, counted in records
+   * Looks for records that are removable by `removableByMs`, and removes at most one. Returns the work done, counted in records
    * passed over, or 0 if nothing is due.
    */
-  step(spentByMs: number): number {
-    this.#spentByMs = spentByMs
-    if (this.#pass === null && this.#earliestMs > spentByMs) return 0
+  step(removableByMs: number): number {
+    this.#removableByMs = removableByMs
+    if (this.#pass === null && this.#earliestMs > removableByMs) return 0
     const next = (this.#pass ??= this.#scanDue()).next()
     if (!next.done) return next.value
     this.#pass = null
@@ -70,7 +70,7 @@ export class ExpirySweep {
     // A scan reinserts its partition, which a live iterator would visit again.
     for (const partition of Array.from(this.#dueAtMs.keys())) {
       const dueAtMs = this.#dueAtMs.get(partition) as number
-      if (dueAtMs <= this.#spentByMs) yield* this.#scan(partition)
+      if (dueAtMs <= this.#removableByMs) yield* this.#scan(partition)
       else this.#earliestMs = Math.min(this.#earliestMs, dueAtMs)
     }
   }
@@ -78,17 +78,17 @@ export class ExpirySweep {
   *#scan(partition: PartitionId): Generator<number> {
     this.#dueAtMs.delete(partition)
     let nextMs = Infinity
-    const mayBeSpent = (buffer: Buffer, at: number, _bytes: number, bucket: string): boolean => {
+    const mayBeRemovable = (buffer: Buffer, at: number, _bytes: number, bucket: string): boolean => {
       if (bucket !== this.#bucket) return false
       const expiresAtMs = expiryOf(buffer, at)
-      if (expiresAtMs > this.#spentByMs) nextMs = Math.min(nextMs, expiresAtMs)
-      return expiresAtMs <= this.#spentByMs
+      if (expiresAtMs > this.#removableByMs) nextMs = Math.min(nextMs, expiresAtMs)
+      return expiresAtMs <= this.#removableByMs
     }
-    for (const entry of this.#memtable.scanMatching(partition, EVERY_HASH, mayBeSpent)) {
+    for (const entry of this.#memtable.scanMatching(partition, EVERY_HASH, mayBeRemovable)) {
       if (entry !== null) {
         const record = decodeRecord(entry.bytes)
-        const atMs = spentAtMs(record)
-        if (atMs <= this.#spentByMs) this.#remove(partition, entry, record)
+        const atMs = removableAtMs(record)
+        if (atMs <= this.#removableByMs) this.#remove(partition, entry, record)
         else nextMs = Math.min(nextMs, atMs)
       }
       yield entry === null ? SIFTED : DECODING_COST

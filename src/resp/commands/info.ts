@@ -36,8 +36,8 @@ function memoryOf({ target }: ClientState, shared: Shared): Fields & { maxmemory
 function keyspaceOf({ target }: ClientState, { databases, service, node }: Shared): Fields {
   const lines = [...databases.buckets].flatMap(([number, bucket]) => {
     const isShown = databases.conflictOf(bucket) !== null && service.access.allows(target.principal, 'read', bucket)
-    const { keys = 0, expiring, meanTtlMs } = isShown ? node.estimateKeys(bucket) : {}
-    return keys === 0 ? [] : [[`db${number}`, `keys=${keys},expires=${expiring},avg_ttl=${meanTtlMs}`] as const]
+    const { keys = 0, withTtl, meanTtlMs } = isShown ? node.estimateKeys(bucket) : {}
+    return keys === 0 ? [] : [[`db${number}`, `keys=${keys},expires=${withTtl},avg_ttl=${meanTtlMs}`] as const]
   })
   return Object.fromEntries(lines)
 }

@@ -5,7 +5,7 @@ import type { Result } from '../key-operation.ts'
 import { ReplyError } from '../reply.ts'
 import { expiryOf, integerOf, keyOf, quoted, type TimeUnit, wordOf } from './arguments.ts'
 import type { KeyCommand } from './command.ts'
-import { DELETE, MEASURE, MEASURE_STRING, onKey, PERSIST, reading, writing } from './plans.ts'
+import { DELETE, STAT, STRLEN, onKey, PERSIST, reading, writing } from './plans.ts'
 
 /** Runs `step` on every key, and counts those that existed. */
 function countingKeys(step: Step): KeyCommand['plan'] {
@@ -27,13 +27,13 @@ function conditionOf(options: readonly Buffer[]): Condition {
     throw new ReplyError('ERR NX and XX, GT or LT options at the same time are not compatible')
   if (given.has('gt') && given.has('lt'))
     throw new ReplyError('ERR GT and LT options at the same time are not compatible')
-  if (given.has('nx')) return 'lasting'
+  if (given.has('nx')) return 'no-ttl'
   if (given.has('gt')) return 'extends'
-  if (given.has('lt')) return given.has('xx') ? 'shortens-expiring' : 'shortens'
-  return given.has('xx') ? 'expiring' : 'always'
+  if (given.has('lt')) return given.has('xx') ? 'shortens-existing-ttl' : 'shortens'
+  return given.has('xx') ? 'has-ttl' : 'always'
 }
 
-function expiring(unit: TimeUnit): KeyCommand {
+function expireCommand(unit: TimeUnit): KeyCommand {
   return writing(-3, (words, shared) => {
     const condition = conditionOf(words.slice(3))
     const { fields, isPast } = expiryOf(integerOf(words[2]), unit, words, shared)
@@ -42,14 +42,14 @@ function expiring(unit: TimeUnit): KeyCommand {
   })
 }
 
-/** For the result of `MEASURE_STRING`. */
+/** For the result of `STRLEN`. */
 export function typeOf({ status, existed }: Result): string {
   return status === 'wrong-type' ? 'hash' : existed ? 'string' : 'none'
 }
 
 function timeToLive(unitMs: number, isAbsolute: boolean = false): KeyCommand {
   return reading(2, (words, { node }) =>
-    onKey(words, [MEASURE], ({ existed, expiresAtMs }) => {
+    onKey(words, [STAT], ({ existed, expiresAtMs }) => {
       if (!existed) return -2
       return expiresAtMs === null ? -1 : Math.round(Math.max(0, expiresAtMs - (isAbsolute ? 0 : node.nowMs())) / unitMs)
     }),
@@ -57,7 +57,7 @@ function timeToLive(unitMs: number, isAbsolute: boolean = false): KeyCommand {
 }
 
 const del: KeyCommand = { ...writing(-2, countingKeys(DELETE)), keyStep: 1 }
-const exists: KeyCommand = { ...reading(-2, countingKeys(MEASURE)), keyStep: 1 }
+const exists: KeyCommand = { ...reading(-2, countingKeys(STAT)), keyStep: 1 }
 
 export const KEY_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   del,
@@ -65,13 +65,13 @@ export const KEY_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   exists,
   touch: exists,
   type: reading(2, (words) => ({
-    operations: [{ key: keyOf(words[1]), steps: [MEASURE_STRING] }],
+    operations: [{ key: keyOf(words[1]), steps: [STRLEN] }],
     reply: ([result]) => ({ status: typeOf(result as Result) }),
   })),
-  expire: expiring('ex'),
-  pexpire: expiring('px'),
-  expireat: expiring('exat'),
-  pexpireat: expiring('pxat'),
+  expire: expireCommand('ex'),
+  pexpire: expireCommand('px'),
+  expireat: expireCommand('exat'),
+  pexpireat: expireCommand('pxat'),
   persist: writing(2, (words) => onKey(words, [PERSIST], changedKeys)),
   ttl: timeToLive(1000),
   pttl: timeToLive(1),

@@ -8,11 +8,12 @@ import { attempt, type Reply } from '../reply.ts'
 import { keyOf, WRONG_TYPE, wordOf } from './arguments.ts'
 import type { KeyCommand, Plan } from './command.ts'
 
-export const MEASURE: Step = { ...GET, op: 'measure' }
+/** Reads a key's existence, revision and expiry without transferring its value. */
+export const STAT: Step = { ...GET, op: 'strlen' }
 export const GET_STRING: Step = { ...GET, needsString: true }
-export const MEASURE_STRING: Step = { ...MEASURE, needsString: true }
+export const STRLEN: Step = { ...STAT, needsString: true }
 export const DELETE: Step = { ...GET, op: 'delete' }
-export const PERSIST: Step = { ...GET, op: 'touch', condition: 'expiring' }
+export const PERSIST: Step = { ...GET, op: 'touch', condition: 'has-ttl' }
 
 export function reading(arity: number, plan: KeyCommand['plan']): KeyCommand {
   return { kind: 'key', access: 'readonly', arity, plan }

@@ -15,7 +15,7 @@ import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
 import { cursorOf, integerOf, SYNTAX, wordOf } from './arguments.ts'
 import type { Execution, ScanCommand } from './command.ts'
 import { typeOf } from './keys.ts'
-import { DELETE, MEASURE_STRING } from './plans.ts'
+import { DELETE, STRLEN } from './plans.ts'
 
 const EVERY_KEY = new Glob(Buffer.from('*'))
 const COUNT_DEFAULT = 10
@@ -66,7 +66,7 @@ async function scan(words: Words, execution: Execution): Promise<Reply> {
     if (type !== null && type !== 'string' && type !== 'hash') return ['0', []]
     if (next !== undefined && next.offset <= fromOffset) continue
     const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(key))
-    const reads = type === null ? [] : found.map((key) => ({ key, steps: [MEASURE_STRING] }))
+    const reads = type === null ? [] : found.map((key) => ({ key, steps: [STRLEN] }))
     const types = (await runOperations(reads, execution)).map(typeOf)
     return [String(next?.offset ?? 0), found.filter((_, at) => type === null || types[at] === type)]
   }

@@ -25,7 +25,7 @@ import {
 } from './arguments.ts'
 import type { Context, KeyCommand, Plan } from './command.ts'
 import { addFloats, floatOf, NOT_A_FLOAT } from './floats.ts'
-import { changing, DELETE, GET_STRING, MEASURE_STRING, onKey, PERSIST, reading, writing } from './plans.ts'
+import { changing, DELETE, GET_STRING, STRLEN, onKey, PERSIST, reading, writing } from './plans.ts'
 
 function valueOf({ content }: Result): Reply {
   return content?.bytes ?? null
@@ -89,7 +89,7 @@ function set(words: Words, context: Context): Plan {
   return onKey(words, [step], ({ status }) => (status === 'done' ? OK : null), feature)
 }
 
-function setExpiring(unit: TimeUnit): KeyCommand {
+function setWithTtl(unit: TimeUnit): KeyCommand {
   return writing(4, (words, context) => {
     const expiry = positiveExpiryOf(words[2], unit, words, context)
     return onKey(words, [putOf(contentOf(words[3], context), expiry)], () => OK)
@@ -105,7 +105,7 @@ function getex(words: Words, context: Context): Plan {
   } catch (error) {
     // Redis looks at the time only if the key exists.
     const reply = asReply(error)
-    return onKey(words, [MEASURE_STRING], ({ existed }) => (existed ? reply : null))
+    return onKey(words, [STRLEN], ({ existed }) => (existed ? reply : null))
   }
 }
 
@@ -183,8 +183,8 @@ function mset(words: Words, context: Context): Plan {
 export const STRING_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   get: reading(2, (words) => onKey(words, [GET_STRING], valueOf)),
   set: writing(-3, set),
-  setex: setExpiring('ex'),
-  psetex: setExpiring('px'),
+  setex: setWithTtl('ex'),
+  psetex: setWithTtl('px'),
   setnx: writing(3, (words, context) => {
     const step: Step = { ...putOf(contentOf(words[2], context)), condition: 'absent' }
     return onKey(words, [step], ({ status }) => Number(status === 'done'), 'SETNX')
@@ -199,7 +199,7 @@ export const STRING_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   incrby: counting(3, (words) => integerOf(words[2])),
   decrby: counting(3, (words) => -integerOf(words[2])),
   append: writing(3, append),
-  strlen: reading(2, (words) => onKey(words, [MEASURE_STRING], ({ sum }) => sum ?? 0)),
+  strlen: reading(2, (words) => onKey(words, [STRLEN], ({ sum }) => sum ?? 0)),
   getrange: reading(4, getrange),
   setrange: changing(4, setrange),
   incrbyfloat: changing(3, incrbyfloat),

@@ -19,7 +19,7 @@ import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
-import { answerOfCommand, type Generated, guardOf, MEASURE, programOf, randomCommand } from './commands.ts'
+import { answerOfCommand, type Generated, guardOf, STAT, programOf, randomCommand } from './commands.ts'
 import { ATOMIC_BUCKET, TTLS_MS } from './plan.ts'
 import { contentOf, valueOf } from './values.ts'
 
@@ -132,9 +132,9 @@ export class AtomicClient {
 
   /** Gets a guard as `resp/watch.ts` does: an absent key keeps its revision only while it remembers a result. */
   async #watch(key: AtomicKey): Promise<readonly Generated[]> {
-    let answer = await this.#execute(key, [MEASURE])
+    let answer = await this.#execute(key, [STAT])
     if (answer && answer.revision === undefined && key.remembers)
-      answer = await this.#execute(key, [MEASURE], { isIdempotent: true })
+      answer = await this.#execute(key, [STAT], { isIdempotent: true })
     if (answer?.revision === undefined) return []
     await wait(this.#world.cluster.time, this.#random.exponential(10))
     return [guardOf(answer.revision)]

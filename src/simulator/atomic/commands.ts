@@ -14,19 +14,19 @@ export interface Generated {
   readonly meaning: (expiryOf: (ttlMs: number | null) => Expiry | null) => Meaning
 }
 
-const OPS = ['get', 'measure', 'put', 'replace', 'append', 'increment', 'touch', 'touch', 'delete'] as const
+const OPS = ['get', 'strlen', 'put', 'replace', 'append', 'increment', 'touch', 'touch', 'delete'] as const
 const PROGRAMS = ['limit', 'limit', 'limit', 'limit', 'release', 'renew', 'put-and-delete'] as const
 const CONDITIONS = ['always', 'always', 'always', 'exists', 'absent'] as const
-const EXPIRY_CONDITIONS = ['expiring', 'lasting', 'extends', 'shortens', 'shortens-expiring'] as const
+const EXPIRY_CONDITIONS = ['has-ttl', 'no-ttl', 'extends', 'shortens', 'shortens-existing-ttl'] as const
 /** Most values have room for one append, and all stay safe integers. */
 const LENGTH_MAX = 14
 
 /** What WATCH sends. */
-export const MEASURE: Generated = { step: { ...GET, op: 'measure' }, meaning: () => ({ op: 'get' }) }
+export const STAT: Generated = { step: { ...GET, op: 'strlen' }, meaning: () => ({ op: 'get' }) }
 
 export function guardOf(revision: number): Generated {
   return {
-    step: { ...MEASURE.step, condition: 'revision', versions: [revision] },
+    step: { ...STAT.step, condition: 'revision', versions: [revision] },
     meaning: () => ({ op: 'get', condition: { revision } }),
   }
 }
@@ -48,7 +48,7 @@ function randomStep(random: SeededRandom, key: AtomicKey, writesHashes: boolean)
   const step: Step = { ...GET, op, condition, ttlMs, ...(needsString && { needsString }) }
   switch (op) {
     case 'get':
-    case 'measure':
+    case 'strlen':
     case 'delete':
       return { step, meaning: () => ({ ...common, op: op === 'delete' ? op : 'get' }) }
     case 'touch':

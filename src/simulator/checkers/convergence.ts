@@ -95,14 +95,14 @@ function storageAt(world: World, host: string): Storage {
   return storage
 }
 
-function lastingRecords({ plan }: World, storage: Storage, partition: number): MemtableEntry[] {
+function unevictableRecords({ plan }: World, storage: Storage, partition: number): MemtableEntry[] {
   const evicting = plan.buckets.filter(({ settings }) => settings.eviction).map(({ name }) => name)
   return [...storage.memtable.scan(partition, null)].filter(({ bucket }) => !evicting.includes(bucket))
 }
 
 function contentsOf(world: World, storage: Storage, partition: number, withClock: boolean): string {
   const records: string[] = []
-  for (const entry of lastingRecords(world, storage, partition)) {
+  for (const entry of unevictableRecords(world, storage, partition)) {
     const { versions, tokenTombstones } = decodeRecord(entry.bytes)
     // A record that holds only a causal past is invisible to clients.
     if (versions.length === 0 && (tokenTombstones.length === 0 || !withClock)) continue
@@ -121,7 +121,7 @@ function contentsOf(world: World, storage: Storage, partition: number, withClock
 
 function recomputedRoot(world: World, storage: Storage, partition: number, partitions: number): string {
   const tree = new MerkleTree()
-  for (const entry of lastingRecords(world, storage, partition)) {
+  for (const entry of unevictableRecords(world, storage, partition)) {
     tree.update(leafOfHash(entry.hash, partitions, LEAVES), null, digestOf(entry.hash, decodeRecord(entry.bytes)))
   }
   return tree.rootHex

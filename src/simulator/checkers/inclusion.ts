@@ -47,7 +47,7 @@ export function judge(
       !mayBeExpired(write, answer.endedAt, slackMs) &&
       !isExplained(key, write, answer, shown, slackMs, new Set()),
   )
-  const isSpent = (other: WriteRecord): boolean =>
+  const isPurgeable = (other: WriteRecord): boolean =>
     other.kind === 'delete' || mayBeExpired(other, answer.endedAt, slackMs)
   const risen: { version: Version; write: WriteRecord; by: WriteRecord }[] = []
   for (const version of answer.versions.map((one) => key.asWritten(one))) {
@@ -57,7 +57,7 @@ export function judge(
     // saw it.
     const mayHaveBeen = (by: WriteRecord): boolean =>
       by.fate !== 'void' && by.attempts.size > 0 && by.startedAt <= answer.endedAt
-    const isGone = (other: WriteRecord): boolean => hasLeft(key, other, mayHaveBeen, isSpent)
+    const isGone = (other: WriteRecord): boolean => hasLeft(key, other, mayHaveBeen, isPurgeable)
     const by = key.writes.find(
       (other) => other.isIn(join) && supersedes(key, other, write, version, { join, reported, isGone }),
     )
@@ -104,13 +104,13 @@ function takesPlaceOf(key: KeyHistory, other: WriteRecord, write: WriteRecord): 
 export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'dot' | 'timestamp'>): boolean {
   // An eviction mark outlasts the versions that it stands for.
   if (key.conflict !== 'lww' || key.settings.eviction || key.strict.has(dot)) return false
-  const isSpent = ({ kind, ttlMs }: WriteRecord): boolean => kind === 'delete' || ttlMs !== null
+  const isPurgeable = ({ kind, ttlMs }: WriteRecord): boolean => kind === 'delete' || ttlMs !== null
   const wasSent = ({ fate }: WriteRecord): boolean => fate !== 'void'
   return key.writes.some(
     (other) =>
       wasSent(other) &&
       [...other.attempts.values()].some((attempt) => attempt.timestamp > timestamp) &&
-      hasLeft(key, other, wasSent, isSpent),
+      hasLeft(key, other, wasSent, isPurgeable),
   )
 }
 
@@ -125,9 +125,9 @@ function hasLeft(
   key: KeyHistory,
   write: WriteRecord,
   counts: (by: WriteRecord) => boolean,
-  isSpent: (write: WriteRecord) => boolean,
+  isPurgeable: (write: WriteRecord) => boolean,
 ): boolean {
-  return isSpent(write) || key.writes.some((by) => isSpent(by) && counts(by) && takesPlaceOf(key, by, write))
+  return isPurgeable(write) || key.writes.some((by) => isPurgeable(by) && counts(by) && takesPlaceOf(key, by, write))
 }
 
 function supersedes(

@@ -1,5 +1,5 @@
 // Checks the second part of G18: a lease holder never overwrites a write or DELETE that followed the grant. In `lww` the
-// timestamps decide that, so the fill is judged by what its coordinator sent, whether or not a read has shown it.
+// timestamps decide that, so the lease write is judged by what its coordinator sent, whether or not a read has shown it.
 
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Lease } from '../../core/causality/lease-token.ts'
@@ -14,17 +14,18 @@ export interface Grant {
   readonly at: number
 }
 
-export function checkFill(world: World, key: KeyHistory, { lease, at }: Grant, fill: WriteRecord): void {
-  if (fill.fate === 'void' || fill.attempts.size === 0 || !world.disksTrusted || world.clockStepsMs > 0) return
+export function checkLeaseWrite(world: World, key: KeyHistory, { lease, at }: Grant, leaseWrite: WriteRecord): void {
+  if (leaseWrite.fate === 'void' || leaseWrite.attempts.size === 0 || !world.disksTrusted || world.clockStepsMs > 0)
+    return
   // What the grant saw may be so recent that, by clock skew, a later write has already lost to it.
-  const followsRecent = msFromHybrid(lease.timestamp) > lease.grantedAtMs - expirySlackMs(world)
+  const followsRecent = msFromHybrid(lease.writeTimestamp) > lease.grantedAtMs - expirySlackMs(world)
   for (const write of key.writes) {
     const ack = write.strictAck
-    if (write.isFill || !ack || write.startedAt < at || ack.timestamp > fill.timestamp) continue
-    if (followsRecent && ack.timestamp <= lease.timestamp) continue
+    if (write.isLeaseWrite || !ack || write.startedAt < at || ack.timestamp > leaseWrite.timestamp) continue
+    if (followsRecent && ack.timestamp <= lease.writeTimestamp) continue
     world.violations.add(
       'G18',
-      `the fill ${describe(fill)} of ${key.name} overwrites ${describe(write)}, which followed the grant at ${at.toFixed(1)}`,
+      `the lease write ${describe(leaseWrite)} of ${key.name} overwrites ${describe(write)}, which followed the grant at ${at.toFixed(1)}`,
     )
   }
 }

@@ -7,7 +7,7 @@
 
 export type Condition =
   | ('always' | 'exists' | 'absent')
-  | ('expiring' | 'lasting' | 'extends' | 'shortens' | 'shortens-expiring')
+  | ('has-ttl' | 'no-ttl' | 'extends' | 'shortens' | 'shortens-existing-ttl')
   | { readonly value: number }
   /** An absent key counts as 0. */
   | { readonly below: number }
@@ -159,14 +159,14 @@ function verdictsOf(condition: Condition, step: Step, state: State): readonly bo
     case 'exists':
     case 'absent':
       return [condition === 'exists']
-    case 'expiring':
-    case 'lasting':
-      return [(condition === 'expiring') === (expiry !== null)]
+    case 'has-ttl':
+    case 'no-ttl':
+      return [(condition === 'has-ttl') === (expiry !== null)]
     case 'extends':
       return isBefore(expiry, proposed)
     case 'shortens':
       return isBefore(proposed, expiry)
-    case 'shortens-expiring':
+    case 'shortens-existing-ttl':
       return expiry === null ? [false] : isBefore(proposed, expiry)
   }
 }

@@ -31,7 +31,7 @@ export function checkOrder(world: World, bucket: string, range: Range, listed: r
 }
 
 /** Whether two strict reads prove that the key was live all the time between them: both show a version that never expires. */
-export function isLasting(before: Found, after: Found | NotFound | null): boolean {
+export function staysLive(before: Found, after: Found | NotFound | null): boolean {
   if (after?.type !== 'found') return false
   return before.versions.some(
     ({ dot, expiresAtMs }) => expiresAtMs === null && after.versions.some((version) => sameDot(version.dot, dot)),

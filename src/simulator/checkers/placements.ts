@@ -15,7 +15,7 @@ export function checkPlacements({ cluster, plan, disksTrusted, violations }: Wor
     // A node that lost its disk may have an outdated layout. It cannot read with it, because nodes with a newer layout
     // refuse its requests.
     if (!known || !behind.serving || behind.disk.dataLosses > 0) continue
-    const readFrom = known.layouts.length - (known.step === 'switching' ? 0 : 1)
+    const readFrom = known.layouts.length - (known.step === 'cutover' ? 0 : 1)
     const holdsIn = ({ ringMembers }: RingLayout): boolean => ringMembers.some(({ name }) => name === behind.name)
     for (const ahead of cluster.hosts) {
       const there = ahead.node?.components?.membership.table?.transitions

@@ -1,4 +1,4 @@
-// The workload: clients that put, get, delete, touch, fill leases, retry, list and send pipelines, one operation at a time,
+// The workload: clients that put, get, delete, touch, use leases, retry, list and send pipelines, one operation at a time,
 // each with its own context strategy. Every operation draws from its own random stream, so the shrinker can remove one
 // without changing the others.
 
@@ -6,7 +6,7 @@ import type { Content } from '../../core/causality/version.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { KeyOptions, PutOptions } from '../../coordinator/operations.ts'
-import { checkFill } from '../checkers/leases.ts'
+import { checkLeaseWrite } from '../checkers/leases.ts'
 import { type KeyHistory, WriteRecord } from '../history.ts'
 import type { Observation } from '../observation.ts'
 import type { SeededRandom } from '../seeded-random.ts'
@@ -194,7 +194,7 @@ export class Client {
       context: context === null ? null : (context?.seen ?? EMPTY),
       hasToken: given.idempotencyKey !== undefined,
     })
-    write.isFill = given.lease !== undefined
+    write.isLeaseWrite = given.lease !== undefined
     write.hasMeta = !shared?.ignoresContext
     key.note(write)
     const { valueBytes } = this.#world.load ?? {}
@@ -326,7 +326,7 @@ export class Client {
     if (!key.quiet) await this.#witness(key, through)
   }
 
-  /** A lease read and its fill, alone or in a race with a PUT or a DELETE, and then reads of the result. */
+  /** A lease read and its lease write, alone or in a race with a PUT or a DELETE, and then reads of the result. */
   async #lease(bucket: PlannedBucket, name: string): Promise<void> {
     const { cluster, history } = this.#world
     const random = this.#random
@@ -343,7 +343,7 @@ export class Client {
     )
     if (!grant) return
     const { lease } = grant
-    const fill = async (): Promise<WriteRecord | null> => {
+    const writeResult = async (): Promise<WriteRecord | null> => {
       await wait(cluster.time, random.exponential(random.pick([3, 100])))
       const [through] = random.shuffle(cluster.serving)
       if (!through || key.quiet) return null
@@ -358,8 +358,8 @@ export class Client {
       await wait(cluster.time, random.exponential(5))
       if (rival !== 'nothing') await this.perform(rival, bucket, name)
     }
-    const [filled] = await Promise.all([fill(), race()])
-    if (filled) checkFill(this.#world, key, grant, filled)
+    const [written] = await Promise.all([writeResult(), race()])
+    if (written) checkLeaseWrite(this.#world, key, grant, written)
     if (!key.quiet) await this.#witness(key, reader)
   }
 
@@ -402,8 +402,8 @@ export class Client {
     if (this.#repeatable.length === 0) return
     const { now } = this.#world.cluster.time
     // A value that expired a while ago has been purged, and a retry must not bring it back.
-    const spent = this.#repeatable.filter(({ write }) => write.ttlMs !== null && write.startedAt + write.ttlMs < now)
-    const request = this.#random.pick(spent.length > 0 && this.#random.chance(0.5) ? spent : this.#repeatable)
+    const expired = this.#repeatable.filter(({ write }) => write.ttlMs !== null && write.startedAt + write.ttlMs < now)
+    const request = this.#random.pick(expired.length > 0 && this.#random.chance(0.5) ? expired : this.#repeatable)
     const polls = this.#random.chance(0.5)
     const poll = async (): Promise<void> => {
       const through = this.#coordinator()

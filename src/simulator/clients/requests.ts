@@ -116,7 +116,7 @@ export class Requests {
     const context = given.context === undefined || given.context === 'latest' ? null : given.context.seen
     const startedAt = this.#world.cluster.time.now
     const write = new WriteRecord({ id, kind: 'delete', startedAt, ttlMs: null, context, hasToken: false })
-    write.isFill = given.lease !== undefined
+    write.isLeaseWrite = given.lease !== undefined
     key.noteAsked(write)
     const options = { ...given, trace: id }
     const start = (coordinator: Coordinator): Promise<Deleted | Failure> => coordinator.delete(options)

@@ -218,7 +218,9 @@ export class DestructiveFaultKinds {
     })
     const [first] = records
     return (
-      records.length > 1 && !!first && records.every((record) => record && holdsLasting(record) && agree(record, first))
+      records.length > 1 &&
+      !!first &&
+      records.every((record) => record && hasValueWithoutTtl(record) && agree(record, first))
     )
   }
 }
@@ -227,7 +229,7 @@ function places(...corruptions: readonly (Corruption | null)[]): string {
   return corruptions.flatMap((at) => (at ? `${at.name}@${at.position}` : [])).join(' ')
 }
 
-function holdsLasting({ versions }: KeyRecord): boolean {
+function hasValueWithoutTtl({ versions }: KeyRecord): boolean {
   return versions.length > 0 && versions.every((version) => version.content !== null && version.expiresAtMs === null)
 }
 

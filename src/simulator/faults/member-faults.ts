@@ -277,7 +277,7 @@ export class MemberFaultKinds {
   }
 }
 
-const STEPS = ['settled', 'gathering', 'switching'] as const
+const STEPS = ['committed', 'streaming', 'cutover'] as const
 
 function isMajority(primaries: readonly string[], of: (primary: string) => boolean): boolean {
   return 2 * primaries.filter(of).length > primaries.length

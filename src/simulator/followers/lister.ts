@@ -3,7 +3,7 @@
 
 import type { Found, ListOptions, ListOutcome, NotFound } from '../../coordinator/operations.ts'
 import { expectListed } from '../checkers/listing.ts'
-import { checkOrder, isInRange, isLasting, type Range } from '../checkers/ordered-listing.ts'
+import { checkOrder, isInRange, staysLive, type Range } from '../checkers/ordered-listing.ts'
 import { isTrustedSince } from '../checkers/following.ts'
 import { describeOutcome } from '../describe.ts'
 import type { PlannedBucket } from '../seed-plan.ts'
@@ -86,7 +86,7 @@ export class Lister {
       if (isAtRest && first?.type === 'not-found' && listed.includes(key) && world.disksTrusted)
         this.#violate(`has ${key}, which a strict read did not find`)
       if (listed.includes(key) || first?.type !== 'found') continue
-      if (isLasting(first, await read(key)) && isMissing(key))
+      if (staysLive(first, await read(key)) && isMissing(key))
         this.#violate(`lacks ${key}, which strict reads before and after it show as ${describeOutcome(first)}`)
     }
     return ending

@@ -40,7 +40,7 @@ export const anyDotSet: fc.Arbitrary<DotSet> = anyDots.map((dots) => DotSet.of(.
 export const anyToken: fc.Arbitrary<AttemptToken> = fc.record({
   id: fc.constantFrom('1111111111111111', '2222222222222222', '3333333333333333'),
   fingerprint: fc.constantFrom('aaaaaaaa', 'bbbbbbbb'),
-  basis: fc.nat(),
+  contextTimestamp: fc.nat(),
   replaces: fc.boolean(),
 })
 
@@ -157,7 +157,7 @@ export function histories(
       // Clocks may be slow or fast, so a write without a context can have any timestamp.
       const timestamp = Math.max(hybridFromMs(late), greatest + later)
       const content = { contentType: 'text/plain', meta: [], bytes: Buffer.of(counter) }
-      const reported = token && { ...token, basis: greatest }
+      const reported = token && { ...token, contextTimestamp: greatest }
       const written: Version = {
         dot: { actor: ACTORS[from]!, counter },
         timestamp,

@@ -55,7 +55,7 @@ function siblings(): Version[] {
     dot: { actor: 'aaaaaaaaaaaaaaaa', counter: i + 1 },
     timestamp: i,
     expiresAtMs: null,
-    token: { id: i.toString(16).padStart(16, '0'), fingerprint: 'ffffffff', basis: 0, replaces: false },
+    token: { id: i.toString(16).padStart(16, '0'), fingerprint: 'ffffffff', contextTimestamp: 0, replaces: false },
     content,
   }))
 }

@@ -191,7 +191,7 @@ test('siblings: every removed version leads to a survivor, through writes that s
         return heard.filter(({ version: other, context }) => {
           if (context.has(version.dot)) return true
           const wasSeen = heard.some((one) => one.context.has(other.dot))
-          return wasSeen && areDuplicateAttempts(version, other) && (token?.basis ?? 0) < other.timestamp
+          return wasSeen && areDuplicateAttempts(version, other) && (token?.contextTimestamp ?? 0) < other.timestamp
         })
       }
       const survivors = new Set<Written>(

@@ -225,13 +225,13 @@ export class ModelReplica {
     key: string,
     reports: readonly Report[],
     forgetTokensBeforeMs = 0,
-    isSpent: (version: Version) => boolean = (v) => v.content === null,
+    isPurgeable: (version: Version) => boolean = (v) => v.content === null,
   ): readonly Dot[] {
     const record = this.records.get(key)
     if (!record || this.isBootstrapping) return []
     const stable = this.rules.stable(this, reports)
     if (!stable) return []
-    const purged = this.rules.purge(record, this.clock, stable, isSpent)
+    const purged = this.rules.purge(record, this.clock, stable, isPurgeable)
     const next = purged && this.rules.strip(purged, this.clock, stable, forgetTokensBeforeMs)
     if (next) this.records.set(key, next)
     else this.records.delete(key)

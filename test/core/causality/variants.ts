@@ -58,8 +58,8 @@ export const wholeContextInAnswer: Rules = {
 /** T7: a tombstone is purged once all replicas have its own dot. */
 export const purgedOnTheDot: Rules = {
   ...RULES,
-  purge: (record, clock, stable, isSpent) => {
-    const gone = record.versions.filter((v) => isSpent(v) && stable.has(v.dot))
+  purge: (record, clock, stable, isPurgeable) => {
+    const gone = record.versions.filter((v) => isPurgeable(v) && stable.has(v.dot))
     if (gone.length === 0) return record
     const versions = record.versions.filter((v) => !gone.includes(v))
     return versions.length > 0 ? { ...record, versions, span: record.span ?? contextOf(record, clock).tops() } : null

@@ -50,12 +50,12 @@ test("no epoch ends during a membership change, or without the new member's ackn
     weight: 1,
     zone: '',
   })
-  expect(transitions.step).toBe('settled')
+  expect(transitions.step).toBe('committed')
   expect(epochOf([...NAMES, 'd'].reduce((table, name) => table.endEpoch(name), joining))).toBe(1)
   let committed = joining
   for (let round = 0; round < 2; round++)
     for (const name of [...NAMES, 'd']) committed = committed.moved(committed.transitions.acknowledge(name))
-  expect(committed.transitions.step).toBe('settled')
+  expect(committed.transitions.step).toBe('committed')
   const without = NAMES.reduce((table, name) => table.endEpoch(name), committed)
   expect([without, without.endEpoch('d')].map(epochOf)).toEqual([1, 2])
 })

@@ -118,7 +118,7 @@ export class TransitionModel {
       if (this.#awaited.length > 0 && holding.length > 0) this.#join(this.#one(holding))
       for (const node of this.#alive) for (const other of this.#alive) this.#receive(node, other)
       for (const node of this.#alive) for (let i = 0; i < N + 1; i++) this.#prune(node)
-      if (this.#alive.every(({ transitions }) => transitions.step === 'settled')) {
+      if (this.#alive.every(({ transitions }) => transitions.step === 'committed')) {
         this.#operations = []
         const reader = this.#one(this.#alive.filter((node) => this.#belongs(node)))
         this.#start('read', reader)
@@ -183,7 +183,7 @@ export class TransitionModel {
     const [first] = this.#alive
     const isWhole = this.#alive.every(
       ({ transitions: { step, digest, next } }) =>
-        step === 'settled' &&
+        step === 'committed' &&
         digest === first?.transitions.digest &&
         next.ringMembers.every(({ name }) => !this.#node(name).isGone),
     )
@@ -211,13 +211,13 @@ export class TransitionModel {
     const { now, next, digest } = this.#planOf(node)
     if (node.syncedFor !== digest) [node.synced, node.syncedFor] = [new Set(), digest]
     if (![...now, ...next].includes(name)) node.held.clear()
-    if (transitions.step === 'settled') return
+    if (transitions.step === 'committed') return
     const givers = now.filter((primary) => primary !== name && transitions.participants.includes(primary))
     const isMoving = !(now.length === next.length && now.every((primary) => next.includes(primary)))
     const wanted = isMoving && next.includes(name) ? givers.filter((primary) => !node.synced.has(primary)) : []
     const [giver] = wanted
     const isEnough = this.#mutant === 'a new replica syncs with only one old replica' && node.synced.size > 0
-    if (transitions.step === 'gathering' && giver !== undefined && !isEnough) {
+    if (transitions.step === 'streaming' && giver !== undefined && !isEnough) {
       const other = this.#node(giver)
       if (other.isGone) return
       if (other.transitions.digest !== transitions.digest) return this.#meet(node, other)
@@ -246,11 +246,11 @@ export class TransitionModel {
       return primaries
     }
     const now = primariesAfter(transitions.layouts)
-    const next = transitions.step === 'settled' ? now : primariesAfter([...transitions.layouts, transitions.next])
+    const next = transitions.step === 'committed' ? now : primariesAfter([...transitions.layouts, transitions.next])
     const { digest, step } = transitions
     const isEarly = this.#mutant === 'reads go to the new replicas before cutover'
-    const readers = step === 'switching' || (isEarly && step === 'gathering') ? next : now
-    if (this.#mutant === 'writes ignore the new replicas' && step === 'gathering')
+    const readers = step === 'cutover' || (isEarly && step === 'streaming') ? next : now
+    if (this.#mutant === 'writes ignore the new replicas' && step === 'streaming')
       return { digest, now, next: now, readers }
     return { digest, now, next, readers }
   }

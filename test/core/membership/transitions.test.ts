@@ -10,7 +10,7 @@ test('a node that joins in the next transition does not count as leaving', () =>
   let now = Transitions.formed({ ringMembers }).propose('a', { type: 'leave', name: 'd' })
   for (const name of now.participants) now = now.acknowledge(name)
   now = now.propose('a', { type: 'join', name: 'e', weight: 1, zone: '' })
-  expect(now.step).toBe('switching')
+  expect(now.step).toBe('cutover')
   expect([...now.names].sort()).toEqual(['a', 'b', 'c', 'd', 'e'])
   expect([...now.names].filter((name) => now.isLeaving(name))).toEqual(['d'])
 })
@@ -22,7 +22,7 @@ const join: Change = { type: 'join', name: 'd', weight: 1, zone: '' }
 
 function committed(from: Transitions): Transitions {
   let now = from
-  for (let acks = 0; now.step !== 'settled' && acks < 50; acks++)
+  for (let acks = 0; now.step !== 'committed' && acks < 50; acks++)
     for (const name of now.participants) now = now.acknowledge(name)
   return now
 }
@@ -34,7 +34,7 @@ test('committed layouts are computed once, even for decoded transitions', () => 
   const writer = new ByteWriter()
   before.propose('a', join).write(writer)
   const after = before.merge(Transitions.read(new ByteReader(writer.finish())))
-  expect(after.step).toBe('gathering')
+  expect(after.step).toBe('streaming')
   expect(after.layouts.at(-1)).toBe(before.layouts.at(-1))
 })
 
@@ -74,8 +74,8 @@ test('a node that joins in the next transition can be removed', () => {
 test('a member that lost its disk must acknowledge again', () => {
   let now = formed('a', 'b', 'c').propose('a', join).acknowledge('d').acknowledge('a').acknowledge('b')
   now = now.retract('d').acknowledge('c')
-  expect([now.step, now.waitingFor]).toEqual(['gathering', ['d']])
-  expect(now.merge(now.acknowledge('d')).step).toBe('switching')
+  expect([now.step, now.waitingFor]).toEqual(['streaming', ['d']])
+  expect(now.merge(now.acknowledge('d')).step).toBe('cutover')
 })
 
 test('removing a dead node that was admitted to two transitions unblocks both', () => {
@@ -143,9 +143,9 @@ test('a member that dies during streaming is removed in that transition only onc
   const leave: Change = { type: 'leave', name: 'd' }
   const before = formed('a', 'b', 'c', 'd', 'e').propose('a', leave).acknowledge('a').acknowledge('b').acknowledge('d')
   const waiting = before.propose('a', removal, false).acknowledge('e')
-  expect([waiting.step, waiting.changes, waiting.waitingFor]).toEqual(['gathering', [leave], ['c']])
+  expect([waiting.step, waiting.changes, waiting.waitingFor]).toEqual(['streaming', [leave], ['c']])
   // If an unreachable member had received its acknowledgement, the set stays as agreed.
-  expect(waiting.merge(before.acknowledge('c').acknowledge('e')).step).toBe('switching')
+  expect(waiting.merge(before.acknowledge('c').acknowledge('e')).step).toBe('cutover')
   expect(waiting.overdueRemovals).toEqual([removal])
   const sure = waiting.propose('a', removal)
   expect([sure.changes, sure.overdueRemovals]).toEqual([[removal, leave], []])
@@ -155,16 +155,16 @@ test('a member that dies during streaming is removed in that transition only onc
 
 test('a removed member remains a participant until its replacement joins', () => {
   const now = formed('a', 'b', 'c').propose('a', { type: 'remove', name: 'b', isForced: false, replacement: 'f' })
-  expect([now.step, now.participants]).toEqual(['settled', ['a', 'b', 'c']])
+  expect([now.step, now.participants]).toEqual(['committed', ['a', 'b', 'c']])
 })
 
 // It may hold hints for replicas that were down.
 test('a node that joins and leaves in one transition is awaited at cutover', () => {
   let now = formed('a', 'b', 'c').propose('a', join).propose('a', { type: 'leave', name: 'd' })
   for (const name of now.participants) now = now.acknowledge(name)
-  expect([now.step, now.isLeaving('d'), now.names.has('d')]).toEqual(['switching', true, true])
+  expect([now.step, now.isLeaving('d'), now.names.has('d')]).toEqual(['cutover', true, true])
   for (const name of ['a', 'b', 'c']) now = now.acknowledge(name)
   expect(now.waitingFor).toEqual(['d'])
   now = now.acknowledge('d')
-  expect([now.step, now.names.has('d')]).toEqual(['settled', false])
+  expect([now.step, now.names.has('d')]).toEqual(['committed', false])
 })

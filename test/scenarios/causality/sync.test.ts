@@ -34,7 +34,7 @@ describe('T19 a partial sync is valid only for the clock that requested it', () 
 })
 
 describe('T19 a record is sent if its context has new dots, even if its versions do not', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const scenario = (rules: Rules): string[] => {
     const [r0, r1, r2] = primariesNamed(['r0', 'r1', 'r2'], rules)
     const first = version(A, 1, 'first', { token })

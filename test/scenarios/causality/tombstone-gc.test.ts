@@ -83,7 +83,7 @@ describe('T8 a tombstone is kept until the other primary replicas have it', () =
 })
 
 describe('T16 every attempt of an idempotent write has an ordinary dot', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const HASH = 'ffffffffffffffff'
   // An attempt is written, deleted and purged, and then a hint of it arrives.
   const scenario = (attempt: Version, forget: boolean): string[] => {
@@ -122,7 +122,7 @@ describe('T16 every attempt of an idempotent write has an ordinary dot', () => {
 // A record's versions do not always account for every dot that it has seen, because a token tombstone or
 // last-writer-wins can drop a version without a successor.
 describe("T18 a record's context is stripped only when every primary replica's clock covers all of it", () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const scenario = (rules: Rules): string[] => {
     const primaries = three(rules)
     const [r0, r1] = primaries
@@ -155,7 +155,7 @@ describe("T18 a record's context is stripped only when every primary replica's c
 })
 
 describe('T20 an expired attempt of an idempotent write leaves a token tombstone', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const first = version(A, 1, 'once', { token, expiresAtMs: 1000 })
   const again = version(B, 1, 'once', { token, expiresAtMs: 9000 })
   const isExpired = (v: Version): boolean => v.expiresAtMs !== null && v.expiresAtMs < 2000
@@ -193,7 +193,7 @@ describe('T20 an expired attempt of an idempotent write leaves a token tombstone
 })
 
 describe('T21 after the idempotency window, the same Idempotency-Key is a new write', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const monday = version(A, 1, 'monday', { token })
   const at = (ms: number, text: string): Version => version(B, 1, text, { token, timestamp: hybridFromMs(ms) })
   const scenario = (rules: Rules, again: Version, context = DotSet.empty()): string[] => {
@@ -222,7 +222,7 @@ describe('T21 after the idempotency window, the same Idempotency-Key is a new wr
 })
 
 test('a key that is written with many Idempotency-Keys keeps only the latest token tombstones, and replicas agree on which', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const primaries = three(RULES)
   const [r0, r1, r2] = primaries
   let context = DotSet.empty()

@@ -11,14 +11,14 @@ import { beginAtomic, BUCKET } from './atomic-helpers.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
 
 const INCREMENT: Step = { ...GET, op: 'increment', by: 1n }
-const MEASURE: Step = { ...GET, op: 'measure' }
+const STAT: Step = { ...GET, op: 'strlen' }
 const putOf = (value: number, more: Partial<Step> = {}): Step => ({
   ...GET,
   op: 'put',
   content: contentOf(value),
   ...more,
 })
-const guardOf = (revision: number): Step => ({ ...MEASURE, condition: 'revision', versions: [revision] })
+const guardOf = (revision: number): Step => ({ ...STAT, condition: 'revision', versions: [revision] })
 
 function begin(through: Host, steps: readonly Step[], key: string = KEY): Promise<ExecuteOutcome> {
   return nodeOf(through).coordinator.execute({ bucket: BUCKET, key, timeoutMs: 4000, steps })
@@ -104,7 +104,7 @@ describe('in a cache', () => {
     const scenario = await beginCache()
     const { r1, r2 } = scenario
     await fill(scenario, 300)
-    const { revision } = await run(scenario, r1, MEASURE)
+    const { revision } = await run(scenario, r1, STAT)
     await fill(scenario, 300)
     expect(await run(scenario, r2, guardOf(revision), putOf(1))).toMatchObject({ status: 'done' })
     expect(await run(scenario, r2, guardOf(revision), putOf(2))).toMatchObject({ status: 'unmet' })
@@ -122,7 +122,7 @@ describe('in a cache', () => {
     const scenario = await beginCache()
     const { r2 } = scenario
     if (first) await run(scenario, r2, first)
-    const { revision } = await run(scenario, r2, MEASURE)
+    const { revision } = await run(scenario, r2, STAT)
     await change(scenario)
     expect(await run(scenario, r2, guardOf(revision), putOf(2))).toMatchObject({ status: 'unmet' })
   })
@@ -176,6 +176,6 @@ describe('in an atomic bucket with an older member', () => {
     await run(scenario, f, putOf(-1))
     await restartOlder(scenario, r0)
     // This build would answer `wrong-type` if the field arrived.
-    expect(await run(scenario, f, { ...MEASURE, needsString: true })).toMatchObject({ status: 'done' })
+    expect(await run(scenario, f, { ...STAT, needsString: true })).toMatchObject({ status: 'done' })
   })
 })

@@ -1,4 +1,4 @@
-// Leases on whole nodes in virtual time: who gets one, who waits, and what a fill may overwrite.
+// Leases on whole nodes in virtual time: who gets one, who waits, and what a lease write may overwrite.
 
 import { expect, test } from 'vitest'
 import { LeaseTable, LEASES_MAX } from '../../../src/cache/lease-table.ts'
@@ -52,15 +52,15 @@ function textOf(answer: Answer): string | null {
   return answer.type === 'found' ? Buffer.from(answer.versions[0]?.content?.bytes ?? []).toString() : null
 }
 
-/** 100 clients through all nodes. Holder number `i` takes a second and fills the key if `fills(i)`. */
-async function stampede(s: Scenario, fills: (holder: number) => boolean = () => true) {
+/** 100 clients through all nodes. Holder number `i` takes a second and writes its result if `writes(i)`. */
+async function stampede(s: Scenario, writes: (holder: number) => boolean = () => true) {
   const { hosts, time } = s.cluster
   const grantedAt: number[] = []
   const client = async (host: Host): Promise<string | null> => {
     const answer = await readAndWait(host)
     const lease = answer.lease.granted
     if (!lease) return textOf(answer)
-    if (!fills(grantedAt.push(time.now))) return 'died'
+    if (!writes(grantedAt.push(time.now))) return 'died'
     await wait(time, 1000)
     expect(await s.beginPut(host, 'computed', { lease, ttlMs: 60_000 })).toMatchObject({ type: 'stored' })
     return 'computed'
@@ -94,7 +94,7 @@ test.each(['put', 'delete'] as const)('a %s during the computation voids the lea
   expect(await s.shows(s.r2, { r: 'all' })).toEqual(kind === 'put' ? ['newer'] : null)
 })
 
-test('a DELETE is safe from the fill although the clocks stepped back and the grantor died', async () => {
+test('a DELETE is safe from the lease write although the clocks stepped back and the lease owner died', async () => {
   const s = await begin()
   const lease = await acquire(s, s.f)
   await s.stepClocks(-60_000)
@@ -103,7 +103,7 @@ test('a DELETE is safe from the fill although the clocks stepped back and the gr
   expect(await s.put(s.f, 'outdated', { lease })).toMatchObject({ type: 'lease-lost' })
 })
 
-test('each side of a partition has a holder, and a DELETE on one side beats the other’s later fill', async () => {
+test('each side of a partition has a holder, and a DELETE on one side beats the other’s later lease write', async () => {
   const s = await begin({ w: 1 })
   await s.cutOff(s.r0)
   const lease = await acquire(s, s.r0)
@@ -116,7 +116,7 @@ test('each side of a partition has a holder, and a DELETE on one side beats the 
   for (const host of s.cluster.hosts) expect(await s.shows(host)).toBeNull()
 })
 
-test('a fill fails once a later DELETE is evicted, and succeeds while older keys are', async () => {
+test('a lease write fails once a later DELETE is evicted, and succeeds while older keys are', async () => {
   const s = await begin({ maxBytes: 20_000 })
   let keys = 0
   const churn = async (count: number): Promise<void> => {
@@ -135,7 +135,7 @@ test('a fill fails once a later DELETE is evicted, and succeeds while older keys
   expect(await s.shows(s.f, { r: 'all' })).toEqual(['computed'])
 })
 
-test('a slow fill succeeds while other keys with a short TTL come and go', async () => {
+test('a slow lease write succeeds while other keys with a short TTL come and go', async () => {
   const s = await begin()
   const churn = async (): Promise<void> => {
     for (let i = 0; i < 40; i++) await s.write(s.r0, 'x', { ttlMs: 1, w: 'all' }, `other-${i}`)
@@ -166,11 +166,11 @@ test('early refresh begins near the expiry, and survives a strict read that reco
   const lease = await acquire(s, s.f)
   await pass(s, 1000)
   await s.put(s.f, 'first', { lease, ttlMs: 10_000 })
-  const filledAt = s.cluster.time.now
+  const writtenAt = s.cluster.time.now
   let answer = await read(s, s.r1)
   for (; !answer.lease.granted; answer = await read(s, s.r1)) await pass(s, 50)
   expect([textOf(answer), answer.lease.isStale]).toEqual(['first', undefined])
-  expect(s.cluster.time.now - filledAt).toBeGreaterThan(4900)
+  expect(s.cluster.time.now - writtenAt).toBeGreaterThan(4900)
   await pass(s, 6000)
   expect(await s.shows(s.f)).toBeNull()
   expect(await s.put(s.f, 'second', { lease: answer.lease.granted })).toMatchObject({ type: 'stored' })
@@ -178,14 +178,14 @@ test('early refresh begins near the expiry, and survives a strict read that reco
 
 test('a negative entry lasts for its TTL, or until the key is deleted', async () => {
   const s = await begin({ negativeTtlSeconds: 3 })
-  const fill = async (): Promise<void> => {
+  const refresh = async (): Promise<void> => {
     const lease = await acquire(s, s.f)
     await s.cluster.time.runToCompletion(nodeOf(s.f).coordinator.delete({ ...NAME, lease, w: 'all' }))
     for (const host of s.cluster.hosts) expect((await read(s, host)).lease).toEqual({ isNegative: true })
   }
-  await fill()
+  await refresh()
   await pass(s, 3600)
-  await fill()
+  await refresh()
   await s.delete(s.r0)
   await acquire(s, s.r0)
 })
@@ -197,7 +197,7 @@ test('a caller that may not write gets no lease, and waits only for a holder', a
   expect(Object.keys((await read(s, s.f, null)).lease)).toEqual(['wait'])
 })
 
-test('a lease of a deleted bucket does not fill its successor', async () => {
+test('a lease of a deleted bucket does not write to its successor', async () => {
   const s = await begin()
   const lease = await acquire(s, s.f)
   await s.cluster.time.runToCompletion(nodeOf(s.f).deleteBucket(NAME.bucket))
@@ -216,7 +216,7 @@ test('a full table forgets its oldest lease', () => {
       action,
       id: Number(action === 'hold'),
       leaseMs: 9,
-      fillTimestamp: 1,
+      writeTimestamp: 1,
     })
   for (let key = 0; key <= LEASES_MAX; key++) isTaken(key, 'hold')
   expect([0, 1, LEASES_MAX].map((key) => isTaken(key, 'check'))).toEqual([false, true, true])

@@ -22,7 +22,7 @@ test('a fourth node joins three, and takes over its share', async () => {
   for (let i = 0; i < 50; i++) await scenario.write(r0, `value ${i}`, {}, `key ${i}`)
   const fourth = cluster.add()
   cluster.start(fourth)
-  await scenario.until(() => changeAt(fourth)?.step === 'switching')
+  await scenario.until(() => changeAt(fourth)?.step === 'cutover')
   // During streaming the new node only receives data. No other node has requested a sync from it.
   expect(fourth.node!.components!.links.counters.received.get('request.exchange')).toBe(undefined)
   await scenario.until(
@@ -191,7 +191,7 @@ test('a hint for a leaving node reaches its replacement, even after streaming ha
     f.node!.components!.membership.propose({ type: 'leave', name: r0.name, replacement: replacement.name }),
   )
   cluster.start(replacement)
-  await scenario.until(() => changeAt(replacement)?.step === 'switching')
+  await scenario.until(() => changeAt(replacement)?.step === 'cutover')
   const holder = cluster.hosts.find((host) => scenario.hints(host) > 0)
   await cluster.time.runToCompletion(nodeOf(holder).repairNow())
   expect(scenario.records(r0)).toBe(1)
@@ -208,7 +208,7 @@ test('a leaving node that crashes after persisting its final acknowledgement sen
   // A leaving node withholds its final acknowledgement while it holds hints.
   const busy = vi.spyOn(storage.hints, 'count', 'get').mockReturnValue(1)
   await cluster.time.runToCompletion(f.node!.components!.membership.propose({ type: 'leave', name: r0.name }))
-  await scenario.until(() => changeAt(r1)?.step === 'switching' && changeAt(r1)?.waitingFor.join() === r0.name)
+  await scenario.until(() => changeAt(r1)?.step === 'cutover' && changeAt(r1)?.waitingFor.join() === r0.name)
   const write = storage.setCatalog.bind(storage)
   storage.setCatalog = (name, bytes) => {
     const lsn = write(name, bytes)
@@ -268,7 +268,7 @@ test('a change with an invalid replacement, zone or member name is refused', asy
   const zone = '🚀'.repeat(40)
   expect(await ask({ type: 'set', name: r1.name, weight: 1, zone })).toMatchObject({ type: 'bad-change' })
   expect(await ask({ type: 'leave', name: 'no such one!' })).toMatchObject({ type: 'unknown-member' })
-  expect(changeAt(r0)?.step).toBe('settled')
+  expect(changeAt(r0)?.step).toBe('committed')
 })
 
 test('the last of several consecutive changes to one member wins', async () => {
@@ -361,7 +361,7 @@ test('joining nodes with wrong clocks do not stop the members, and get no partit
     await cluster.time.runFor(1000)
     expect(members.map(({ serving }) => serving)).toEqual([true, true, true])
   }
-  expect(changeAt(r0)?.step).toBe('gathering')
+  expect(changeAt(r0)?.step).toBe('streaming')
   for (const joiningNode of joiningNodes) joiningNode.process!.clock.jump(-5000)
   await scenario.until(() => !cluster.isChanging && cluster.hosts.every(({ serving }) => serving))
   expect(ringMembersOf(scenario)).toHaveLength(6)

@@ -48,10 +48,10 @@ test.each([
     for (const spy of held) spy.mockRestore()
     for (const membership of memberships)
       await cluster.time.runToCompletion(membership.hasAllData(membership.table!.digest))
-    await scenario.until(() => transitionsAt(first).step === 'switching')
+    await scenario.until(() => transitionsAt(first).step === 'cutover')
     cluster.crash(gone, 'reset', false)
     cluster.hosts = cluster.hosts.filter((host) => host !== gone)
-    expect([first, through].map((host) => transitionsAt(host).step)).toEqual(['switching', 'gathering'])
+    expect([first, through].map((host) => transitionsAt(host).step)).toEqual(['cutover', 'streaming'])
     const change = { type: 'remove', name: gone.name, isForced: true } as const
     await cluster.time.runToCompletion(nodeOf(through).changeMembers([change], true))
     await cluster.time.runFor(5000)
@@ -71,7 +71,7 @@ test.each([
     }
     for (const reader of joiningNodes) await readThrough(reader)
     cluster.network.healAll()
-    await scenario.until(() => joiningNodes.every((host) => transitionsAt(host).step !== 'gathering'))
+    await scenario.until(() => joiningNodes.every((host) => transitionsAt(host).step !== 'streaming'))
     for (const reader of joiningNodes) await readThrough(reader)
     await scenario.until(() => !cluster.isChanging, 120_000)
     expect(transitionsAt(through).names).not.toContain(gone.name)

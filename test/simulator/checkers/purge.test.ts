@@ -13,17 +13,17 @@ import { forget, Scene, type StagedWrite, type WriteSpec } from './scene.ts'
 async function reported(
   how: WriteSpec,
   at: number,
-): Promise<{ scene: Scene; checker: PurgeChecker; spent: StagedWrite }> {
+): Promise<{ scene: Scene; checker: PurgeChecker; purgeable: StagedWrite }> {
   const scene = await Scene.open()
   const value = scene.write('a')
   await scene.store(value, scene.primaries)
-  const spent = scene.write('d', { on: [value], ...how })
-  await scene.store(spent, scene.primaries.slice(0, at))
+  const purgeable = scene.write('d', { on: [value], ...how })
+  await scene.store(purgeable, scene.primaries.slice(0, at))
   const checker = new PurgeChecker(scene.world)
-  checker.note(writeOf(scene, spent, { deleted: how.kind === 'delete' }))
+  checker.note(writeOf(scene, purgeable, { deleted: how.kind === 'delete' }))
   checker.tick(true)
   expect(scene.guarantees).toEqual([])
-  return { scene, checker, spent }
+  return { scene, checker, purgeable }
 }
 
 for (const how of [{ kind: 'delete' }, { ttlMs: 10 }] as const) {
@@ -51,8 +51,8 @@ test('an attempt of an idempotent write may disappear, because a token tombstone
 })
 
 test('a tombstone that was superseded does not count as purged', async () => {
-  const { scene, checker, spent } = await reported({ kind: 'delete' }, 2)
-  await scene.store(scene.write('b', { on: [spent] }), scene.primaries.slice(0, 1))
+  const { scene, checker, purgeable } = await reported({ kind: 'delete' }, 2)
+  await scene.store(scene.write('b', { on: [purgeable] }), scene.primaries.slice(0, 1))
   checker.tick(true)
   expect(scene.guarantees).toEqual([])
 })
@@ -82,13 +82,13 @@ test.for([
   ['this version', true, []],
   ['another version', false, ['G4']],
 ] as const)('a version with a TTL is missing beside the expiry tombstone of %s', async ([, isOwn, violated]) => {
-  const { scene, checker, spent } = await reported({ ttlMs: 10 }, 2)
+  const { scene, checker, purgeable } = await reported({ ttlMs: 10 }, 2)
   const [first] = scene.primaries as [Host]
-  const dot = { actor: spent.version.dot.actor, counter: 99 }
-  const version = { ...spent.version, dot, expiresAtMs: null, content: null }
-  const seen = DotSet.of(dot, ...(isOwn ? [spent.version.dot] : []))
+  const dot = { actor: purgeable.version.dot.actor, counter: 99 }
+  const version = { ...purgeable.version, dot, expiresAtMs: null, content: null }
+  const seen = DotSet.of(dot, ...(isOwn ? [purgeable.version.dot] : []))
   noteExpiryTombstones(scene.key, { versions: [version], seen, tokenTombstones: [] })
-  await scene.store({ ...spent, version, seen }, [first])
+  await scene.store({ ...purgeable, version, seen }, [first])
   forget(scene, first)
   checker.tick(true)
   expect(scene.guarantees).toEqual(violated)

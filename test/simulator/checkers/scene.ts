@@ -235,7 +235,7 @@ async function equip(host: Host, cluster: SimulatedCluster, ring: Ring, disks: b
     bootstrap,
     indexes,
     replica,
-    membership: { ring, waitingFor: null, leaving: [], table: { transitions: { step: 'settled', digest: '' } } },
+    membership: { ring, waitingFor: null, leaving: [], table: { transitions: { step: 'committed', digest: '' } } },
     links: { reachable: () => true, status: () => [] },
   }
   host.process = process

@@ -1,11 +1,12 @@
-// Writes a lease holder's result so that it overwrites no write or DELETE that followed the grant (G18). The grantor takes
-// no part in that, so it may crash or be partitioned. Three things protect such a write:
+// Writes a lease holder's result so that it overwrites no write or DELETE that followed the grant (G18). The lease owner
+// takes no part in that, so it may crash or be partitioned. Three things protect the later write:
 //
-// 1. The fill's timestamp is fixed at the grant, one clock bound in the past. Every write that begins later beats it,
-//    wherever and in whatever order the two meet. A fill is never reissued above what it lost to.
-// 2. The coordinator first surveys the primaries, and gives up if one has a version that the grant did not see. That
+// 1. The lease write's timestamp is fixed at the grant, one clock bound in the past. Every write that begins later beats
+//    it, wherever and in whatever order the two meet. A lease write that loses is never reissued with a higher timestamp.
+// 2. The coordinator first reads all primaries, and gives up if one has a version that the grant did not see. That
 //    needs no clock, and it covers writes that began long before the grant.
-// 3. A replica refuses a fill if it holds or has evicted anything as late (`replica/write-limits.ts`).
+// 3. A replica refuses a lease write if it holds or has evicted a version that is at least as late
+//    (`replica/write-limits.ts`).
 //
 // The timestamp could be lower still, directly above what the grant saw. But in a full cache the eviction marks advance
 // all the time, and would pass it during nearly every computation. Where they may pass even this timestamp, the grant
@@ -14,7 +15,7 @@
 import { parseStoredName } from '../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { expiryTimestampOf, hybridFromMs, type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
-import { isFill } from '../core/causality/fill.ts'
+import { isLeaseWrite } from '../core/causality/lease-write.ts'
 import { writeKeyState } from '../core/causality/key-state.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
 import type { Content, Version } from '../core/causality/version.ts'
@@ -23,11 +24,11 @@ import type { WrittenVersion } from './new-version.ts'
 import type { Failure } from './operations.ts'
 import { atBucketW, type Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
-import { type Survey, survey } from './survey.ts'
+import { type PrimariesRead, readAllPrimaries } from './read-primaries.ts'
 import { isProvenLatest, latestKnown, replicateIfInFuture, type TimestampDeps } from './timestamps.ts'
 import { type Started, write } from './writing.ts'
 
-export interface FillDraft {
+export interface LeaseWriteDraft {
   readonly lease: Lease
   /** Null for a negative entry. */
   readonly content: Content | null
@@ -35,18 +36,18 @@ export interface FillDraft {
   readonly lifetimeMs: number | null
 }
 
-/** The timestamp for the fill of a lease that is granted at `nowMs`. It stays below that of a write that follows `known`. */
-export function fillTimestampOf(known: Survey, nowMs: number, clockBoundMs: number): HybridTime {
+/** The timestamp for the write of a lease that is granted at `nowMs`. It stays below that of a write that follows `known`. */
+export function writeTimestampOf(known: PrimariesRead, nowMs: number, clockBoundMs: number): HybridTime {
   return Math.max(latestKnown(known) + 1, hybridFromMs(nowMs - clockBoundMs))
 }
 
-/** Whether the marks trail the clock so closely that they may pass the fill's timestamp before the lease ends. */
-export function needsPlaceholder({ evictedUpTo }: Survey, { timestamp }: Lease, leaseMs: number): boolean {
-  return evictedUpTo > 0 && evictedUpTo + hybridFromMs(leaseMs) >= timestamp
+/** Whether the marks trail the clock so closely that they may pass the lease write's timestamp before the lease ends. */
+export function needsPlaceholder({ evictedUpTo }: PrimariesRead, { writeTimestamp }: Lease, leaseMs: number): boolean {
+  return evictedUpTo > 0 && evictedUpTo + hybridFromMs(leaseMs) >= writeTimestamp
 }
 
 /**
- * Fills the key with a negative entry that has already expired. Returns the lease for the fill that follows it, or undefined
+ * Writes a negative entry that has already expired. Returns the lease for the holder's write that follows it, or undefined
  * if the key has changed.
  */
 export async function writePlaceholder(
@@ -56,17 +57,17 @@ export async function writePlaceholder(
   lease: Lease,
 ): Promise<Lease | undefined> {
   const started = { plan: atBucketW(plan), explanation: null }
-  const written = await writeFill(deps, reach, started, { lease, content: null, lifetimeMs: null })
+  const written = await writeWithLease(deps, reach, started, { lease, content: null, lifetimeMs: null })
   if ('type' in written) return written.type === 'lease-lost' ? undefined : lease
   const { timestamp } = written.attempt.version
-  return { ...lease, basis: timestamp, timestamp: timestamp + 1 }
+  return { ...lease, leaseTimestamp: timestamp, writeTimestamp: timestamp + 1 }
 }
 
-export async function writeFill(
+export async function writeWithLease(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: Started,
-  { lease, content, lifetimeMs }: FillDraft,
+  { lease, content, lifetimeMs }: LeaseWriteDraft,
 ): Promise<WrittenVersion | Failure> {
   const { plan } = started
   const nothing = emptyResult(plan, plan.w)
@@ -74,37 +75,37 @@ export async function writeFill(
     return { type: 'lease-lost', ...nothing }
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   await reach.enoughToWrite(plan)
-  const known = await survey(deps, plan)
+  const known = await readAllPrimaries(deps, plan)
   if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }
   if (known.replied === 0) {
     const counts = { operation: 'read', required: 1, acknowledged: 0 } as const
     return { type: 'quorum-not-met', ...counts, replicas: known.answers, outcome: 'not-applied', ...nothing }
   }
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
-  const fill = {
+  const leaseWrite = {
     computeMs: Math.max(0, nowMs - lease.grantedAtMs),
     lifetimeMs: Math.max(0, Math.ceil(lifetimeMs ?? 0)),
   }
   const version: Version = {
     dot: deps.dotAllocator.next(plan.name.partition),
     // The expiry of the old value may have been recorded since the grant.
-    timestamp: Math.max(lease.timestamp, latestKnown(known) + 1),
-    expiresAtMs: lifetimeMs !== null ? nowMs + fill.lifetimeMs : content ? null : 0,
+    timestamp: Math.max(lease.writeTimestamp, latestKnown(known) + 1),
+    expiresAtMs: lifetimeMs !== null ? nowMs + leaseWrite.lifetimeMs : content ? null : 0,
     token: null,
     content,
-    ...(content && { fill }),
+    ...(content && { leaseWrite }),
   }
   const keyState = writeKeyState(version, EMPTY_CONTEXT.seen, [])
   const attempt = { version, keyState, intent: 'client', predecessor } as const
   const written = await write(deps, reach, started, attempt)
-  const isUnproven = !known.isConclusive || !isProvenLatest(written.judgedBy, written.result)
+  const isUnproven = !known.isConclusive || !isProvenLatest(written.effectivePlan, written.result)
   return { ...written, attempt, context: EMPTY_CONTEXT, isUnproven }
 }
 
 /** Whether the key was written since the grant, or may have been, because a replica has evicted something as late. */
-function isVoid({ basis, timestamp }: Lease, { keyState, evictedUpTo }: Survey): boolean {
+function isVoid({ leaseTimestamp, writeTimestamp }: Lease, { keyState, evictedUpTo }: PrimariesRead): boolean {
   const isExpiry = (version: Version): boolean =>
-    version.content === null && !isFill(version) && version.timestamp === expiryTimestampOf(basis)
-  const isNew = (version: Version): boolean => version.timestamp > basis && !isExpiry(version)
-  return evictedUpTo >= timestamp || keyState.versions.some(isNew)
+    version.content === null && !isLeaseWrite(version) && version.timestamp === expiryTimestampOf(leaseTimestamp)
+  const isNew = (version: Version): boolean => version.timestamp > leaseTimestamp && !isExpiry(version)
+  return evictedUpTo >= writeTimestamp || keyState.versions.some(isNew)
 }

@@ -1,5 +1,5 @@
-// Asks every primary replica what it knows of a key in a bucket with eviction. Unlike a quorum read, a survey also reports
-// versions that another replica's eviction mark hides, and it repairs nothing. Leases are granted and checked against it.
+// Asks every primary replica what it knows of a key in a bucket with eviction. Unlike a quorum read, this also reports
+// versions that another replica's eviction mark hides, and it repairs nothing. Leases are granted and checked against the result.
 
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
@@ -17,18 +17,18 @@ export interface Known {
   readonly evictedUpTo: HybridTime
 }
 
-export interface Survey extends Known {
+export interface PrimariesRead extends Known {
   /** The number of complete primaries that answered. */
   readonly replied: number
-  /** Those that are not resyncing overlap the quorum of every strict write. */
+  /** Whether the primaries that answered, apart from resyncing ones, overlap the quorum of every strict write. */
   readonly isConclusive: boolean
   readonly answers: readonly { readonly node: string; readonly answer: string }[]
 }
 
-export type SurveyDeps = Pick<ReadingDeps, 'replicas' | 'clock' | 'hedgeMs'>
+export type ReadPrimariesDeps = Pick<ReadingDeps, 'replicas' | 'clock' | 'hedgeMs'>
 
-/** Takes at most half of the remaining time. Once the survey is conclusive, the others get one hedge delay. */
-export async function survey(deps: SurveyDeps, plan: Plan): Promise<Survey> {
+/** Takes at most half of the remaining time. Once the answers are conclusive, the other primaries get one more hedge delay. */
+export async function readAllPrimaries(deps: ReadPrimariesDeps, plan: Plan): Promise<PrimariesRead> {
   const isConclusive = (answers: ReadonlyMap<string, ReadAnswer>): boolean =>
     [...answers.values()].filter((answer) => isComplete(answer) && !answer.resyncing).length > plan.n - plan.bucketW
   const answers = await readEach(deps, plan, plan.primaries, (all) => (isConclusive(all) ? 'doubtful' : 'open'))
@@ -43,7 +43,7 @@ export async function survey(deps: SurveyDeps, plan: Plan): Promise<Survey> {
 
 /** Reads the key from each of `members`, within half of the remaining time. */
 export function readEach(
-  { replicas, clock, hedgeMs }: SurveyDeps,
+  { replicas, clock, hedgeMs }: ReadPrimariesDeps,
   { name, options, deadlineAt: endsAt }: Plan,
   members: readonly string[],
   judge: QuorumCall<ReadAnswer>['judge'] = () => 'open',

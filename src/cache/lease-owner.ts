@@ -1,5 +1,5 @@
-// Sends a request about a lease to the key's grantor: its first primary replica that this node can reach. Nodes on different
-// sides of a partition choose different grantors, so each side may have a holder.
+// Sends a request about a lease to the key's lease owner: the first of its primary replicas that this node can reach.
+// Nodes on different sides of a network partition choose different owners, so each side may have a holder.
 
 import { Forwarder } from '../coordinator/forwarding.ts'
 import type { Plan } from '../coordinator/plan.ts'
@@ -8,29 +8,29 @@ import type { Clock } from '../ports/clock.ts'
 import type { LeaseRequest } from '../protocol/messages.ts'
 import type { LeaseTable } from './lease-table.ts'
 
-export type LeaseQuestion = Pick<LeaseRequest, 'action' | 'id' | 'leaseMs' | 'fillTimestamp'>
+export type LeaseQuestion = Pick<LeaseRequest, 'action' | 'id' | 'leaseMs' | 'writeTimestamp'>
 
 /** `taken`: another holder has the lease. `unknown`: no primary replica answered in time. */
-export type GrantorAnswer = 'free' | 'taken' | 'unknown'
+export type LeaseOwnerAnswer = 'free' | 'taken' | 'unknown'
 
-export interface GrantorDeps {
+export interface LeaseOwnerDeps {
   readonly clock: Clock
   readonly peers: Pick<Peers, 'ask' | 'reachable'>
   readonly table: LeaseTable
 }
 
-/** A primary that is slow is not passed over, since the next one would grant a second lease. */
-export async function askGrantor(
-  { clock, peers, table }: GrantorDeps,
+/** A slow primary is not skipped, because the next one would grant a second lease. */
+export async function askLeaseOwner(
+  { clock, peers, table }: LeaseOwnerDeps,
   { name, primaries, self, options }: Plan,
   question: LeaseQuestion,
   withinMs: number,
-): Promise<GrantorAnswer> {
+): Promise<LeaseOwnerAnswer> {
   const request = { type: 'lease', ...name, ...question } as const
   const deadlineAt = clock.monotonic() + withinMs
-  const replyOf = (isTaken: boolean): { type: GrantorAnswer } => ({ type: isTaken ? 'taken' : 'free' })
-  // A grantor answers at once, so these requests need no limit.
-  const { reply } = await new Forwarder(clock, Infinity).run<{ type: GrantorAnswer }>({
+  const replyOf = (isTaken: boolean): { type: LeaseOwnerAnswer } => ({ type: isTaken ? 'taken' : 'free' })
+  // A lease owner answers at once, so these requests need no limit.
+  const { reply } = await new Forwarder(clock, Infinity).run<{ type: LeaseOwnerAnswer }>({
     self,
     deadlineAt,
     effect: 'none',
