@@ -2,18 +2,11 @@
 // could undo what another client wrote after the first.
 
 import { randomUUID } from 'node:crypto'
-import { shown } from './arguments.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
-import { ConflictError, isConflict, type Outcome, type QuorateError } from './errors.ts'
-import { bucketPath } from './http.ts'
 import type { Failure, Operation, Success } from './operations.ts'
-import type { Session } from './session.ts'
 import type { SettingsCache } from './settings-cache.ts'
 import { clock } from './time.ts'
-
-/** The time allowed for a node to hear of a bucket that was just created through another. */
-const SETTINGS_SPREAD_MS = 200
 
 export function isLinearizable({ receipt }: Success): boolean {
   return receipt.guarantee === 'linearizable'
@@ -72,41 +65,4 @@ const NOT_REPEATABLE: Failure = {
   message: 'it was sent before the bucket was known to be atomic, so it has no idempotency key and cannot be retried',
   outcome: 'unknown',
   fault: 'request',
-}
-
-/** Throws unless the bucket is atomic. Cached settings are trusted only if they say that it is. */
-export async function requireAtomic(session: Session, call: Call, bucket: string, verb: string): Promise<void> {
-  const preparing = session.settings.prepare(bucket, call)
-  if (preparing !== null) await preparing
-  for (let asked = 1; session.settings.known(bucket)?.isAtomic !== true; asked++) {
-    const json = await session.json(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
-    if (json['conflict'] === 'atomic') return session.settings.learn(bucket, json)
-    if (asked === 2) throw notAtomic(verb, bucket, `has conflict=${String(json['conflict'])}`, 'not-applied')
-    await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
-  }
-}
-
-/** Writes the key if it has no value. Returns null if it has one. */
-export async function create(session: Session, call: Call, put: Operation, verb: string): Promise<Success | null> {
-  await requireAtomic(session, call, put.bucket, verb)
-  try {
-    const result = await session.execute(call, {
-      ...put,
-      ifNoneMatch: '*',
-      expectConflict: put.expectConflict ?? 'atomic',
-    })
-    if (isLinearizable(result)) return result
-    throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', 'unknown')
-  } catch (error) {
-    if (isConflict(error, 'precondition-failed')) return null
-    if (isConflict(error, 'wrong-bucket-mode') && put.expectConflict === undefined)
-      throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', error.outcome ?? 'unknown')
-    throw error
-  }
-}
-
-function notAtomic(verb: string, bucket: string, state: string, outcome: Outcome): QuorateError {
-  const advice = 'use a bucket that was created with conflict=atomic'
-  const message = `${verb} needs an atomic bucket, but ${shown(bucket)} ${state}; ${advice}`
-  return new ConflictError('bucket-not-atomic', message, { outcome })
 }

@@ -106,7 +106,6 @@ export async function clearBucket(
     throw new ConflictError('upgrade-required', `${what} failed: it needs release 0.3.0 on every node`, details)
   } finally {
     session.contexts.clear(name)
-    session.computations.detachBucket(name)
   }
 }
 

@@ -19,15 +19,16 @@ import {
   ttlMsOf,
   waitMsOf,
 } from './arguments.ts'
-import { create } from './atomic.ts'
 import { clearBucket } from './bucket-admin.ts'
 import type { Call } from './call.ts'
+import type { Computations } from './computations.ts'
 import { keyId } from './context-memory.ts'
 import { amountOf, fieldsOf, namesOf, updateContent } from './data-types.ts'
 import { QuorateError } from './errors.ts'
 import { followFeed, followKey } from './following.ts'
-import { change as sendChange, read, replace, write } from './key-operations.ts'
+import { change as sendChange, create, read, replace, write } from './key-operations.ts'
 import { pages } from './listing.ts'
+import type { Locks } from './locks.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
 import type { Session } from './session.ts'
 import { unquoted } from './single-request.ts'
@@ -83,10 +84,12 @@ const FETCH_GROUP_SIZE = 100
 export class BucketHandle<T> implements Bucket<T> {
   readonly name: string
   readonly #session: Session
+  readonly #computations: Computations
+  readonly #locks: Locks
   readonly #defaults: BucketOptions<T>
   readonly #values: Values<T>
 
-  constructor(session: Session, name: string, options: BucketOptions<T>) {
+  constructor(session: Session, computations: Computations, locks: Locks, name: string, options: BucketOptions<T>) {
     checkName('bucket', name)
     checkOptions(options, BUCKET)
     checkQuorum(options)
@@ -96,6 +99,8 @@ export class BucketHandle<T> implements Bucket<T> {
       throw invalid(`expectConflict must be one of: ${MODES.join(', ')} (got ${shown(options.expectConflict)})`)
     this.name = name
     this.#session = session
+    this.#computations = computations
+    this.#locks = locks
     this.#defaults = { ...options }
     this.#values = new Values(name, options)
   }
@@ -129,7 +134,7 @@ export class BucketHandle<T> implements Bucket<T> {
     if (onError !== undefined && typeof onError !== 'function')
       throw invalid(`onError must be a function (got ${shown(onError)})`)
     this.#session.checkCall(() => `getOrCompute of ${shownKey(this.name, key)}`, false, signal)
-    const values = await this.#session.computations.run({
+    const values = await this.#computations.run({
       get: { ...this.#operation('get', key, options, COMPUTE), leaseMs: leaseMsOf(lease) },
       put,
       compute: async () => {
@@ -224,10 +229,10 @@ export class BucketHandle<T> implements Bucket<T> {
       this.#operation('put', key, options, LOCK)
       const { ttl = this.#defaults.ttl ?? LOCK_TTL_DEFAULT, timeout, signal } = options
       const ttlMs = lockTtlMsOf(ttl)
-      this.#session.locks.warnOnce(lockTtlWarning(ttl))
+      this.#locks.warnOnce(lockTtlWarning(ttl))
       return { ttlMs, waitMs: timeout === undefined ? undefined : waitMsOf(timeout), signal }
     })
-    return this.#session.locks.acquire({ ...request, bucket: this.name, key, timeout: this.#defaults.timeout })
+    return this.#locks.acquire({ ...request, bucket: this.name, key, timeout: this.#defaults.timeout })
   }
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
@@ -256,7 +261,8 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   clear(options: WaitOptions = {}): Promise<void> {
-    return clearBucket(this.#session, this.name, options, this.#defaults.timeout)
+    const cleared = clearBucket(this.#session, this.name, options, this.#defaults.timeout)
+    return cleared.finally(() => this.#computations.detachBucket(this.name))
   }
 
   async touch(key: string, ttl: Duration | null, options: CallOptions = {}): Promise<boolean> {
@@ -432,7 +438,7 @@ export class BucketHandle<T> implements Bucket<T> {
     const describe = (): string => `${verb} of ${shownKey(this.name, key)}`
     const isWrite = op !== 'get'
     const id = keyId(this.name, key)
-    if (isWrite) this.#session.computations.detach(id)
+    if (isWrite) this.#computations.detach(id)
     return this.#session.call(describe, isWrite, { timeout, signal }, (call) =>
       this.#session.queues.run(id, { call, isWrite, shares, run: () => perform(call) }),
     )

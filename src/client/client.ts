@@ -13,8 +13,10 @@ import {
 import { bucketSettings, createBucket, deleteBucket, listBuckets } from './bucket-admin.ts'
 import { BucketHandle } from './bucket.ts'
 import type { Call } from './call.ts'
+import { Computations } from './computations.ts'
 import type { Endpoint } from './endpoint.ts'
 import { decodeHeader, encodeHeader, headerOf, type HttpRequest, type HttpResponse, queryText } from './http.ts'
+import { Locks } from './locks.ts'
 import { withRetries } from './retry.ts'
 import { Session } from './session.ts'
 import { clock } from './time.ts'
@@ -88,13 +90,17 @@ async function anyEndpoint(session: Session, call: Call): Promise<Endpoint> {
 
 class ClusterClient implements Client {
   readonly #session: Session
+  readonly #computations: Computations
+  readonly #locks: Locks
 
   constructor(session: Session) {
     this.#session = session
+    this.#computations = new Computations(session)
+    this.#locks = new Locks(session)
   }
 
   bucket<T>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
-    return new BucketHandle(this.#session, name, options)
+    return new BucketHandle(this.#session, this.#computations, this.#locks, name, options)
   }
 
   createBucket(name: string, settings: BucketChanges = {}, options: CreateBucketOptions = {}): Promise<BucketSettings> {
@@ -163,7 +169,9 @@ class ClusterClient implements Client {
   }
 
   close(): Promise<void> {
-    return this.#session.close()
+    // Releasing a lock runs the listeners of its signal at once, so it waits a microtask until the session is closed.
+    const closeLocks = (): Promise<void> => Promise.resolve().then(() => this.#locks.close())
+    return this.#session.close(() => Promise.all([this.#computations.close(), closeLocks()]))
   }
 
   [Symbol.asyncDispose](): Promise<void> {

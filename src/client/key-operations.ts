@@ -1,12 +1,16 @@
-// Decides which context each operation sends, and what to change when a node refuses it. The caller holds the key's
-// place in its queue.
+// Decides which context each operation sends, and what to change when a node refuses it. Except for locks and leases,
+// the caller holds the key's place in its queue.
 //
 // A remembered context goes with reads, which then include all that this client has seen or written. It goes with a
 // write only as the fallback of `set`, which is meant to replace those values. `update` never uses it for its write:
 // another call may have added a value to it that the update has not merged.
 
+import { shown } from './arguments.ts'
+import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
+import { ConflictError, isConflict, type Outcome, type QuorateError } from './errors.ts'
+import { bucketPath } from './http.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import type { Session } from './session.ts'
 import { isMajority } from './settings-cache.ts'
@@ -16,6 +20,8 @@ import { clock } from './time.ts'
 const NODES_ASKED_MAX = 3
 /** The time allowed for an acknowledged write to reach the remaining replicas. */
 const REPLICATION_MS = 1000
+/** The time allowed for a node to hear of a bucket that was just created through another. */
+const SETTINGS_SPREAD_MS = 200
 
 /**
  * Returns a function to call with each failure, which says when to give up on what `isReport` finds out of reach. One
@@ -147,6 +153,43 @@ export async function write(session: Session, call: Call, operation: Operation):
   if (op === 'delete' && call.isInDoubt && hadValue && result.receipt.superseded === 0)
     return { ...result, receipt: { ...result.receipt, superseded: 1 } }
   return result
+}
+
+/** Throws unless the bucket is atomic. Cached settings are trusted only if they say that it is. */
+async function requireAtomic(session: Session, call: Call, bucket: string, verb: string): Promise<void> {
+  const preparing = session.settings.prepare(bucket, call)
+  if (preparing !== null) await preparing
+  for (let asked = 1; session.settings.known(bucket)?.isAtomic !== true; asked++) {
+    const json = await session.json(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
+    if (json['conflict'] === 'atomic') return session.settings.learn(bucket, json)
+    if (asked === 2) throw notAtomic(verb, bucket, `has conflict=${String(json['conflict'])}`, 'not-applied')
+    await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
+  }
+}
+
+/** Writes the key if it has no value. Returns null if it has one. */
+export async function create(session: Session, call: Call, put: Operation, verb: string): Promise<Success | null> {
+  await requireAtomic(session, call, put.bucket, verb)
+  try {
+    const result = await session.execute(call, {
+      ...put,
+      ifNoneMatch: '*',
+      expectConflict: put.expectConflict ?? 'atomic',
+    })
+    if (isLinearizable(result)) return result
+    throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', 'unknown')
+  } catch (error) {
+    if (isConflict(error, 'precondition-failed')) return null
+    if (isConflict(error, 'wrong-bucket-mode') && put.expectConflict === undefined)
+      throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', error.outcome ?? 'unknown')
+    throw error
+  }
+}
+
+function notAtomic(verb: string, bucket: string, state: string, outcome: Outcome): QuorateError {
+  const advice = 'use a bucket that was created with conflict=atomic'
+  const message = `${verb} needs an atomic bucket, but ${shown(bucket)} ${state}; ${advice}`
+  return new ConflictError('bucket-not-atomic', message, { outcome })
 }
 
 /**

@@ -4,13 +4,11 @@
 import { invalid, timeoutMsOf } from './arguments.ts'
 import { isLinearizable, WriteAttempts } from './atomic.ts'
 import { Call } from './call.ts'
-import { Computations } from './computations.ts'
 import { ContextMemory } from './context-memory.ts'
 import { ClosedError } from './errors.ts'
 import { HotReads } from './hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from './http.ts'
 import { KeyQueues } from './key-queues.ts'
-import { Locks } from './locks.ts'
 import type { Operation, Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
 import { Sender } from './sender.ts'
@@ -28,8 +26,6 @@ export class Session {
   readonly contexts: ContextMemory
   readonly settings: SettingsCache
   readonly queues: KeyQueues = new KeyQueues()
-  readonly computations: Computations = new Computations(this)
-  readonly locks: Locks = new Locks(this)
   /** Aborts when `close` is called, which does not wait for long polls. */
   readonly closing: AbortController = new AbortController()
   readonly timeoutMs: number
@@ -160,11 +156,11 @@ export class Session {
     return reply.json
   }
 
-  close(): Promise<void> {
+  /** `finishWork` runs first, and may still make calls through `continuing`. */
+  close(finishWork?: () => Promise<unknown>): Promise<void> {
     this.#closed ??= (async () => {
       this.closing.abort()
-      // Listeners of the locks' signals run at once, and must find the client closed.
-      await Promise.all([this.computations.close(), Promise.resolve().then(() => this.locks.close())])
+      await finishWork?.()
       if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
       await this.topology.close()
     })()
