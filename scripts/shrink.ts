@@ -2,8 +2,9 @@
 // `--html FILE` draws that scenario, or the whole seed.
 
 import { writeFileSync } from 'node:fs'
+import { planOf } from '../src/simulator/full-plan.ts'
 import { drawPicture, type HistoryEvent } from '../src/simulator/picture.ts'
-import { planOf, type SeedPlan } from '../src/simulator/seed-plan.ts'
+import type { SeedPlan } from '../src/simulator/seed-plan.ts'
 import { type RunOptions, runSeed, type SeedResult } from '../src/simulator/run.ts'
 import { type Ending, Shrinker, type Scenario } from '../src/simulator/shrink.ts'
 import { type Message, Wiretap } from '../src/simulator/wiretap.ts'

@@ -33,7 +33,7 @@ export const TARGETS: Readonly<Record<Target['name'], Target>> = {
       'src/core/bytes.ts',
       'src/core/causality/record.ts',
       'src/core/causality/steady-record.ts',
-      'src/core/causality/version.ts',
+      'src/core/causality/version-encoding.ts',
       'src/storage/entry-reader.ts',
       'src/storage/frame-reader.ts',
       'src/storage/wal-reader.ts',

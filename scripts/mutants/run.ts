@@ -8,7 +8,7 @@
 import { resolve } from 'node:path'
 import Table from 'cli-table3'
 import type { SeedResult } from '../../src/simulator/run.ts'
-import { planOf } from '../../src/simulator/seed-plan.ts'
+import { planOf } from '../../src/simulator/full-plan.ts'
 import type { Violation } from '../../src/simulator/violation.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { inMutant, NoLongerFits, type RunScript } from './copy.ts'

@@ -8,7 +8,7 @@ import { answer, type Item } from '../core/receiver.ts'
 import type { Opener } from '../coordinator/opening.ts'
 import { ReadOpener } from '../coordinator/read-opening.ts'
 import type { ReadingDeps } from '../coordinator/reading.ts'
-import { decodeRegister, type Value } from '../core/atomic/register.ts'
+import { decodeRegister } from '../core/atomic/register.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -32,7 +32,7 @@ import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
 import { defaultLifetimeMs, type Plan, receiptOf, startPlan } from '../coordinator/plan.ts'
 import { BALLOT_MAX, majorityOf } from '../core/atomic/paxos.ts'
 import { isReadOnly } from '../core/atomic/proposal.ts'
-import { GET, PROGRAM_LEVEL, type Step, type StepResult } from '../core/atomic/steps.ts'
+import { GET, PROGRAM_LEVEL, type Step, type StepResult, type Value } from '../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type Dot, formatDot, parseDot } from '../core/causality/dot.ts'
 import { hybridFromMs } from '../core/causality/hybrid-clock.ts'

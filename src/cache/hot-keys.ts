@@ -14,6 +14,9 @@ import { LocalCache, type Validity } from './local-cache.ts'
 import { ReadCoalescer } from './read-coalescer.ts'
 import { answerFor, idOf } from './shared-answer.ts'
 
+/** The most keys that one member contributes to the cluster's report of hot keys. */
+export const KEYS_PER_MEMBER_MAX = 512
+
 export interface HotKeysDeps {
   readonly clock: Clock
   /** The time by which this node judges expiry, in Unix milliseconds. */

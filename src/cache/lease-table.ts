@@ -4,7 +4,8 @@
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { LEASE_MS_MAX } from '../core/causality/lease-token.ts'
 import { hash64, hexOf } from '../core/hash64.ts'
-import type { KeyAddress, LeaseRequest } from '../protocol/messages.ts'
+import type { KeyAddress } from '../protocol/key-messages.ts'
+import type { LeaseRequest } from '../protocol/messages.ts'
 import { idOf } from './shared-answer.ts'
 
 /** Beyond this many leases, the one that was granted or renewed longest ago is forgotten. */

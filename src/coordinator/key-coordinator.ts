@@ -12,8 +12,7 @@ import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
-import { originOf } from '../core/causality/touch.ts'
-import { isLive } from '../core/causality/version.ts'
+import { isLive, originOf } from '../core/causality/version.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
 import {
   contextOf,

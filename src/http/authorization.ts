@@ -2,7 +2,8 @@
 // `onRequest` hook checks that before the body is read. A route that declares nothing requires `admin`.
 
 import type { FastifyRequest, RouteOptions } from 'fastify'
-import type { AccessControl, Principal } from '../service/access-control.ts'
+import type { AccessControl } from '../service/access-control.ts'
+import type { Principal } from '../service/requests.ts'
 import type { Permission } from '../service/scopes.ts'
 import { problemDocs } from './docs.ts'
 import { refusalOfRejected } from './failures.ts'

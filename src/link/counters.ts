@@ -1,8 +1,7 @@
 // The link counters behind the metrics.
 // Invariant: labels come from closed lists, never from a peer.
 
-import { carriedTypeOf, weightOf } from '../protocol/batch-messages.ts'
-import type { Frame, Reply, Request } from '../protocol/messages.ts'
+import { type Frame, type Reply, type Request, carriedTypeOf, weightOf } from '../protocol/messages.ts'
 
 export interface Traffic {
   frames: number

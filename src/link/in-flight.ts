@@ -9,8 +9,7 @@
 
 import { QuorateError } from '../errors.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
-import { weightOf } from '../protocol/batch-messages.ts'
-import type { Reply, ReplyFrame, Request } from '../protocol/messages.ts'
+import { type Reply, type ReplyFrame, type Request, weightOf } from '../protocol/messages.ts'
 import type { LinkCounters } from './counters.ts'
 import type { Answer, AnswerTo } from './peers.ts'
 

@@ -2,8 +2,7 @@
 // Invariant: a request is handled once and gets at most one reply; it gets none if its handler fails.
 
 import { QuorateError } from '../errors.ts'
-import { weightOf } from '../protocol/batch-messages.ts'
-import type { Reply, ReplyFrame, RequestFrame } from '../protocol/messages.ts'
+import { type Reply, type ReplyFrame, type RequestFrame, weightOf } from '../protocol/messages.ts'
 import type { RequestHandler } from './peers.ts'
 import { RequestDeduplicator } from './request-deduplicator.ts'
 import { type LinkEnvironment, reorderWindow } from './settings.ts'

@@ -14,7 +14,7 @@ import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Refusal } from '../protocol/messages.ts'
 import type { ReplicaService } from '../replica/replica-service.ts'
 import type { ControlPlane } from './control-plane.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface AtomicPlane {
@@ -32,7 +32,7 @@ const FLOOR_BUDGET_MS = 1000
 export function buildAtomicPlane(
   shared: KeyCoordinatorDeps & Pick<ProposerDeps, 'keys' | 'programs'>,
   service: ReplicaService,
-  lifecycle: NodeLifecycle,
+  lifecycle: LifecycleState,
   below: StorageLayer & ControlPlane,
 ): AtomicPlane {
   const { storage, replica, bootstrap, clusterViewCache, clusterView, featureLevels, requests, buckets } = below

@@ -12,7 +12,7 @@ import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { BucketsReply } from '../protocol/messages.ts'
 import type { AllBuckets } from './api.ts'
 import type { ControlPlane } from './control-plane.ts'
-import { poll } from './member-poll.ts'
+import { poll } from './poll.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 /** The most unconfigured buckets in one listing. Any client can create one, so their number has no bound. */

@@ -4,9 +4,9 @@
 import type { VitalsReply } from '../protocol/vitals-messages.ts'
 import { buildControlPlane, type ControlPlane } from './control-plane.ts'
 import { buildDataPlane, type DataPlane } from './data-plane.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
-import { ownVitals } from './overview.ts'
+import { ownVitals } from './vitals.ts'
 import { buildRepairLayer, type RepairLayer } from './repair-layer.ts'
 import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 
@@ -15,7 +15,7 @@ export interface Components extends StorageLayer, ControlPlane, DataPlane, Repai
   readonly vitals: () => VitalsReply
 }
 
-export async function openComponents(options: NodeOptions, lifecycle: NodeLifecycle): Promise<Components> {
+export async function openComponents(options: NodeOptions, lifecycle: LifecycleState): Promise<Components> {
   const storage = await openStorageLayer(options, lifecycle)
   const control = buildControlPlane(options, lifecycle, storage)
   const data = buildDataPlane(options, lifecycle, { ...storage, ...control })

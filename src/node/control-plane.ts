@@ -22,7 +22,7 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import { PeerLinks } from '../link/links.ts'
 import { frameBounds } from '../link/settings.ts'
 import { PeerRequests } from '../protocol/peer-requests.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { tracedHandler } from './spans.ts'
 import type { StorageLayer } from './storage-layer.ts'
@@ -34,7 +34,7 @@ export interface ControlPlane extends ClusterParts {
   readonly requests: PeerRequests
 }
 
-export function buildControlPlane(options: NodeOptions, lifecycle: NodeLifecycle, below: StorageLayer): ControlPlane {
+export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleState, below: StorageLayer): ControlPlane {
   const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, repairBudgetMs: budgetMs } = options.timings
   const { storage, identity, clusterViewCache, bootstrap, writes } = below

@@ -1,7 +1,7 @@
 // Builds the third layer of a node: the replica service that answers coordinators, and the coordinator that answers
 // clients.
 
-import { HotKeys } from '../cache/hot-keys.ts'
+import { HotKeys, KEYS_PER_MEMBER_MAX } from '../cache/hot-keys.ts'
 import { LeaseTable } from '../cache/lease-table.ts'
 import { Leases } from '../cache/leases.ts'
 import { FEATURE_LEVEL } from '../cluster/feature-levels.ts'
@@ -18,7 +18,7 @@ import { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import { afterMicrotasks } from '../link/outbox.ts'
-import { RESYNC_LEVEL } from '../protocol/messages.ts'
+import { RESYNC_LEVEL } from '../protocol/key-messages.ts'
 import { KeyIndexes } from '../replica/key-indexes.ts'
 import { listKeys } from '../replica/list.ts'
 import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
@@ -28,8 +28,7 @@ import { bucketsHeldHere } from './bucket-listing.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { dispatcher } from './dispatch.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
-import { KEYS_PER_MEMBER_MAX } from './hot-key-report.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 import { buildWatchLayer, type WatchLayer } from './watch-layer.ts'
@@ -51,7 +50,7 @@ export interface DataPlane extends WatchLayer {
 
 export function buildDataPlane(
   options: NodeOptions,
-  lifecycle: NodeLifecycle,
+  lifecycle: LifecycleState,
   below: StorageLayer & ControlPlane,
 ): DataPlane {
   const { clock, random, timings } = options

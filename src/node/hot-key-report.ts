@@ -1,15 +1,13 @@
 // Finds the hottest keys of the whole cluster. Each node counts the requests that it coordinates, so a key's rate is the
 // sum over the members. A member that is unreachable or too old to count is named instead of failing the report.
 
+import { KEYS_PER_MEMBER_MAX } from '../cache/hot-keys.ts'
 import { idOf } from '../cache/shared-answer.ts'
 import { compareText } from '../core/membership/identity.ts'
 import type { KeyRate } from '../protocol/messages.ts'
 import type { HotKeyReport } from '../schemas/status.ts'
 import type { Components } from './components.ts'
-import { poll } from './member-poll.ts'
-
-/** The most keys that one member reports. */
-export const KEYS_PER_MEMBER_MAX = 512
+import { poll } from './poll.ts'
 
 const BUDGET_MS = 1000
 

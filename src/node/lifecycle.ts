@@ -16,21 +16,20 @@ import { SteadyTime } from '../repair/steady-time.ts'
 import { LatencyRecorder } from '../telemetry/latency.ts'
 import type { Readiness } from './api.ts'
 import { Background } from './background.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
 const JOIN_PROBLEMS_SHOWN_MAX = 3
 
-export class NodeLifecycle {
+export class NodeLifecycle implements LifecycleState {
   readonly background: Background
   readonly clockWatch: ClockWatch
-  /** The time from a write's acknowledgement until its last primary replica has it, hints included. */
   readonly replicationLatency: LatencyRecorder = new LatencyRecorder()
   readonly hybrid: HybridClock
   readonly steadyTime: SteadyTime
   readonly pauses: Pauses
-  /** The number of client requests in flight. */
   inFlight = 0
   readonly #options: NodeOptions
   readonly #fatalListeners: ((error: QuorateError) => void)[] = []
@@ -213,11 +212,9 @@ export class NodeLifecycle {
     await components?.storage.close()
   }
 
-  /** Whether peers may be answered. */
   readonly serving = (): boolean =>
     this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewPrimary)
 
-  /** Whether new requests are welcome. Unlike `whyNotServing`, it changes as soon as a drain begins. */
   readonly isReady = (): boolean => this.readiness().ready
 
   /**
@@ -241,7 +238,6 @@ export class NodeLifecycle {
     this.fail(diskFailure(error))
   }
 
-  /** Stops the node. */
   readonly fail = (error: QuorateError): void => {
     if (this.#failure) return
     this.#failure = error
@@ -252,7 +248,6 @@ export class NodeLifecycle {
     for (const listener of this.#fatalListeners) listener(error)
   }
 
-  /** Returns a readable reason why clients cannot be served, or null if they can. */
   readonly whyNotServing = (): string | null => {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN

@@ -5,9 +5,10 @@ import { PROGRAM_LEVEL } from '../core/atomic/steps.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import type { PeerLinks } from '../link/links.ts'
-import type { ReplyOf, Request, ScriptRequest } from '../protocol/messages.ts'
+import type { ScriptRequest } from '../protocol/messages.ts'
 import type { ClusterStatus, KeyPlacement, Progress } from '../schemas/status.ts'
 import type { Components } from './components.ts'
+import { poll } from './poll.ts'
 
 /** Returns null if the member does not answer. */
 export async function progressOf(
@@ -77,18 +78,4 @@ export function askAboutScript(
   const sourceAt = async (member: string): Promise<Uint8Array> =>
     (await poll(links, member, request, budgetMs))?.source ?? Promise.reject(new Error('not there'))
   return Promise.any(members.map(({ name }) => sourceAt(name))).catch(() => null)
-}
-
-/** The member's reply, or null after a refusal or an operating failure such as a timeout. */
-export function poll<R extends Request>(
-  links: PeerLinks,
-  member: string,
-  request: R,
-  budgetMs: number,
-): Promise<ReplyOf[R['type']] | null> {
-  return new Promise((resolve) => {
-    links.ask(member, request, { budgetMs }, (answer) => {
-      resolve(answer instanceof Error || answer.reply.type === 'refused' ? null : answer.reply)
-    })
-  })
 }

@@ -8,14 +8,17 @@ import { decodeRecord } from '../core/causality/record.ts'
 import { isReferenced, valueLengthOf } from '../core/causality/value-ref.ts'
 import { placeOfValues } from '../core/membership/bucket-settings.ts'
 import { DEFAULT_VALUE_LIMITS } from '../storage/value-store.ts'
-import type { Components } from './components.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { StorageLayer } from './storage-layer.ts'
 import { VALUE_FILES_LEVEL } from './value-sources.ts'
 
 const SAMPLE = { partitions: 32, recordsEach: 8 }
 /** Approximate sizes: an item's head, a reference, and what stays of a record if the sample has none. */
 const BYTES = { head: 12, reference: 12, record: 64 }
 
-export function movableBytesOf(parts: Pick<Components, 'storage' | 'buckets' | 'featureLevels'>): number {
+export function movableBytesOf(
+  parts: Pick<StorageLayer & ControlPlane, 'storage' | 'buckets' | 'featureLevels'>,
+): number {
   const { storage, buckets, featureLevels } = parts
   const { memtable } = storage
   if (!storage.durable || featureLevels.cluster < VALUE_FILES_LEVEL) return 0

@@ -55,11 +55,12 @@ import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
-import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
+import { clusterStatus, keyPlacement, ringStatus } from './status.ts'
 import { askAboutScript, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
 import type { ScriptRequest } from '../protocol/messages.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
+import { hintStatus } from './vitals.ts'
 
 /** How long an operator's request waits for this node to become eligible to propose a membership change. */
 const PROPOSE_WITHIN_MS = 5000

@@ -9,12 +9,12 @@ import type { LinkStatus } from '../link/links.ts'
 import { INDEX_BYTES_PER_KEY } from '../storage/index-page.ts'
 import type { RecoveryReport, Storage } from '../storage/storage.ts'
 import type { Components } from './components.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import { movableBytesOf } from './movable-bytes.ts'
 
 type Json = Record<string, unknown>
 
-export function publicStats(components: Components, lifecycle: NodeLifecycle, bytesMax: number): Json {
+export function publicStats(components: Components, lifecycle: LifecycleState, bytesMax: number): Json {
   const { storage, links, repairScheduler } = components
   const [hotKeys, leases] = [components.hotKeys.stats, components.leases.stats]
   return {

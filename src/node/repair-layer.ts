@@ -16,7 +16,7 @@ import { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../repair/reported-clocks.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
 import { readForHint, sendHint } from './hint-writes.ts'
 import type { NodeOptions } from './options.ts'
@@ -32,7 +32,7 @@ export interface RepairLayer {
 
 export function buildRepairLayer(
   options: NodeOptions,
-  lifecycle: NodeLifecycle,
+  lifecycle: LifecycleState,
   below: StorageLayer & ControlPlane & DataPlane,
 ): RepairLayer {
   const { clock, logger, limits, timings } = options

@@ -5,8 +5,7 @@ import { type Call, type Coordinator, coordinatorOf, singlesOf } from '../coordi
 import type { Receipt } from '../coordinator/operations.ts'
 import { QuorateError } from '../errors.ts'
 import type { RequestHandler } from '../link/peers.ts'
-import { carriedTypeOf } from '../protocol/batch-messages.ts'
-import type { Reply } from '../protocol/messages.ts'
+import { type Reply, carriedTypeOf } from '../protocol/messages.ts'
 import type { Span, SpanAttributes, Tracer } from '../telemetry/tracer.ts'
 
 interface Outcome {

@@ -1,4 +1,4 @@
-// Builds the cluster, ring, key placement and hint status for operators from this node's own state.
+// Builds the cluster, ring and key placement status for operators from this node's own state.
 
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import { hexOf } from '../core/hash64.ts'
@@ -6,7 +6,7 @@ import { LEGACY_STEP_NAMES } from '../core/membership/layout-history.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
-import type { ClusterStatus, HintStatus, KeyPlacement, MemberStatus, RingStatus } from '../schemas/status.ts'
+import type { ClusterStatus, KeyPlacement, MemberStatus, RingStatus } from '../schemas/status.ts'
 import type { Components } from './components.ts'
 import type { NodeOptions } from './options.ts'
 
@@ -102,25 +102,5 @@ export function keyPlacement({ clusterView, links, replica }: Components, bucket
     preferenceList: primaries,
     fallbacks: ring.fallbacks(id),
     replicas: primaries.map((node) => ({ node, state: stateOf(node) })),
-  }
-}
-
-export function hintStatus(
-  { storage, links }: Pick<Components, 'storage' | 'links'>,
-  { clock, limits }: NodeOptions,
-): HintStatus {
-  const stats = storage.hints.stats()
-  return {
-    hints: stats.count,
-    bytes: stats.bytes,
-    bytesMax: Math.floor(Math.min(limits.hintBytesMax, storage.hints.cap())),
-    targets: stats.perTarget.map(({ target, count, bytes, oldestMs }) => ({
-      node: target,
-      hints: count,
-      bytes,
-      // The store's `oldestMs` is a point in time; the API reports an age.
-      oldestMs: Math.max(0, Math.round(clock.now() - oldestMs)),
-      reachable: links.reachable(target),
-    })),
   }
 }

@@ -9,7 +9,7 @@ import { PartitionIndexes } from '../replica/partition-index.ts'
 import { Replica } from '../replica/replica.ts'
 import { ResyncState } from '../replica/resync-state.ts'
 import { Storage } from '../storage/storage.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 
 export interface StorageLayer {
@@ -30,7 +30,7 @@ export interface StorageLayer {
   readonly writes: WritesInProgress
 }
 
-export async function openStorageLayer(options: NodeOptions, lifecycle: NodeLifecycle): Promise<StorageLayer> {
+export async function openStorageLayer(options: NodeOptions, lifecycle: LifecycleState): Promise<StorageLayer> {
   const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage } = options
   const startedAt = clock.monotonic()
   const storage = await Storage.open({ disk, clock, random, logger, processMemory, collectGarbage, ...limits })

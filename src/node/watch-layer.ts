@@ -14,7 +14,7 @@ import { Interests } from '../watch/interests.ts'
 import { Subscriptions } from '../watch/subscriptions.ts'
 import { Watches } from '../watch/watches.ts'
 import type { ControlPlane } from './control-plane.ts'
-import type { NodeLifecycle } from './lifecycle.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -30,7 +30,7 @@ interface Below extends StorageLayer, ControlPlane {
   readonly listDeps: ListDeps
 }
 
-export function buildWatchLayer(options: NodeOptions, lifecycle: NodeLifecycle, below: Below): WatchLayer {
+export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState, below: Below): WatchLayer {
   const { clock, name: self } = options
   const { storage, buckets, requests, replicas, replica, indexes, listDeps } = below
   const { keyIndexes } = listDeps

@@ -13,7 +13,7 @@ import type {
   PrepareReply,
   PrepareRequest,
 } from './atomic-messages.ts'
-import type { ReadReply, Reply, Request, WriteReply } from './messages.ts'
+import type { ReadReply, WriteReply } from './key-messages.ts'
 
 export const BATCH_LEVEL = 1
 /** Members of this level also know `extension`, `USUAL_WRITES` and `atomic-batch`. */
@@ -103,21 +103,3 @@ export interface AtomicBatchReply {
 }
 
 export type BatchType = 'read-batch' | 'write-batch' | 'atomic-batch'
-
-/** The number of requests or replies that a message stands for in limits and metrics. */
-export function weightOf(message: Request | Reply): number {
-  const { type } = message
-  if (type !== 'read-batch' && type !== 'write-batch' && type !== 'atomic-batch') return 1
-  return Math.max(
-    1,
-    ('keys' in message ? message.keys : 'requests' in message ? message.requests : message.results).length,
-  )
-}
-
-/** The type of the requests or replies that a message stands for in metrics and spans. */
-export function carriedTypeOf(message: Request | Reply): Exclude<Reply['type'], BatchType> {
-  if (message.type === 'read-batch') return 'keys' in message && message.extension?.ofVotes ? 'prepare' : 'read'
-  if (message.type === 'write-batch') return 'write'
-  if (message.type !== 'atomic-batch') return message.type
-  return ('requests' in message ? message.requests[0] : message.results.find(Boolean))?.type ?? 'prepare'
-}

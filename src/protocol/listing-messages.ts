@@ -2,7 +2,7 @@
 // `list` covers one, and is all that members below `SCAN_LEVEL` know, so it is converted to a scan at either end.
 
 import type { PartitionId } from '../core/ring/partition.ts'
-import type { Bootstrapping } from './messages.ts'
+import type { Bootstrapping } from './key-messages.ts'
 
 export const SCAN_LEVEL = 2
 

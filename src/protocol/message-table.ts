@@ -25,6 +25,7 @@ import {
   NAME_BYTES_MAX,
   reject,
 } from './fields.ts'
+import type { Bootstrapping, WriteReply, WriteRequest } from './key-messages.ts'
 import {
   AMOUNT,
   BINARY,
@@ -49,16 +50,7 @@ import {
   tuple,
 } from './layout.ts'
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
-import type {
-  Bootstrapping,
-  RefusalReason,
-  Reply,
-  ReplyOf,
-  Request,
-  RequestOf,
-  WriteReply,
-  WriteRequest,
-} from './messages.ts'
+import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
 import { VITALS } from './vitals-messages.ts'
 import { CHANGES, NUDGE, WATCH } from './watch-messages.ts'
 

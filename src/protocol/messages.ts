@@ -2,7 +2,6 @@
 // `core` (key states, dot sets, clocks) and are opaque here. The wire layout is in `message-table.ts`.
 // Invariant: the meaning of a message never changes; a new meaning needs a new type and a new protocol version.
 
-import type { Split } from '../core/bytes.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type {
   AcceptReply,
@@ -21,8 +20,10 @@ import type {
   ReadBatchRequest,
   WriteBatchReply,
   WriteBatchRequest,
+  BatchType,
 } from './batch-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
+import type { KeyAddress, ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
 import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 import type {
@@ -39,29 +40,11 @@ export const PROTOCOL_VERSION = 9
 /** The first protocol version that understands `ReadReply.predatesMove`. */
 export const PREDATES_MOVE_SINCE = 9
 
-/** The first feature level that understands `'resyncing'` in a reply. */
-export const RESYNC_LEVEL = 2
-
-/**
- * Whether the replica is bootstrapping. `'resyncing'`: it is not, but it may lack writes to this bucket that it has
- * acknowledged (replica/resync-state.ts).
- */
-export type Bootstrapping = boolean | 'resyncing'
-
 /** The bit in a length prefix that marks one part of a large frame. */
 export const PART = 0x8000_0000
 /** The wire size of a length (see link/framing.ts) and of the CRC-32 before each body. */
 export const LENGTH_BYTES = 8
 export const CHECK_BYTES = 4
-
-/** Identifies a key; part of every request for a single key. */
-export interface KeyAddress {
-  /** The stored name, which includes the bucket's generation (core/bucket-generation.ts). */
-  readonly bucket: string
-  readonly key: string
-  /** The partition and replication factor, which together are the unit of clocks, Merkle trees and repair. */
-  readonly partition: PartitionId
-}
 
 /** Why a replica refused a request. A refused request has had no effect. */
 export type RefusalReason =
@@ -79,44 +62,6 @@ export type RefusalReason =
   | 'lease-lost' // a lease write, and the receiver holds or has evicted a version that is at least as late
 
 // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-/**
- * Merges a key state. `intent` distinguishes a client's write, to which limits apply, from repair and handoff, to which
- * they do not.
- */
-export interface WriteRequest extends KeyAddress {
-  readonly type: 'write'
-  readonly intent: 'client' | 'repair' | 'handoff'
-  /** An encoded `KeyState` (core/causality/key-state.ts). A received one is never a `Split`. */
-  readonly keyState: Uint8Array | Split
-  /** If set, the receiver keeps the write as a hint for that member instead of merging it. */
-  readonly hintFor: string | null
-  /** Whether to acknowledge only after the fsync, instead of after the merge in memory. */
-  readonly durable: boolean
-  /** Digest of (member name, storage) pairs as the sender knows them. */
-  readonly membersDigest: string
-  readonly settingsVersion: number
-  /**
-   * For hinted handoff: an encoded `DotSet` of the writes that were superseded within the hint before reaching any
-   * primary replica. Absent if there are none.
-   */
-  readonly mergedAway?: Uint8Array
-}
-
-/** Reads the receiver's state of a key. */
-export interface ReadRequest extends KeyAddress {
-  readonly type: 'read'
-  /** If the receiver's digest equals this one, it leaves the key state out of its reply. */
-  readonly expectDigest: string | null
-  /** Encoded `DotSet` that the answer must include, or null. */
-  readonly mustInclude: Uint8Array | null
-  /** The receiver acts as a fallback for unreachable primary replicas and answers from its hints. */
-  readonly fallback: boolean
-  readonly membersDigest: string
-  readonly settingsVersion: number
-  /** The receiver reports a damaged value as lost, instead of fetching it from other replicas. Feature level 2. */
-  readonly ownCopyOnly?: boolean
-}
 
 /** Push/pull sync of the member table, as encoded by cluster/tables.ts. */
 export interface MembersRequest {
@@ -286,53 +231,6 @@ export type Request =
   | ChangesRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-export interface WriteReply {
-  readonly type: 'write'
-  /** `stored`: merged now. `already`: the replica had seen it before. `hinted`: kept as a hint for another member. */
-  readonly outcome: 'stored' | 'already' | 'hinted'
-  /** Whether the write was durable before this reply. */
-  readonly durable: boolean
-  /** Whether the key already had a live version, not counting duplicate attempts of this write. */
-  readonly hadLiveValue: boolean
-  /** The number of live versions after the write; duplicate attempts count once. */
-  readonly siblings: number
-  /**
-   * The replica's context as an encoded `DotSet`. It is sent only by a complete replica that now holds exactly this
-   * version, and only to a coordinator that is not a primary replica of the key.
-   */
-  readonly context: Uint8Array | null
-  /**
-   * The encoded dots of the key state that this replica has dropped as superseded (a read leaves them out), or null.
-   */
-  readonly refusedDots: Uint8Array | null
-  readonly bootstrapping: Bootstrapping
-}
-
-export interface ReadReply {
-  readonly type: 'read'
-  /**
-   * A digest over the dots of all versions including tombstones, the token tombstones and the context. For an absent key
-   * it may carry the replica's eviction mark instead (`evictedDigest`).
-   */
-  readonly digest: string
-  /**
-   * An encoded `KeyState`, never a `Split` when received. Null if the digest was the expected one or the key is
-   * unknown.
-   */
-  readonly keyState: Uint8Array | Split | null
-  /**
-   * The part of `mustInclude` that this replica has not seen, as an encoded `DotSet`; null if it has seen all of it.
-   */
-  readonly missing: Uint8Array | null
-  /** The reply of a bootstrapping replica does not count towards R and is not merged. */
-  readonly bootstrapping: Bootstrapping
-  /**
-   * The partition is moving and this state predates the move, so streaming delivers it to the new primary replicas
-   * before they serve reads.
-   */
-  readonly predatesMove: boolean
-}
 
 export interface MembersReply {
   readonly type: 'members'
@@ -579,3 +477,21 @@ export interface GoodbyeFrame {
 }
 
 export type Frame = HelloFrame | ProofFrame | RequestFrame | ReplyFrame | HeartbeatFrame | GoodbyeFrame
+
+/** The number of requests or replies that a message stands for in limits and metrics. */
+export function weightOf(message: Request | Reply): number {
+  const { type } = message
+  if (type !== 'read-batch' && type !== 'write-batch' && type !== 'atomic-batch') return 1
+  return Math.max(
+    1,
+    ('keys' in message ? message.keys : 'requests' in message ? message.requests : message.results).length,
+  )
+}
+
+/** The type of the requests or replies that a message stands for in metrics and spans. */
+export function carriedTypeOf(message: Request | Reply): Exclude<Reply['type'], BatchType> {
+  if (message.type === 'read-batch') return 'keys' in message && message.extension?.ofVotes ? 'prepare' : 'read'
+  if (message.type === 'write-batch') return 'write'
+  if (message.type !== 'atomic-batch') return message.type
+  return ('requests' in message ? message.requests[0] : message.results.find(Boolean))?.type ?? 'prepare'
+}

@@ -10,15 +10,18 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { timestampAfter } from '../core/causality/hybrid-clock.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { greatestTimestamp } from '../core/causality/version.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../core/ring/key-hash.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
+import type { Clock } from '../ports/clock.ts'
 import type { SyncReply } from '../protocol/messages.ts'
 import type { CacheBucket } from '../replica/eviction/cache-bucket.ts'
 import type { Evictor } from '../replica/eviction/evictor.ts'
 import { type EvictionMark, hasReceived } from '../replica/eviction/marks.ts'
+import type { Replica } from '../replica/replica.ts'
 import { SIFTED } from '../storage/memtable.ts'
-import type { SyncServiceDeps } from './sync-service.ts'
+import type { Storage } from '../storage/storage.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
 /** The marks of one partition, by bucket. */
@@ -58,15 +61,22 @@ function decodeMarks(bytes: Uint8Array): Marks {
   return marks
 }
 
+export interface EvictedWritesDeps {
+  readonly clock: Clock
+  readonly clusterView: () => ClusterView | null
+  readonly storage: Storage
+  readonly replica: Replica
+}
+
 /** The requesting side, for one full sync of one partition. */
 export class EvictedWrites {
-  readonly #deps: SyncServiceDeps
+  readonly #deps: EvictedWritesDeps
   readonly #partition: PartitionId
   readonly #assertStillOwned: () => void
   /** The keys that the peer has sent, for each bucket with eviction. */
   readonly #sent = new Map<string, Set<string>>()
 
-  constructor(deps: SyncServiceDeps, partition: PartitionId, assertStillOwned: () => void) {
+  constructor(deps: EvictedWritesDeps, partition: PartitionId, assertStillOwned: () => void) {
     this.#deps = deps
     this.#partition = partition
     this.#assertStillOwned = assertStillOwned

@@ -16,7 +16,6 @@ import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view
 import { childDigests } from '../core/merkle/diff.ts'
 import { type PartitionId, partitionOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
-import type { Clock } from '../ports/clock.ts'
 import type {
   CompareReply,
   CompareRequest,
@@ -29,19 +28,13 @@ import type { Sender } from '../protocol/peer-requests.ts'
 import { WATCH_LEVEL } from '../protocol/watch-messages.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
-import type { Replica } from '../replica/replica.ts'
 import type { ScanPosition } from '../storage/memtable.ts'
-import type { Storage } from '../storage/storage.ts'
-import { encodeMarks, type Marks, marksMissedBy } from './evicted-writes.ts'
+import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
 import { buildTree, TimeSlicer, WORK } from './throttle.ts'
 
-export interface SyncServiceDeps {
-  readonly clock: Clock
-  readonly clusterView: () => ClusterView | null
-  readonly storage: Storage
-  readonly replica: Replica
+export interface SyncServiceDeps extends EvictedWritesDeps {
   readonly indexes: PartitionIndexes
   readonly reported: ReportedClocks
   readonly floors?: PurgeFloors

@@ -5,15 +5,9 @@ import { MalformedBytes } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { decodeKeyState, splitKeyState, type KeyState } from '../core/causality/key-state.ts'
+import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from '../protocol/key-messages.ts'
 import type { ScanRequest } from '../protocol/listing-messages.ts'
-import {
-  PREDATES_MOVE_SINCE,
-  type ReadReply,
-  type ReadRequest,
-  type Refusal,
-  type WriteReply,
-  type WriteRequest,
-} from '../protocol/messages.ts'
+import { PREDATES_MOVE_SINCE, type Refusal } from '../protocol/messages.ts'
 import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
 import { registerBatchHandlers } from './batch-handlers.ts'
 import type { ListResult } from './list.ts'

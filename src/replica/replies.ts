@@ -3,7 +3,7 @@
 import { DotSet } from '../core/causality/dot-set.ts'
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { evictedDigest, keyStateDigest } from '../core/causality/key-state-digest.ts'
-import type { Bootstrapping, WriteReply } from '../protocol/messages.ts'
+import type { Bootstrapping, WriteReply } from '../protocol/key-messages.ts'
 import type { LocalRead } from './replica.ts'
 import type { Written } from './written.ts'
 

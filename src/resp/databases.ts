@@ -2,7 +2,7 @@
 
 import { PRESETS } from '../core/membership/bucket-settings.ts'
 import type { NodeApi } from '../node/api.ts'
-import type { Principal } from '../service/access-control.ts'
+import type { Principal } from '../service/requests.ts'
 import type { KvService } from '../service/kv-service.ts'
 import { errorOf, errorOfRejected, tryAgain } from './failures.ts'
 import { ReplyError } from './reply.ts'

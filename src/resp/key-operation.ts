@@ -3,7 +3,6 @@
 
 import { answer, type Item, type Receiver } from '../core/receiver.ts'
 import { applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
-import type { Principal } from '../service/access-control.ts'
 import type { KvService } from '../service/kv-service.ts'
 import type {
   Caller,
@@ -13,6 +12,7 @@ import type {
   KeyRequest,
   NotFoundResult,
   PutResult,
+  Principal,
 } from '../service/requests.ts'
 import type { Mode } from './databases.ts'
 import { errorOf } from './failures.ts'

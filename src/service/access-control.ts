@@ -5,16 +5,8 @@
 // keep a principal for the life of a connection, and a revoked token still stops working at once.
 
 import type { AuditLog, Call } from './audit-log.ts'
-import { type Rejected, rejected } from './requests.ts'
+import { type Rejected, rejected, type Principal } from './requests.ts'
 import { type Permission, Scopes } from './scopes.ts'
-
-/** The authenticated sender of a request. */
-export interface Principal {
-  /** The token's name when it was presented. Null if the client presented no valid token. */
-  readonly name: string | null
-  /** The hash of the valid token, `none` if there was no token, or `invalid`. */
-  readonly credential: string
-}
 
 /** A client that presented no token. While authentication is off, every client is this one. */
 export const ANONYMOUS: Principal = { name: null, credential: 'none' }

@@ -24,7 +24,14 @@ import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import type { NodeApi } from '../node/api.ts'
-import type { Principal } from './access-control.ts'
+
+/** The authenticated sender of a request. */
+export interface Principal {
+  /** The token's name when it was presented. Null if the client presented no valid token. */
+  readonly name: string | null
+  /** The hash of the valid token, `none` if there was no token, or `invalid`. */
+  readonly credential: string
+}
 
 /** The party that waits for an outcome. All operations of one batch have the same caller. */
 export interface Caller {

@@ -12,9 +12,7 @@ import {
   type NodeTimings,
 } from '../node/options.ts'
 import type { ValueLimits } from '../storage/value-store.ts'
-import { type FollowerPlan, withFollowers } from './followers/plan.ts'
 import { SeededRandom } from './seeded-random.ts'
-import { VALUE_DAMAGE_KINDS, VALUE_KINDS, withValuesOnDisk } from './value-plan.ts'
 
 /**
  * How a client uses contexts. A `session` client sends the union of all contexts it has received, on reads too, and
@@ -99,6 +97,12 @@ const EVICTION_KINDS = ['memory-pressure', 'missed-eviction', 'missed-eviction']
 /** Added in the seeds that have a bucket with `memory` durability. */
 const VOLATILE_KINDS = ['forgetful-quorum', 'forgetful-quorum'] as const
 
+/** Added in the seeds that have values on disk. */
+export const VALUE_KINDS = ['value-placement', 'slow-value-files', 'slow-value-files', 'slow-wal'] as const
+
+/** Added in most of those that have anti-entropy, which is all that replaces a damaged version that is out of date. */
+export const VALUE_DAMAGE_KINDS = ['value-rot', 'value-rot', 'value-file-loss', 'value-file-loss'] as const
+
 export type FaultKind = (
   | typeof FAULT_KINDS
   | typeof EVICTION_KINDS
@@ -147,6 +151,14 @@ const OF_DISKS: ReadonlySet<FaultKind> = new Set([
 /** Whether the plan may lose whole disks. Clients then never ask for W=1, which would not survive that. */
 export function losesDisks({ faults }: Pick<SeedPlan, 'faults'>): boolean {
   return (['wipe', 'bit-rot', 'misdirected-write', 'failed-read'] as const).some((kind) => faults.includes(kind))
+}
+
+export interface FollowerPlan {
+  /** The bucket that is listed in order. Unless its settings say so, it becomes `ordered` during the run. */
+  readonly listed: string | null
+  readonly watchers: number
+  /** The mean pause between a follower's requests. */
+  readonly meanPauseMs: number
 }
 
 export interface SeedPlan {
@@ -198,10 +210,6 @@ export interface SeedPlan {
    * cluster.
    */
   readonly endedActorsMax: number
-}
-
-export function planOf(seed: number): SeedPlan {
-  return withFollowers(withValuesOnDisk(basePlanOf(seed)))
 }
 
 /** The plan without followers and values on disk. The other workloads start from it. */

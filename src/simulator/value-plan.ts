@@ -3,14 +3,8 @@
 
 import { type BucketSettings, placeOfValues } from '../core/membership/bucket-settings.ts'
 import type { ValueLimits } from '../storage/value-store.ts'
-import type { PlannedBucket, SeedPlan } from './seed-plan.ts'
+import { type PlannedBucket, type SeedPlan, VALUE_DAMAGE_KINDS, VALUE_KINDS } from './seed-plan.ts'
 import { SeededRandom } from './seeded-random.ts'
-
-/** Added in the seeds that have values on disk. */
-export const VALUE_KINDS = ['value-placement', 'slow-value-files', 'slow-value-files', 'slow-wal'] as const
-
-/** Added in most of those that have anti-entropy, which is all that replaces a damaged version that is out of date. */
-export const VALUE_DAMAGE_KINDS = ['value-rot', 'value-rot', 'value-file-loss', 'value-file-loss'] as const
 
 export const PLACES: readonly BucketSettings['values'][] = ['auto', 'disk', 'memory']
 

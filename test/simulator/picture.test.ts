@@ -10,7 +10,7 @@ import { encodeFrame } from '../../src/protocol/codec.ts'
 import { LENGTH_BYTES, type Request } from '../../src/protocol/messages.ts'
 import { drawPicture, type HistoryEvent } from '../../src/simulator/picture.ts'
 import { runSeed } from '../../src/simulator/run.ts'
-import { planOf } from '../../src/simulator/seed-plan.ts'
+import { planOf } from '../../src/simulator/full-plan.ts'
 import { type Message, Wiretap } from '../../src/simulator/wiretap.ts'
 
 it('shows the sender, receiver, content and timing of messages', async () => {

@@ -4,7 +4,8 @@
 
 import fc from 'fast-check'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { codeOfContentType, type Version } from '../../../src/core/causality/version.ts'
+import { codeOfContentType } from '../../../src/core/causality/version-encoding.ts'
+import type { Version } from '../../../src/core/causality/version.ts'
 import type { KeyState } from '../../../src/core/causality/key-state.ts'
 import type { Draft, InputBuilder } from '../input-builder.ts'
 

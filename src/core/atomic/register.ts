@@ -6,17 +6,11 @@
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { KeyState } from '../causality/key-state.ts'
-import { codeOfContentType, type Content, contentTypeOf, NO_META } from '../causality/version.ts'
+import { codeOfContentType, contentTypeOf } from '../causality/version-encoding.ts'
+import { NO_META } from '../causality/version.ts'
 import type { Ballot } from './paxos.ts'
 import { RESULT_BYTES, type ResultWindow } from './result-window.ts'
-
-export interface Value {
-  readonly content: Content
-  /** The revision that wrote the content. It is the ETag, so a touch leaves it unchanged. */
-  readonly version: number
-  readonly writtenAtMs: number
-  readonly expiresAtMs: number | null
-}
+import type { Value } from './steps.ts'
 
 /** The last proposal of one proposer that is part of the register's history. */
 export interface Writer {

@@ -7,7 +7,6 @@
 
 import { type Content, NO_META } from '../causality/version.ts'
 import { decodeHash } from './hash.ts'
-import type { Value } from './register.ts'
 
 export const OPS = [
   'get',
@@ -87,6 +86,14 @@ export interface StepResult {
   readonly content: Content | null
   /** For `increment`, the new value. For `append` and `strlen`, the value's length in bytes. */
   readonly sum: bigint | null
+}
+
+export interface Value {
+  readonly content: Content
+  /** The revision that wrote the content. It is the ETag, so a touch leaves it unchanged. */
+  readonly version: number
+  readonly writtenAtMs: number
+  readonly expiresAtMs: number | null
 }
 
 /** The part of a register that steps read and change. */

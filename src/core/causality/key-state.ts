@@ -18,7 +18,8 @@ import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'
 import { MERGE_POLICIES, type MergePolicy } from './merge-policy.ts'
 import { NO_FILE, refOf } from './value-ref.ts'
-import { compareByTimestamp, decodeVersion, encodeVersion, type Version } from './version.ts'
+import { decodeVersion, encodeVersion } from './version-encoding.ts'
+import { compareByTimestamp, type Version } from './version.ts'
 
 /** How replicas merge versions: keep concurrent ones as siblings, or let the greatest (timestamp, dot) win. */
 export type Conflict = MergePolicy['rule']

@@ -2,14 +2,7 @@
 // negative entry is a tombstone with an expiry. A value carries the two durations that early refresh needs. On disk and
 // on the wire they are its last metadata entry.
 
-import type { Version } from './version.ts'
-
-export interface LeaseWrite {
-  /** The time from the grant of the lease until the write. */
-  readonly computeMs: number
-  /** The value's TTL, or 0 if it has none. */
-  readonly lifetimeMs: number
-}
+import type { Version, LeaseWrite } from './version.ts'
 
 export function isLeaseWrite({ leaseWrite, content, expiresAtMs }: Version): boolean {
   return leaseWrite !== undefined || (content === null && expiresAtMs !== null)

@@ -10,7 +10,8 @@ import { wordAt, wordsOfActor } from '../hex.ts'
 import { type Dot, ACTOR_BYTES } from './dot.ts'
 import { msFromHybrid } from './hybrid-clock.ts'
 import { decodeRef, encodeRef, ReferencedContent } from './value-ref.ts'
-import { codeOfContentType, contentTypeOf, NO_META, type Version } from './version.ts'
+import { codeOfContentType, contentTypeOf } from './version-encoding.ts'
+import { NO_META, type Version } from './version.ts'
 
 /** The flag in a record's first byte that marks this form. */
 export const STEADY = 8

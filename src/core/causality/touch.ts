@@ -6,19 +6,7 @@
 
 import { type Dot, formatDot, parseDot } from './dot.ts'
 import type { HybridTime } from './hybrid-clock.ts'
-import type { Version } from './version.ts'
-
-export interface Touch {
-  /** The dot of the PUT that wrote the value. */
-  readonly origin: Dot
-  /** Orders the touches of one value. Always positive. */
-  readonly time: HybridTime
-}
-
-/** The dot of the write that the version's content came from. Clients know a value by this dot. */
-export function originOf({ dot, touch }: Version): Dot {
-  return touch === undefined ? dot : touch.origin
-}
+import { type Version, originOf, type Touch } from './version.ts'
 
 /** The versions as clients see them: a touched one has the dot of its PUT. Never merge or store the result. */
 export function asWritten(versions: readonly Version[]): readonly Version[] {

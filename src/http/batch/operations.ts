@@ -3,7 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { KvService } from '../../service/kv-service.ts'
 import type { RequestOf, ResultOf } from '../../service/methods.ts'
-import type { KeyRequest } from '../../service/requests.ts'
+import type { KeyRequest, GetResult } from '../../service/requests.ts'
 import { readAmount } from '../increment.ts'
 import { isNearMiss } from '../misspellings.ts'
 import { Refusal } from '../problems.ts'
@@ -40,7 +40,9 @@ import {
   touchResult,
   updateResult,
 } from './results.ts'
-import type { SharedRead } from './shared-reads.ts'
+
+/** A read that several operations share (`shared-reads.ts`). */
+export type SharedRead = () => Promise<GetResult>
 
 export interface Operation {
   readonly request: KeyRequest

@@ -3,9 +3,7 @@
 
 import type { KvService } from '../../service/kv-service.ts'
 import type { GetResult, KeyRequest } from '../../service/requests.ts'
-import type { Entry } from './operations.ts'
-
-export type SharedRead = () => Promise<GetResult>
+import type { Entry, SharedRead } from './operations.ts'
 
 /** Maps the index of each operation that shares a read to that read, which runs when it is first called. */
 export function sharedReads(

@@ -6,7 +6,8 @@ import type { Host } from '../simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../simulated-disk.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
-import type { AtomicClient, AtomicKey } from './client.ts'
+import type { AtomicClient } from './client.ts'
+import type { AtomicKey } from './commands.ts'
 import { ATOMIC_BUCKET } from './plan.ts'
 
 const SLOW_DISK_MS = 10

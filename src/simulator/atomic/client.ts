@@ -13,25 +13,15 @@ import type {
   TouchOutcome,
 } from '../../coordinator/operations.ts'
 import { QuorateError } from '../../errors.ts'
-import type { Answer, Call, Condition, Expiry, Operation } from '../checkers/linearizability.ts'
+import type { Answer, Call, Condition, Expiry } from '../checkers/linearizability.ts'
 import { Pipeline } from '../clients/pipelined.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
-import { answerOfCommand, type Generated, guardOf, STAT, programOf, randomCommand } from './commands.ts'
+import { answerOfCommand, type Generated, guardOf, STAT, programOf, randomCommand, type AtomicKey } from './commands.ts'
 import { ATOMIC_BUCKET, TTLS_MS } from './plan.ts'
 import { contentOf, valueOf } from './values.ts'
-
-export interface AtomicKey {
-  readonly name: string
-  /** Whether writes may have idempotency keys. The register then stays for minutes after a delete. */
-  readonly remembers: boolean
-  readonly operations: Operation[]
-  /** The value that some client saw last, for conditional writes. */
-  seen: { readonly etag: string; readonly value: number } | null
-  appends: number
-}
 
 /** An operation without a condition. */
 export interface Plain {

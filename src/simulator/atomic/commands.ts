@@ -1,12 +1,21 @@
 // Generates the commands that only the Redis port sends. Each step comes with its meaning for the linearizability checker.
 
 import { GET, type Step, type StepResult } from '../../core/atomic/steps.ts'
-import type { Answer, Expiry, Step as Meaning } from '../checkers/linearizability.ts'
+import type { Answer, Expiry, Step as Meaning, Operation } from '../checkers/linearizability.ts'
 import type { SeededRandom } from '../seeded-random.ts'
-import type { AtomicKey } from './client.ts'
 import { TTLS_MS } from './plan.ts'
 import type { Program } from './programs.ts'
 import { answerOfStep, contentOf } from './values.ts'
+
+export interface AtomicKey {
+  readonly name: string
+  /** Whether writes may have idempotency keys. The register then stays for minutes after a delete. */
+  readonly remembers: boolean
+  readonly operations: Operation[]
+  /** The value that some client saw last, for conditional writes. */
+  seen: { readonly etag: string; readonly value: number } | null
+  appends: number
+}
 
 export interface Generated {
   readonly step: Step

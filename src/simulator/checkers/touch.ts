@@ -5,8 +5,7 @@
 // - A replica accepts a touch only while it holds that value or a later one (G4).
 
 import { formatDot, sameDot } from '../../core/causality/dot.ts'
-import { originOf } from '../../core/causality/touch.ts'
-import type { Version } from '../../core/causality/version.ts'
+import { type Version, originOf } from '../../core/causality/version.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { KeyHistory } from '../history.ts'

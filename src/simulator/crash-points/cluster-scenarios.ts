@@ -4,8 +4,9 @@
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../node/options.ts'
+import { planOf } from '../full-plan.ts'
 import type { Stage } from '../run.ts'
-import { planOf, type SeedPlan } from '../seed-plan.ts'
+import type { SeedPlan } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { ClusterScenario, ScenarioRun } from './cluster-workload.ts'
 

@@ -1,11 +1,12 @@
 // Runs a seed's followers beside its workload, whichever that is, and judges them once the cluster is at rest.
 
 import type { Client } from '../clients/client.ts'
+import type { FollowerPlan } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 import { Consumer } from './consumer.ts'
 import { Lister } from './lister.ts'
-import { BRIEF_SECONDS_MAX, type FollowerPlan } from './plan.ts'
+import { BRIEF_SECONDS_MAX } from './plan.ts'
 import { Watcher } from './watcher.ts'
 
 const ROUNDS_AT_REST = 2

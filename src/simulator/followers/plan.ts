@@ -4,14 +4,6 @@
 import type { PlannedBucket, SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
 
-export interface FollowerPlan {
-  /** The bucket that is listed in order. Unless its settings say so, it becomes `ordered` during the run. */
-  readonly listed: string | null
-  readonly watchers: number
-  /** The mean pause between a follower's requests. */
-  readonly meanPauseMs: number
-}
-
 /** A run outlasts feeds that keep their tombstones up to this long. Atomic seeds have no others, since they wait for the purge. */
 export const BRIEF_SECONDS_MAX = 2
 const BUCKETS_WITH_FEED_MAX = 3

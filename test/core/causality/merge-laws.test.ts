@@ -32,8 +32,7 @@ import {
   type KeyState,
   writeKeyState,
 } from '../../../src/core/causality/key-state.ts'
-import { originOf } from '../../../src/core/causality/touch.ts'
-import { compareByTimestamp } from '../../../src/core/causality/version.ts'
+import { compareByTimestamp, originOf } from '../../../src/core/causality/version.ts'
 import { anyDots, histories, ACTORS, keyStatesOfHistory, type Written } from './arbitraries.ts'
 
 const reported = (keyState: KeyState): unknown => ({
