@@ -1,8 +1,9 @@
-// What all adapters share: the client, which is the caller's or their own, and a bucket that their first write creates.
+// Shared by all adapters: a client, passed in by the caller or owned by the adapter, and a bucket that the first write
+// creates.
 //
 // A write to a missing bucket would fix the default settings for good. So a write waits until the bucket exists, and
-// expects its mode; after a refusal, the adapter creates the bucket again. A deleted `siblings` bucket keeps its mode, so
-// there the adapter watches the ETag of the settings instead.
+// names the conflict mode that it expects; if it is refused, the adapter creates the bucket again. A deleted `siblings`
+// bucket keeps its mode, so there the adapter detects a deletion by the ETag of the settings instead.
 
 import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
 import { isConflict } from '../client/errors.ts'
@@ -34,25 +35,25 @@ export interface ConnectionOptions extends ClientOptions {
 export interface BucketNeeds {
   /** The adapter's name, for error messages. */
   readonly adapter: string
-  /** The options that the adapter has taken out, for error messages. */
+  /** The names of the adapter's own options, for error messages. */
   readonly ownOptions: readonly string[]
   readonly defaultBucket: string
   readonly defaultSettings: BucketChanges
-  /** Says why the adapter cannot work in such a bucket, or returns null. */
+  /** Returns why the adapter cannot use a bucket with these settings, or null if it can. */
   readonly whyUnusable: (settings: Partial<Pick<BucketSettings, 'conflict'>>) => string | null
 }
 
 const OPTIONS = ['client', 'url', 'bucket', 'settings']
 
 const N_DEFAULT = 3
-/** Each further attempt needs another deletion of the bucket. */
+/** A write is retried only if the bucket was deleted again during the previous attempt. */
 const ATTEMPTS_MAX = 3
 const ETAG_TIMEOUT_MS = 1000
 
 /** A bucket that is ready for writes. */
 interface Target<T> {
   readonly handle: Bucket<T>
-  /** When to look for a deletion that the expected mode cannot reveal. */
+  /** When to check whether the bucket was deleted, if `expectConflict` cannot detect that. */
   readonly watch: 'never' | 'before-each-write' | 'after-new-keys'
 }
 
@@ -67,7 +68,7 @@ export class Connection<T> {
   #lastSeen: BucketSettings | undefined
   /** The last target, and the ETag with which it was found configured. */
   #last: { readonly target: Target<T>; readonly etag: string } | null = null
-  // After a failure, each of these is null again, so that the next call tries again.
+  // Each of these promises is reset to null if it rejects, so that the next call tries again.
   #checked: Promise<Bucket<T>> | null = null
   #target: Promise<Target<T>> | null = null
 
@@ -116,7 +117,7 @@ export class Connection<T> {
         const isNew = watch === 'after-new-keys' && typeof result === 'object' && result.created
         if (isNew && (await this.#hasChanged())) {
           drop()
-          // This write has succeeded. If the bucket cannot be created, the next one fails with the cause.
+          // This write has succeeded. If the bucket cannot be created, the next write reports the error.
           await Promise.allSettled([this.#prepared()])
         }
         return result
@@ -132,7 +133,7 @@ export class Connection<T> {
     if (this.#ownsClient) await this.client.close()
   }
 
-  /** Reads and writes wait for the same steps, so that they reach the client in the order in which they were made. */
+  /** Reads and writes all wait for both setup steps, so that they reach the client in call order. */
   async #inTurn<R>(step: Promise<R>): Promise<R> {
     await Promise.allSettled([this.#checked, this.#target])
     return step
@@ -156,7 +157,7 @@ export class Connection<T> {
     this.#lastSeen = configured ?? this.#lastSeen
     const { conflict, durability, n } = settings
     const handle = this.client.bucket(this.#reader.name, { codec: this.#codec, expectConflict: conflict })
-    // Only the default fixed settings can be given to a bucket that already holds a key.
+    // A bucket with keys accepts only the default durability and N, so other values must be set before the write.
     const watch = durability === 'durable' && n === N_DEFAULT ? 'after-new-keys' : 'before-each-write'
     const target: Target<T> = { handle, watch: configured?.conflict === 'siblings' ? watch : 'never' }
     if (existing !== undefined && etag !== null) this.#last = { target, etag }
@@ -168,7 +169,7 @@ export class Connection<T> {
     return etag !== null && etag !== this.#last?.etag
   }
 
-  /** It covers the settings and whether they are configured. Null if the node does not say. */
+  /** The ETag of the bucket's settings, which also changes when they become configured. Null if unavailable. */
   async #etag(): Promise<string | null> {
     const path = bucketPath(this.#reader.name)
     const response = await this.client.request('GET', path, { timeout: ETAG_TIMEOUT_MS }).catch(() => null)
@@ -181,7 +182,7 @@ export class Connection<T> {
     return existing
   }
 
-  /** Without settings of the caller's, a deleted bucket comes back as it was. */
+  /** If the caller gave no settings, a deleted bucket is recreated with the settings that it had. */
   get #wanted(): BucketChanges {
     const { defaultSettings } = this.#needs
     return this.#settings ? { ...defaultSettings, ...this.#settings } : (this.#lastSeen ?? defaultSettings)
@@ -195,7 +196,7 @@ export class Connection<T> {
     const wanted = this.#wanted
     this.#check(wanted)
     const isOptional = !this.#settings
-    // While a member is down, a node cannot tell whether the bucket holds keys, and would refuse until the timeout.
+    // Check for keys first: with a member down, `createBucket` cannot tell if there are any, and would time out.
     if (isOptional && wanted.conflict !== 'siblings' && (await this.#holdsKeys())) return this.#lookUp()
     try {
       return await this.client.createBucket(this.#reader.name, wanted, { keepExisting: true })
@@ -209,7 +210,7 @@ export class Connection<T> {
     }
   }
 
-  /** False also if that cannot be found out. */
+  /** Also returns false if the listing fails. */
   async #holdsKeys(): Promise<boolean> {
     const first = await this.#reader
       .keys({ pageSize: 1, r: 1 })

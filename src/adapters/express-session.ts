@@ -30,7 +30,7 @@ export function createSession(store: object, request: object, loaded: { cookie?:
   const { expires, originalMaxAge } = loaded.cookie ?? {}
   const cookie = new classes.Cookie(loaded.cookie ?? {})
   if (typeof expires === 'string') cookie.expires = new Date(expires)
-  // Setting `expires` overwrites it.
+  // Setting `expires` has overwritten `originalMaxAge`, so restore it.
   cookie.originalMaxAge = originalMaxAge
   loaded.cookie = cookie
   const session = new classes.Session(request, loaded)
@@ -42,8 +42,8 @@ function classesOf(store: object, request: object): Classes {
   try {
     return createRequire(import.meta.url)('express-session') as Classes
   } catch {
-    // A bundle has the middleware, but no module of that name. A throwaway session reveals the classes. The request that
-    // `load` makes up has no headers, which the middleware and an application's `genid` may read.
+    // A bundle contains the middleware, but cannot require it by name, so take the classes from a throwaway session.
+    // The dummy request of `load` has no headers, which the middleware and an application's `genid` may read.
     const scratch = Object.create(request) as { headers?: object; session: { readonly cookie: object } }
     scratch.headers ??= {}
     generate(store, scratch)
@@ -51,7 +51,7 @@ function classesOf(store: object, request: object): Classes {
   }
 }
 
-/** The prototype of express-session's cookies has no `constructor`, so this repeats what that does. */
+/** The prototype of express-session's cookies has no `constructor`, so this reimplements the constructor. */
 function cookieClassOf(sample: object): unknown {
   const prototype = Object.getPrototypeOf(sample) as object
   return function (fields: Cookie): object {

@@ -1,7 +1,7 @@
 // `quorate/keyv`: a storage adapter for Keyv 5 and 6, and so for cache-manager.
 //
-// It implements Keyv 5's contract, with TTLs in milliseconds. Keyv 6 converts its absolute expiries for such an adapter,
-// and leaves namespaces to it as long as it has all the methods below.
+// It implements Keyv 5's contract, with TTLs in milliseconds. Keyv 6 converts its absolute expiries for such an
+// adapter, and leaves namespaces to it as long as it has all the methods below.
 
 /// <reference types="node" preserve="true" />
 
@@ -42,7 +42,7 @@ export class KeyvQuorate extends EventEmitter {
     return this.#keys.client
   }
 
-  /** Only Keyv 6 asks for this. It tells the two versions apart, which expect different results from `deleteMany`. */
+  /** Only Keyv 6 reads this, which reveals the version: 5 and 6 expect different results from `deleteMany`. */
   get capabilities(): undefined {
     this.#isKeyv6 = true
     return undefined

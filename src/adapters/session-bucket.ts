@@ -20,7 +20,7 @@ import {
   type StoredSession,
 } from './session-record.ts'
 
-/** A marker outlives its session by this much, which is the time that a request has to save. */
+/** A logout marker outlives its session by this much. A request that saves even later could revive the session. */
 const MARKER_EXTRA_MS = 3_600_000
 /** How often a merge is repeated when other processes fill the key with siblings between its read and its write. */
 const MERGE_ATTEMPTS_MAX = 10
@@ -52,7 +52,7 @@ interface WaitingSaves {
 export class SessionBucket {
   readonly #connection: Connection<StoredSession>
   readonly #defaultTtlMs: number
-  /** A session has an entry while it is being saved. So a process adds one sibling at a time, whatever its load. */
+  /** The sessions that are being saved. Further saves wait, so a process adds at most one sibling at a time. */
   readonly #saving = new Map<string, WaitingSaves | null>()
 
   constructor(options: ConnectionOptions, defaultTtlMs: number) {
@@ -131,7 +131,8 @@ export class SessionBucket {
   async #write(id: string, record: SessionRecord, context: string | null): Promise<string | null> {
     try {
       const result = await this.#writeRecord(id, record, context)
-      // Siblings expire one by one, so they are merged now: otherwise the record could outlive a marker or a newer field.
+      // Siblings expire one by one, so they are merged now: otherwise the record could outlive a marker or a newer
+      // field.
       if (result.siblings > 1) await this.#merge(id, [record])
       return result.context
     } catch (error) {

@@ -34,7 +34,7 @@ const TTL_SECONDS_DEFAULT = 86_400
 
 export class QuorateStore extends EventEmitter {
   readonly #sessions: SessionBucket
-  /** Each is a promise, so that the saves of one object run in order. Null means that the origin has to be read. */
+  /** Origins are promises, so that the saves of one session object run in order. Null means that it must be read. */
   readonly #origins = new WeakMap<object, Promise<Origin | null>>()
 
   constructor(options: QuorateStoreOptions) {
@@ -122,9 +122,10 @@ export class QuorateStore extends EventEmitter {
     if (record === null) return null
     const origins = this.#origins
     const origin = Promise.resolve({ id, record, context })
-    // The middleware copies the loaded fields into an object of its own with `for…in`, and a field for the origin would
-    // show up among the application's. So the origin travels in an inherited `toJSON`, which is copied too. It removes
-    // itself at the copy's first serialization, which is when @fastify/session hashes it, before any handler runs.
+    // The middleware copies the loaded fields into its own object with `for…in`. Storing the origin in a field would
+    // expose it to the application, so it travels in an inherited `toJSON`, which is copied too. That method registers
+    // the copy and removes itself on its first call, which @fastify/session makes to hash the session before any
+    // handler runs.
     const carrier = {
       toJSON(this: object): object {
         Reflect.deleteProperty(this, 'toJSON')
@@ -167,8 +168,8 @@ export class QuorateStore extends EventEmitter {
   }
 
   /**
-   * The callback runs outside the promise chain, so that what it throws is not taken for the store's failure. Jest's fake
-   * timers stop `process.nextTick`, but not `callbackify`.
+   * The callback runs outside the promise chain, so that what it throws is not taken for the store's failure. Jest's
+   * fake timers stop `process.nextTick`, but not `callbackify`.
    */
   #respond<Result>(work: Promise<Result>, callback: Callback<Result> = () => {}): void {
     callbackify(() => work)(callback)

@@ -6,27 +6,27 @@ import { costFor, type CostModel } from './measured.ts'
 
 /** The values that the busiest node keeps on disk. */
 export interface DiskValues {
-  /** The fraction of its values. */
+  /** The fraction of the node's values that are on disk. */
   readonly share: number
   readonly bytes: number
 }
 
 /** Smaller values stay in memory. */
 export const DISK_VALUE_BYTES_MIN = 64
-/** A reference takes as much memory as a value of this size, so an 11-byte key takes about 70 bytes. */
+/** In memory, a reference to a value on disk costs as much as a value of this many bytes. */
 const REFERENCE_BYTES = 24
 /** Compaction starts when the dead bytes exceed half of the live ones. */
 const FILES_FACTOR = 1.5
-/** The disk's reserve covers three files. */
+/** The free disk space that a node reserves: enough for three value files. */
 const RESERVE = { share: 3 / 16, bytesMax: 3 * 2 ** 30 }
-/** The WAL grows with the values on disk, up to a part of the memory. */
+/** The WAL grows by `share` of the value bytes on disk, up to `memoryShareMax` of the memory budget. */
 const WAL = { share: 1 / 4, memoryShareMax: 1 / 2 }
 /** Hints take at most this part of the memory of a node that has values on disk. */
 export const DISK_HINT_SHARE_MAX: number = 1 / 16
 /** The CPU time that a read from disk adds (docs/reference/performance.md). Only one replica does that for a read. */
 export const DISK_READ_SECONDS = 180e-6
 
-/** The demand with only what stays in memory of each item. */
+/** The demand if only each item's key and value reference stay in memory. */
 export function keysOf(demand: Demand): Demand {
   return { ...demand, itemBytes: demand.keyBytes + REFERENCE_BYTES }
 }
@@ -46,7 +46,7 @@ export function diskValuesOf(
   return { share, bytes: share * items * (demand.itemBytes - demand.keyBytes) }
 }
 
-/** The disk space that these values take at most, with their dead bytes and what they add to the WAL and the reserve. */
+/** Peak disk space for these values, including dead bytes and the growth of the WAL and the reserve. */
 export function spaceFor({ bytes }: DiskValues, memoryBytesMax: number): number {
   const wal = Math.min(bytes * WAL.share, memoryBytesMax * WAL.memoryShareMax)
   return bytes * FILES_FACTOR + wal + Math.min(bytes * RESERVE.share, RESERVE.bytesMax)

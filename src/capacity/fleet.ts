@@ -93,9 +93,9 @@ export function placementOf({ nodes, zones, copies }: Fleet, safety: Safety): Pl
 }
 
 /**
- * Returns the load as a function of demand, so that the shares are computed only once. With eviction, the memory load is
- * that of the items that must fit, and the node stores as many as `memoryBytesMax` holds. With values on disk, it is
- * that of the keys.
+ * Returns the load as a function of demand, so that the shares are computed only once. With eviction, the memory load
+ * counts only the items that must fit, and the node stores as many as `memoryBytesMax` holds. With values on disk, it
+ * counts only the keys.
  */
 export function loadOf(
   fleet: Fleet,
@@ -133,7 +133,7 @@ export function loadOf(
       diskBytes: isDurable
         ? stored * residentBytesOf(demand, onDisk.share) * (costModel.diskFactor + 1) + spaceFor(onDisk, memoryBytesMax)
         : 0,
-      // Moving and compacting a value is taken to write as much as the checkpoints that no longer hold it.
+      // Assumes that moving values to disk and compacting them writes as much as checkpointing them would.
       diskWritesPerSecond: isDurable
         ? (part * writesPerSecond * fleet.copies + hotWrites) * itemBytes * costModel.diskWriteFactor
         : 0,
@@ -144,8 +144,9 @@ export function loadOf(
 }
 
 /**
- * The markers of expired items that pile up while nodes are down, as the number of whole items that take as much memory.
- * A marker is purged only after all its primary replicas have seen it. A bucket with eviction does not wait for that.
+ * The markers of expired items that pile up while nodes are down, as the number of whole items that take as much
+ * memory. A marker is purged only after all its primary replicas have seen it. A bucket with eviction does not wait for
+ * that.
  */
 export function waitingItems(fleet: Fleet, demand: Demand, params: FleetParams): number {
   const { safety, awaySeconds, eviction, costModel } = params

@@ -1,7 +1,7 @@
 // Estimates the load that the hottest key puts on the busiest of its replicas.
 //
-// Reads scale out: clients spread them over all nodes, and each node asks the replicas at a bounded rate. Writes do not:
-// every write reaches all N replicas, and the client sends it through the first of them.
+// Reads scale out: clients spread them over all nodes, and each node asks the replicas at a bounded rate. Writes do
+// not: every write reaches all N replicas, and the client sends it through the first of them.
 
 import type { Demand } from './demand.ts'
 import type { NodeLoad } from './machine.ts'
@@ -37,8 +37,8 @@ export type RequestLoad = Pick<NodeLoad, 'cores' | 'networkBytesPerSecond'>
 /** While reads of a key overlap, a node starts rounds of replica requests at least 2 ms apart (`cache/hot-keys.ts`). */
 const ROUNDS_PER_SECOND_MAX = 500
 /**
- * The measured rates of hot reads include the replicas' work, which the plan thus spreads over all nodes. The replicas
- * may do this much of it from their CPU reserve, which is twice as large. The rest counts again.
+ * The measured cost of hot reads includes the replicas' work, so the plan spreads that work over all nodes. A replica
+ * absorbs this many cores of it in its CPU reserve, which is twice as large; the rest is added to its load.
  */
 const REPLICA_CORES_IN_RESERVE = 0.15
 
@@ -57,7 +57,7 @@ export function hotKeyRates(hotKey: HotKey, demand: Demand, { serving, replicasU
   }
 }
 
-/** A write drops the cached answer of the node that coordinates it. This assumes the worst, that every node's is dropped. */
+/** A write invalidates only its coordinator's cached answer. This assumes the worst: it does so on all nodes. */
 function roundsPerSecondMax({ localCacheMs, writeShare }: HotKey, demand: Demand): number {
   return Math.min(ROUNDS_PER_SECOND_MAX, 1000 / localCacheMs + writeShare * demand.writesPerSecond)
 }

@@ -1,5 +1,6 @@
 // The measured cost of a record and of a request. `npm run bench -- requests` measures the requests and the process
-// overhead, and `npm run bench -- sizing` the rest. A test holds these figures equal to those of `docs/reference/performance.md`.
+// overhead, and `npm run bench -- sizing` the rest. A test holds these figures equal to those of
+// `docs/reference/performance.md`.
 
 import { READ_ALL_RATE } from './traffic.ts'
 
@@ -36,7 +37,7 @@ export interface CostModel {
   readonly processBytes: number
 }
 
-/** What one operation cost three nodes together in these rows of the benchmark, which prints this declaration. */
+/** The cost of one operation, summed over three nodes, by benchmark row. The benchmark prints this declaration. */
 export const MEASURED_ROWS = {
   'resp-get': { cpuMicroseconds: 30.7, clientBytes: 139, peerBytes: 28 },
   'resp-spread-put': { cpuMicroseconds: 134, clientBytes: 144, peerBytes: 294 },
@@ -53,7 +54,7 @@ const BYTES = { key: 11, value: 100, largeValue: 8192 }
 
 type RowName = keyof typeof MEASURED_ROWS
 
-/** A pipelined command costs little besides the replicas' work, so the rest of an HTTP request is the coordinator's. */
+/** A pipelined command costs about the replicas' work alone. What HTTP costs beyond that is the coordinator's. */
 function cpuOf(single: RowName, large: RowName, pipelined: RowName, copies: number): RequestCost {
   const seconds = (row: RowName): number => MEASURED_ROWS[row].cpuMicroseconds / 1e6
   const perByte = Math.max(0, seconds(large) - seconds(single)) / (BYTES.largeValue - BYTES.value) / copies
@@ -70,7 +71,8 @@ export const MEASURED: CostModel = {
   diskWriteFactor: 3.3,
   writeCpu: cpuOf('spread-put', 'large-put', 'resp-spread-put', MEASURED_COPIES.write),
   readCpu: cpuOf('spread-get', 'large-get', 'resp-get', MEASURED_COPIES.read),
-  // The coordinator was one of three replicas: it sent each write to two others, and asked for digests instead of values.
+  // The coordinator was one of three replicas: it sent each write to two others, and asked for digests instead of
+  // values.
   frameBytes: {
     write: Math.round(write.peerBytes / 2) - BYTES.key - BYTES.value,
     read: Math.round(read.peerBytes / (1 + READ_ALL_RATE)),

@@ -79,7 +79,8 @@ export function planFor(query: CapacityQuery): Answer {
   // While most nodes hold a copy of every item, adding a node can increase each node's traffic, so search linearly.
   for (; enough * zones < 2 * copies; enough++) if (does(enough)) return planOf(enough)
   const most = Math.floor(NODES_MAX / zones)
-  // Every added node sends the replicas of a hot key more reads, so the sizes that suffice may lie between two that fail.
+  // Every added node sends the replicas of a hot key more reads, so the sizes that suffice may lie between two that
+  // fail.
   if ((query.hotKey?.readShare ?? 0) > 0) {
     for (; enough <= most; enough++) if (does(enough)) return planOf(enough)
     return { type: 'no-nodes' }

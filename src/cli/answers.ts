@@ -46,7 +46,7 @@ export function failure(answer: Answer, json: boolean): CommandError {
 function exitStatus(status: number, code: string): number {
   if (code === 'not-found' || code === 'unknown-member') return EXIT.notFound
   if (code === 'quorum-not-met' || code === 'context-not-reached') return EXIT.quorumNotMet
-  // A node returns these only for invalid user input.
+  // Exit with `usage` for the errors that a node returns only for invalid user input.
   return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed
 }
 

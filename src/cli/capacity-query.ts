@@ -138,7 +138,7 @@ export function addCapacityFlags(command: Command): Command {
   return command
 }
 
-/** A cache evicts, but unless the user asks for a budget, the plan is for a cluster in which it does not have to. */
+/** Unless the user gives a budget, a cache is sized so that all items fit and nothing is evicted. */
 function fitsAllByDefault({ useCase, eviction, maxBytes }: CapacityFlags): boolean {
   return useCase === 'cache' && (eviction ?? maxBytes) === undefined
 }

@@ -1,4 +1,4 @@
-// What `quorate incr` and `quorate update` share: each posts JSON to an action of a key and prints the new value.
+// Shared by `quorate incr` and `quorate update`: each posts JSON to an action of a key and prints the new value.
 
 import type { Command } from 'commander'
 import { expectJson } from './answers.ts'

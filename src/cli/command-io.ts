@@ -50,7 +50,7 @@ export async function printJson(io: CommandIo, value: unknown): Promise<void> {
   await print(io, `${JSON.stringify(value, null, io.stdout.isTTY ? 2 : 0)}\n`)
 }
 
-/** Writes without escaping, and waits for a slow reader. For a layout whose parts are escaped already. */
+/** Writes without escaping, and waits for a slow reader. Use it for output whose parts are already escaped. */
 export async function printRaw(io: CommandIo, data: string | Uint8Array): Promise<void> {
   if (!io.stdout.write(data)) await once(io.stdout, 'drain')
 }

@@ -1,6 +1,6 @@
-// Reads a command line before commander does, for what commander does not offer: it suggests a command for a name from
-// another tool, lets the switches of client commands take a boolean (`--sloppy=false`), and finds options that would
-// have no effect.
+// Reads a command line before commander does, to add what commander lacks: it suggests a command for a name from
+// another tool, lets the switches of client commands take a boolean (`--sloppy=false`), and finds options without
+// effect.
 
 import type { Command, Option } from 'commander'
 import { parseBoolean } from '../config/units.ts'
@@ -64,9 +64,7 @@ function findOption(command: Command, flag: string): Option | undefined {
   return [...command.options, ...(implied?.options ?? [])].find(({ long, short }) => long === flag || short === flag)
 }
 
-/**
- * Returns undefined for a word that commander explains well enough: it suggests top-level commands for typing errors.
- */
+/** Returns undefined if commander's own error is good enough: it suggests top-level commands for typing errors. */
 function subcommand(parent: Command, word: string): Command | undefined {
   const names = parent.commands.map((one) => one.name())
   if (names.includes(word)) return parent.commands[names.indexOf(word)]
@@ -80,7 +78,7 @@ function subcommand(parent: Command, word: string): Command | undefined {
   throw new UsageError(`error: unknown command ${quote(prefix + word)}; ${advice}`)
 }
 
-/** A boolean in the word after a switch is its value only where that word cannot be one of the command's arguments. */
+/** A boolean after a switch is taken as the switch's value only if it cannot be one of the command's arguments. */
 function withSwitchValues(argv: readonly string[], { command, uses, operands }: Scan): string[] {
   const words: (string | null)[] = [...argv]
   const declared = command.registeredArguments

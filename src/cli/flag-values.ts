@@ -64,7 +64,7 @@ export function oneOf(names: readonly string[]): (text: string) => string {
 
 export const SHARD_HELP = 'only one share of the keys, from 0/4 to 3/4 for four processes'
 
-/** One of several shares, as `index/count`. */
+/** One of several shards, as `index/count`. */
 export function shard(text: string): string {
   const [, index, count] = (/^(\d{1,5})\/(\d{1,5})$/.exec(text) ?? []).map(Number)
   if (index !== undefined && count !== undefined && index < count) return `${index}/${count}`

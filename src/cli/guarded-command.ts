@@ -1,7 +1,8 @@
 // The command that `quorate lock` runs, with its signals and its exit status.
 //
-// The command gets a process group of its own, so that a signal also reaches the processes that it started. On a terminal
-// it stays in this process's group instead, because only that group may use the terminal and gets Ctrl-C and Ctrl-Z.
+// The command gets a process group of its own, so that a signal also reaches the processes that it started. On a
+// terminal it stays in this process's group instead, because only that group may use the terminal and gets Ctrl-C and
+// Ctrl-Z.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { constants } from 'node:os'

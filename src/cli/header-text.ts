@@ -1,5 +1,5 @@
-// Tells text from other HTTP header values. A header value is bytes, which Node represents as Latin-1 characters; the
-// command line sends and reads those bytes as UTF-8, as curl does.
+// Converts between text and HTTP header values. A header value is bytes, which Node represents as Latin-1 characters;
+// the command line sends and reads those bytes as UTF-8, as curl does.
 
 import { isUtf8 } from 'node:buffer'
 
@@ -8,7 +8,7 @@ export function isHeaderText(text: string): boolean {
   return !/[^\t\x20-\x7e\x80-\uffff]/.test(text)
 }
 
-/** The text whose UTF-8 is this header value, or null if there is none. */
+/** Decodes a header value as UTF-8. Returns null if it is not valid UTF-8. */
 export function textOfHeader(value: string): string | null {
   if (isAscii(value)) return value
   const bytes = Buffer.from(value, 'latin1')

@@ -1,4 +1,4 @@
-// What the commands on one key share: their arguments and options, and the request that these become.
+// Shared by the commands on one key: their arguments and options, and the request that is built from them.
 
 import type { Command } from 'commander'
 import { kvPath } from '../client/http.ts'
@@ -55,7 +55,7 @@ export function keyHeaders(flags: KeyFlags): Record<string, string | undefined> 
   }
 }
 
-/** Sends the command's request, and throws unless it succeeds. It prints the facts of a write, or of a failed read. */
+/** Sends the request, and throws unless it succeeds. Prints the response's metadata for a write or a failed read. */
 export async function askKey(
   command: Command,
   io: CommandIo,
@@ -68,7 +68,7 @@ export async function askKey(
   const options = { ...request, query, headers: { ...keyHeaders(flags), ...request.headers } }
   const answer = await withNode(flags, io, (node) => node.ask(method, kvPath(bucket, key) + action, options))
   const hasFailed = answer.status >= 400
-  // JSON output has the facts only on success, so with `--explain` a failed write prints them to stderr.
+  // JSON output includes the metadata only on success, so with `--explain` a failed write prints it to stderr.
   if (method === 'GET' ? hasFailed : !json || (explain && hasFailed)) printAnswer(io, answer, flags)
   expectSuccess(answer, json)
   return { answer, json }

@@ -12,7 +12,7 @@ const PRINTED_HEADERS = [
   ['receipt', 'quorate-receipt'],
 ] as const
 
-/** Writes one line per fact to stderr. `--explain` is honoured even with `--quiet`. */
+/** Writes one line per metadata field to stderr. `--explain` is honoured even with `--quiet`. */
 export function printAnswer(io: CommandIo, answer: Answer, flags: { readonly quiet?: boolean }): void {
   // The receipt of a malformed request is empty.
   for (const [name, header] of flags.quiet || answer.status === 400 ? [] : PRINTED_HEADERS) {
@@ -23,7 +23,7 @@ export function printAnswer(io: CommandIo, answer: Answer, flags: { readonly qui
   for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) printLabelled(io, 'replica ', entry)
 }
 
-/** The same facts, for `--json`. */
+/** The same metadata, for `--json`. */
 export function answerFacts(answer: Answer): Record<string, unknown> {
   const header = (name: string): string | undefined => answer.headers.get(name)
   const siblings = header('quorate-siblings')

@@ -51,9 +51,7 @@ interface Worker {
   readonly keys: readonly Key[]
 }
 
-/**
- * The values outlast the measurement by this long, and then expire if the command was killed before it deleted them.
- */
+/** The values expire this long after the measurement, in case the command is killed before it deletes them. */
 const TTL_MARGIN_SECONDS = 3600
 /** Keeps a worker from spinning on a closed port. */
 const FAILURE_PAUSE_MS = 50

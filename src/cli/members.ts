@@ -13,7 +13,7 @@ export function unknownMember(cluster: JsonObject, name: string): CommandError {
   return new CommandError(`${quote(name)} is not a member; the members are ${names.join(', ')}`, EXIT.notFound)
 }
 
-/** Whether the node that answered has a working connection to the member. It has one to itself. */
+/** Whether the answering node has a working connection to the member. A node counts as connected to itself. */
 export function isConnected(member: JsonObject): boolean {
   return textAt(member, 'status') !== 'unreachable' && (textAt(member, 'reachableFrom') ?? 'here') === 'here'
 }

@@ -25,7 +25,7 @@ export interface AskOptions {
 
 export class NodeClient {
   readonly origin: string
-  /** Whether the command prints JSON, and so also a node's refusal. */
+  /** Whether the command prints JSON. A node's error response is then printed as JSON too. */
   readonly isJson: boolean
   readonly #client: Client
   readonly #closing = new AbortController()

@@ -34,7 +34,7 @@ async function assemble(argv: readonly string[], io: CommandIo): Promise<Command
       writeErr: (text) => void io.stderr.write(text),
       getOutHasColors: () => io.stdout.isTTY === true,
       getErrHasColors: () => io.stderr.isTTY === true,
-      // Commander quotes the user's words as they are. Its own line breaks precede a suggestion and end the text.
+      // Commander quotes the user's words unescaped. Keep only its own line break, which precedes a suggestion.
       outputError: (text) => printError(io, text.trimEnd().split(/\n(?=\(Did you mean [^\n]*$)/)),
     })
   addNodeFlags(program)

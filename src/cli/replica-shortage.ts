@@ -39,7 +39,7 @@ export async function warnAboutBucket(node: NodeClient, io: CommandIo, bucket: s
   if (members < n) warn(io, `the cluster has ${shortage(members, `bucket ${quote(bucket)} (n=${n})`)}`)
 }
 
-/** The settings of an entry in the bucket listing, which are beside its name or one level below. */
+/** The settings of an entry in the bucket listing: either next to its name, or nested one level below. */
 export function settingsOf(bucket: JsonObject): JsonObject {
   return bucket.has('n') ? bucket : jsonObject(bucket.get('settings'))
 }

@@ -46,8 +46,8 @@ export function admission(hello: HelloFrame, known: Known): Admission {
 }
 
 /**
- * Keeps a node of feature level 0 from joining, or from replacing a member, once the buckets need a higher level. The reason
- * is one on which such a node exits and prints the detail.
+ * Keeps a node of feature level 0 from joining, or from replacing a member, once the buckets need a higher level. The
+ * reason is `unknown-member` because that makes such a node print the detail and exit.
  */
 export function refusalOfOlderNode(
   { clusterId, featureLevel = 0 }: HelloFrame,
@@ -94,8 +94,8 @@ function ofNewStorage(
   if (hello.clusterId !== null && theirs.type === 'formed') {
     const merged = table.merge(theirs.table)
     if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
-    // A peer whose own table shows that it has left has no storage in any table. Admit it: the members are waiting for
-    // its last acknowledgement.
+    // If the peer's own table shows that it has left, the merged table does not list it. Admit it anyway: the members
+    // are waiting for its last acknowledgement.
     if (merged.member(hello.name) && merged.storageOf(hello.name) !== hello.storage)
       return refused('replaced', `${hello.name} has another storage now`)
   }

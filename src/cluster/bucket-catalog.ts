@@ -29,7 +29,7 @@ export interface BucketState {
 
 export type BucketPrecondition = (current: BucketState) => boolean
 
-/** The settings of a stored name, with the bucket that it belongs to. */
+/** The settings for a stored name (bucket plus generation), and the bucket's plain name. */
 interface Resolved extends SettingsInForce {
   readonly bucket: string
 }
@@ -183,7 +183,8 @@ export class BucketCatalog {
     )
     this.#deletedNames = [...table.values()].filter(({ generation }) => generation > 0).length
     this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
-    // Older nodes hold a withdrawn reservation as a plain entry. If the digests differed, every heartbeat would start a sync.
+    // Older nodes store a withdrawn reservation as a plain entry, so compute the digest as they do. Otherwise every
+    // heartbeat would start a sync.
     const withdrawn = [...table].filter(([, entry]) => entry.reservation && !isReserved(entry))
     const plain = withdrawn.map(([name, { reservation: _, ...entry }]) => [name, entry] as const)
     const shared = plain.length === 0 ? bytes : encodeBucketTable(new Map([...table, ...plain]))

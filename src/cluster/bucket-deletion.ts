@@ -1,13 +1,13 @@
-// Deletes or clears a bucket by raising its generation on every member (core/bucket-generation.ts). It takes two exchanges of the
-// bucket table. The first shows that all members answer, and tells this node the latest generation. The second spreads
-// the new one. No promises are needed, because a deletion conflicts with nothing: a higher generation wins every merge.
-// Each member then removes the old records in the background (repair/bucket-sweeper.ts).
+// Deletes or clears a bucket by raising its generation on every member (core/bucket-generation.ts). It takes two
+// exchanges of the bucket table. The first shows that all members answer, and tells this node the latest generation.
+// The second spreads the new one. No promises are needed, because a deletion conflicts with nothing: a higher
+// generation wins every merge. Each member then removes the old records in the background (repair/bucket-sweeper.ts).
 //
 // Clearing carries the settings into the next generation, and must lose against a concurrent deletion. It therefore
 // starts from an entry that every member has confirmed as its latest, and raises the generation by one. A deletion that
 // it has not seen starts from that generation or a later one, and raises it by two. Clearing a bucket that is not
-// configured is deleting it. A deletion that reserves the mode again raises the generation by three, so that it does not
-// share one with a concurrent deletion that leaves the default mode.
+// configured is deleting it. A deletion that reserves the mode again raises the generation by three, so that it does
+// not share one with a concurrent deletion that leaves the default mode.
 //
 // Invariant: success is reported only once the new generation is durable on every member.
 
@@ -24,7 +24,7 @@ const FEATURES = {
   delete: { level: 1, feature: 'deleting a bucket' },
   clear: { level: 2, feature: 'clearing a bucket' },
 } as const
-/** Each further exchange needs another change of the bucket during the previous one. */
+/** An exchange is repeated only if the bucket changed again during the previous one. */
 const EXCHANGES_MAX = 16
 
 export type BucketDeletion =
@@ -32,7 +32,7 @@ export type BucketDeletion =
   | { readonly type: 'precondition-failed'; readonly current: BucketState }
   /** Nothing was deleted. */
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
-  /** The deletion has begun, and these members complete it when they next hear from another. */
+  /** The deletion has begun. These members will apply it when they next sync with a member that has it. */
   | { readonly type: 'unconfirmed'; readonly members: readonly string[] }
   | { readonly type: 'upgrade-required'; readonly feature: string; readonly members: readonly string[] }
   | { readonly type: 'deletion-limit'; readonly of: 'names' | 'generations'; readonly limit: number }
@@ -76,7 +76,7 @@ export async function deleteBucket(
 
   catalog.mergeEntry(bucket, raised)
   await catalog.synced()
-  // A node that joins meanwhile may have fetched its table from a member that had not heard yet.
+  // Repeat for members that join meanwhile: they may have fetched the table from one that lacked the deletion.
   const told = new Set<string>()
   for (let next = peers.others; next.length > 0; next = peers.others.filter((member) => !told.has(member))) {
     const missed = await peers.exchangeTables(next)

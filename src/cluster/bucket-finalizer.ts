@@ -36,7 +36,7 @@ import type { BucketPeers } from './bucket-peers.ts'
 export type FinalizationRefusal =
   | { readonly type: 'holds-keys' }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
-  /** Another change came in between, so the caller should retry on top of it. */
+  /** A concurrent change won, so the caller should retry against the new settings. */
   | { readonly type: 'contended'; readonly members: readonly string[] }
 
 export interface BucketFinalizerDeps {
@@ -75,7 +75,7 @@ export class BucketFinalizer {
     // Corruption may have destroyed the release of a promise but not the committed settings.
     for (const bucket of deps.catalog.configured.keys()) this.#promises.delete(bucket)
     deps.catalog.onChange((bucket, before, after) => {
-      // News of a reservation ends no promise, because the promise may be for a later proposal.
+      // Learning of a reservation does not release a promise, which may be for a later proposal.
       if (after.revision > 0 || after.generation !== (before?.generation ?? 0))
         this.#release(bucket, this.#promises.get(bucket))
     })
@@ -244,7 +244,7 @@ export class BucketFinalizer {
 
   #consider(proposer: Attempt & { readonly by: string }, bucket: string, proposed: BucketEntry): number {
     const { catalog } = this.#deps
-    // The proposal may overtake the news of a deletion, which would then end the promise.
+    // The proposal may arrive before the deletion that preceded it. Apply that now, or it would release the promise.
     if (proposed.generation > catalog.generationOf(bucket))
       catalog.mergeEntry(bucket, catalog.unconfigured(proposed.generation))
     const { generation, revision, reservation = 0 } = catalog.entryOf(bucket)

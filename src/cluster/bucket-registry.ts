@@ -93,7 +93,7 @@ export class BucketRegistry extends BucketCatalog {
     return this.#finalizer.isFinalized(bucket)
   }
 
-  /** The listener runs when this node learns that a bucket was deleted or cleared. The deletion may not be durable yet. */
+  /** The listener runs when this node learns of a bucket's deletion or clearing, which may not be durable yet. */
   onDeleted(listener: (bucket: string) => void): void {
     this.onChange((bucket, before, after) => {
       if (after.generation > (before?.generation ?? 0)) listener(bucket)
@@ -172,7 +172,7 @@ export class BucketRegistry extends BucketCatalog {
       if (refusal && !isDeleted())
         return refusal.type === 'holds-keys' ? { type: 'bucket-fixed', property: fixed } : refusal
     } else {
-      // Claiming first gives the change a higher revision than a first write through another member has.
+      // Claim a reserved mode first, so that this change outranks the claim by a first write on another member.
       this.reservation.claim(storedNameOf(bucket, generation))
       if (!changesNothing(this.stateOf(bucket), changes))
         this.mergeEntry(bucket, { ...next, revision: this.entryOf(bucket).revision + 1 })

@@ -1,13 +1,14 @@
 // Reserves the mode of a bucket that nobody has configured, such as that of Redis database 0. Fixing a mode needs every
-// member, so a bucket that is created by its first write cannot be used if a member is down then. Creating it in advance
-// would take the choice of its settings from the operator.
+// member, so a bucket that is created by its first write cannot be used if a member is down then. Creating it in
+// advance would take the choice of its settings from the operator.
 //
-// A reservation is committed by all members, like fixed settings, but leaves the bucket unconfigured. Afterwards any one
-// member can configure it with the reserved mode, and does so before it starts a write. Other fixed settings still need
-// every member's promise, so either that member refuses them, or it has promised and the write waits for the outcome.
+// A reservation is committed by all members, like fixed settings, but leaves the bucket unconfigured. Afterwards any
+// one member can configure it with the reserved mode, and does so before it starts a write. Other fixed settings still
+// need every member's promise, so either that member refuses them, or it has promised and the write waits for the
+// outcome.
 //
-// Nodes below feature level 2 drop a reservation and serve the bucket with the default mode, so it is withdrawn when one
-// of them appears.
+// Nodes below feature level 2 drop a reservation and serve the bucket with the default mode, so it is withdrawn when
+// one of them appears.
 //
 // Invariant: no write starts while its bucket's mode is only reserved.
 
@@ -21,7 +22,7 @@ const FEATURE_LEVEL = 2
 
 export interface ReservedMode {
   readonly bucket: string
-  /** Only the coordinator of atomic buckets calls `claim`. */
+  /** Only this mode can be reserved, because only the coordinator of atomic buckets calls `claim`. */
   readonly conflict: 'atomic'
 }
 
@@ -29,7 +30,7 @@ export interface BucketReservationDeps {
   readonly catalog: BucketCatalog
   readonly peers: BucketPeers
   readonly finalizer: BucketFinalizer
-  /** What this node reserves. It honours the reservations of other members in any case. */
+  /** The mode that this node tries to reserve. It honours other members' reservations even if this is undefined. */
   readonly reservedMode: ReservedMode | undefined
   readonly membersBelow: (level: number) => readonly string[]
   /** The level in the member's latest hello. */
@@ -38,7 +39,7 @@ export interface BucketReservationDeps {
 
 export class BucketReservation {
   readonly #deps: BucketReservationDeps
-  /** The generation in which a member was found to hold keys. Each further attempt would hold up the bucket's requests. */
+  /** The generation in which a member had keys. No more attempts are made in it, as each blocks the bucket. */
   #generationInUse: number | null = null
 
   constructor(deps: BucketReservationDeps) {
@@ -61,14 +62,14 @@ export class BucketReservation {
     return refusal?.type === 'contended'
   }
 
-  /** The entry with which a deletion begins a generation if this node reserves the mode. It needs no vote, as it has no keys. */
+  /** The first entry of a new generation, if this node reserves the mode. An empty generation needs no vote. */
   afterDeletion(bucket: string, generation: number): BucketEntry | undefined {
     const { catalog, reservedMode, membersBelow } = this.#deps
     if (bucket !== reservedMode?.bucket || membersBelow(FEATURE_LEVEL).length > 0) return undefined
     return reserving(catalog.unconfigured(generation), reservedMode)
   }
 
-  /** Configures the bucket behind a stored name if its mode is reserved, unless this node has an open promise for it. */
+  /** Configures the bucket of a stored name if its mode is reserved and this node has no open promise for it. */
   claim(stored: string): void {
     const { catalog, finalizer } = this.#deps
     if (catalog.reserved.size === 0) return
@@ -78,7 +79,7 @@ export class BucketReservation {
       catalog.mergeEntry(bucket, { settings: entry.settings, generation, revision: 1 })
   }
 
-  /** Withdraws the reservations that an older member ignores, or ignored while it wrote the keys that this node holds. */
+  /** Withdraws reservations if a reachable member is too old to honour them, or such a member has written keys. */
   withdrawBroken(): void {
     const { catalog, peers, advertisedLevel } = this.#deps
     for (const [bucket, { generation, reservation = 0 }] of catalog.reserved) {

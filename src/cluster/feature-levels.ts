@@ -9,8 +9,8 @@ import type { HelloFrame } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
 
 /**
- * The level of this build. Raise it with any message, field or disk format that the previous level cannot read, and use that only
- * while `FeatureLevels.cluster` has reached the new level.
+ * The level of this build. Raise it with any message, field or disk format that the previous level cannot read, and use
+ * that only while `FeatureLevels.cluster` has reached the new level.
  *
  * - 0: advertises no level.
  * - 1: advertises its level, and accepts frames that hold the siblings of more than three replicas.

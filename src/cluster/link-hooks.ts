@@ -43,8 +43,8 @@ export function attachToLinks(deps: LinkHookDeps): void {
     },
     foreignPeers: deps.lostCluster,
     onGoodbye: (peer, reason, detail) => {
-      // A node on a clone of this data directory mistakes this node for the clone. Ignore that while serving and linked
-      // to members.
+      // A process on a clone of this data directory sees this node as the clone. Ignore its refusal while this node is
+      // serving and linked to members.
       if (reason === 'name-taken' && peer === deps.hello.name && links.members.length > 0 && deps.serving()) return
       if ((reason === 'wrong-cluster' || reason === 'bad-secret') && logLimiter.isDue(peer, reason))
         logger.error({ peer, reason, detail }, 'a peer refuses this node')

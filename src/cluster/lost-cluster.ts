@@ -1,14 +1,18 @@
-// Detects that this node serves a new cluster in place of one that it lost with its disk. A node that is started on an empty directory
-// cannot tell a first start from a lost disk; only its former peers can, when they call and list it in their member table.
+// Detects that this node serves a new cluster in place of one that it lost with its disk. A node that is started on an
+// empty directory cannot tell a first start from a lost disk; only its former peers can, when they call and list it in
+// their member table.
 //
-// Such a call looks the same as that of a stray node from an unrelated cluster with the same cluster name, secret and node names. So a
-// node gives way only where its own cluster can be a fragment of the caller's:
+// Such a call looks the same as that of a stray node from an unrelated cluster with the same cluster name, secret and
+// node names. So a node gives way only where its own cluster can be a fragment of the caller's:
 //
-// - the caller is not a member here, and the caller's table lists every member here (so two clusters never stop each other); and
-// - this cluster is not established: this node has always been its only member, or became a member less than an hour ago.
+// - the caller is not a member here, and the caller's table lists every member here (so two clusters never stop each
+//   other); and
+// - this cluster is not established: this node has always been its only member, or became a member less than an hour
+//   ago.
 //
 // The node does not rejoin by itself, because that would discard the writes that it has acknowledged in the meantime.
-// Invariant: from the first such call the node serves nothing, also after a restart on the same directory under the same cluster name.
+// Invariant: from the first such call the node serves nothing, also after a restart on the same directory under the
+// same cluster name.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
@@ -103,8 +107,8 @@ export class LostCluster implements ForeignPeers {
     this.#reason = reason
     logger.error({ error: reason }, 'this node has lost its cluster and stops serving')
     closeLinks()
-    // Without a disk the process stays up: restarted by a supervisor, it would form yet another cluster and serve until
-    // the next call.
+    // A node without a disk stays up. If it exited, a supervisor would restart it, and it would form another cluster
+    // and serve until a former peer called again.
     if (!storage.durable) return
     const remember = async (): Promise<void> =>
       storage.synced(storage.setCatalog(LOST_PREFIX + clusterName, Buffer.from(call)))

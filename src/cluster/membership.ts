@@ -244,8 +244,8 @@ export class Membership {
       return
     }
     if (!this.#table) return this.#entry?.find(theirs.table)
-    // Ignore a removed member's table: it may hold agreements that the others have since moved past. The member learns
-    // of its removal from them.
+    // Ignore the table of a member that is being removed: it may hold agreements that are obsolete. That member learns
+    // of its removal from the others.
     if (this.#table.transitions.isBeingRemoved(from)) return
     const merged = this.#table.merge(theirs.table)
     if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)

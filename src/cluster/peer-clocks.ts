@@ -36,7 +36,8 @@ export class PeerClocks {
   }
 
   /**
-   * Ignores a peer whose clock is beyond the bound: other nodes ignore it too, and would refuse this node's timestamps.
+   * Ignores a peer whose clock is beyond the bound. Other nodes ignore it too, so they would refuse this node's
+   * timestamps if this node adopted its time.
    */
   readonly observe = (time: number, offsetMs: number | null): void => {
     const { hybrid, clock, clockBoundMs } = this.#deps

@@ -39,7 +39,7 @@ export function shown(result: ReadResult): readonly Version[] {
   return liveOf(result.keyState.versions, result.asOfMs)
 }
 
-/** Whether a version that the client would be shown lacks its value. */
+/** Whether a version that the client would be shown holds only a reference to its value on disk. */
 export function isValueLost(result: ReadResult): boolean {
   return result.keyState.versions.some(isReferenced) && shown(result).some(isReferenced)
 }
@@ -56,7 +56,7 @@ export function aliasesOf(versions: readonly Version[], held: readonly Version[]
   return names.length > 0 ? new Map(names) : undefined
 }
 
-/** The answer to a GET. The client has then seen both `given`, its own context, and the result of this read. */
+/** The answer to a GET. Its context is the union of the client's context, `given`, and the result of this read. */
 export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): Found | NotFound {
   const held = found.keyState.versions
   const receipt = readReceipt(plan, found)
@@ -83,7 +83,7 @@ export function valuesOf(plan: Plan, found: ReadResult): Found | NotFound {
   return { type: 'found', versions, context: EMPTY_CONTEXT, etag: '', aliases: undefined, receipt }
 }
 
-/** The ETag of the shown versions. The value of a counter, set or map also depends on the removals in its other versions. */
+/** The ETag of the shown versions. For a counter, set or map it also covers removals in hidden versions. */
 export function shownTag(versions: readonly Version[], held: readonly Version[]): string {
   if (held.length === versions.length) return entityTag(versions)
   const removing = held.filter((version) => hasRemovals(version) && !versions.includes(version))
@@ -164,7 +164,7 @@ export function preconditionFails(
   if (precondition.etags === '*') return versions.length === 0
   if (versions.length === 0) return true
   const [shown, duplicates] = [entityTag(versions), aliasesOf(versions, held)]
-  // A node of feature level 1 gives out `shown` whatever was removed.
+  // A node of feature level 1 returns `shown` as the ETag, which ignores removals, so accept both forms.
   const whole = shownTag(versions, held)
   return !precondition.etags.some((etag) => etag === shown || etag === whole || duplicates?.get(etag) === shown)
 }

@@ -10,7 +10,7 @@ import { expectedDigest, type OutgoingWrite, type ReplicaRead } from './replica-
 
 const scratch = new ByteWriter()
 
-/** `isExtended`: the member knows the fields of `BATCH_EXTENSION_LEVEL`. */
+/** `isExtended` says whether the member understands the fields of `BATCH_EXTENSION_LEVEL`. */
 export function readBatchOf(
   reads: readonly ReplicaRead[],
   configVersion: ConfigVersion,
@@ -52,7 +52,7 @@ function namesOf(
   return { bucket: questions[0]?.name.bucket ?? '', membersDigest, settingsVersion, keys, partitions }
 }
 
-/** The traces that are sampled. The replica starts a span for each. */
+/** The `traceparent` values whose sampled flag is set. The replica starts a span for each. */
 export function tracesOf(questions: readonly { readonly trace?: string | null }[]): string[] {
   const traces: string[] = []
   for (const { trace } of questions) if (trace && /^..-.{32}-.{16}-.[13579bdf]/.test(trace)) traces.push(trace)

@@ -1,4 +1,4 @@
-// What the operations that start together share: one reading of the cluster view and the clocks, and a fan-out.
+// State shared by operations that start together: one snapshot of the cluster view and the clocks, and a fan-out.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { FanOut } from './fan-out.ts'
@@ -11,7 +11,7 @@ export interface BatchDeps extends StartDeps {
 
 const SAME_TIME_MS = 2
 
-/** All of its operations must start before anything is awaited. */
+/** All operations of a batch must start synchronously, before anything is awaited. */
 export class Batch {
   /** In monotonic time. */
   readonly startedAt: number
@@ -35,7 +35,7 @@ export class Batch {
     return planIn(this.view, this.#notServing, options, this.startedAt)
   }
 
-  /** Whether the members, the ring and the bucket's settings are still those of one of its plans. */
+  /** Whether the members, the ring and the bucket's settings are unchanged since this batch made `plan`. */
   isCurrent(plan: Plan): boolean {
     return this.#deps.clusterView() === this.view && planAgain(plan, this.view) === plan
   }
@@ -47,7 +47,7 @@ export class Batch {
     return this.#fanOut
   }
 
-  /** For the round that follows an operation's first one. Those that start at about the same time get the same fan-out. */
+  /** The fan-out for an operation's second round. Rounds that start at about the same time share one. */
   fanOutAfter({ deadlineAt }: Plan): FanOut {
     const { clock, hedgeMs } = this.#deps
     const now = clock.monotonic()

@@ -1,11 +1,11 @@
-// The entry to the coordinator. It binds a request to a generation of its bucket (core/bucket-generation.ts): everything
-// behind this file sees the stored name, and only contexts of that generation.
+// The coordinator's entry point. It binds a request to a generation of its bucket (core/bucket-generation.ts), so the
+// rest of the coordinator sees only the stored name, and only contexts of that generation.
 //
 // No node serves a bucket while its settings are being finalized. That takes a few round trips, so a request waits for
 // it, within its timeout, instead of failing.
 //
-// Invariants: a request is retried only if it was certainly not applied, and a write stays in the generation in which it
-// arrived.
+// Invariants: a request is retried only if it was certainly not applied, and a write stays in the generation in which
+// it arrived.
 
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -40,8 +40,8 @@ interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryO
 type Outcome = OutcomeOf<Method>
 
 /**
- * Runs calls in their bucket's generation, and retries each with its remaining time while it fails because the bucket is
- * not finalized.
+ * Runs calls in their bucket's generation, and retries each with its remaining time while it fails because the bucket
+ * is not finalized.
  */
 export function onceFinalized(deps: FinalizingDeps, run: Run): Run {
   return (calls) => {
@@ -53,7 +53,7 @@ export function onceFinalized(deps: FinalizingDeps, run: Run): Run {
   }
 }
 
-/** What the calls of one batch share. */
+/** State shared by the calls of one batch. */
 interface Entry {
   readonly deps: FinalizingDeps
   readonly run: Run
@@ -69,7 +69,7 @@ class BoundCall implements Call {
   readonly #entry: Entry
   readonly #call: Call
   #generation: number
-  /** If only other nodes know about the finalization, the retries back off, because each refused write abandons a dot. */
+  /** Retries back off if only other nodes know of the finalization, because each refused write abandons a dot. */
   #pauseMs = PAUSE_MS
 
   constructor(entry: Entry, call: Call) {

@@ -1,6 +1,6 @@
-// Operations as front ends hand them to the coordinator: in batches, each with a receiver for its outcome. A promise for
-// the whole batch would make every operation wait for the slowest, and one per operation and layer costs more than an
-// ordinary operation itself.
+// The form in which front ends pass operations to the coordinator: in batches, with a callback for each outcome. A
+// promise per batch would make every operation wait for the slowest, and a promise per operation in every layer would
+// cost more than the operation itself.
 
 import { type Item, type Receiver, receiverAt, withItem } from '../core/receiver.ts'
 import type { Operations } from './operations.ts'
@@ -20,7 +20,7 @@ export function optionsAt<M extends Method>({ options, items }: Call<M>, at: num
   return items === undefined ? options : withItem(options, items[at] as Item)
 }
 
-/** One call without items for each operation. */
+/** Splits a call into one call per item. */
 export function singlesOf(call: Call): Call[] {
   return call.items?.map((_, at) => singleAt(call, at)) ?? [call]
 }
@@ -36,7 +36,7 @@ export function sizeOf({ items }: Pick<Call, 'items'>): number {
 /** Starts calls to one bucket, in order. It does not throw. */
 export type Run = (calls: readonly Call[]) => void
 
-/** Each of the `Operations` runs a batch of one. */
+/** Each method of `Operations` calls `run` with a batch of one call. */
 export interface Coordinator extends Operations {
   readonly run: Run
 }

@@ -1,18 +1,18 @@
-// The one way to ask replicas and wait for their answers. A round holds the decisions about one key or page: whom to ask,
-// and when the answers are enough. A fan-out runs any number of rounds under one hedge delay and one deadline, with one
-// timer. Each round ends on its own, so a slow replica delays only the rounds that need it. What the rounds send to a peer
-// in one turn of the event loop travels in one frame (`replica-batches.ts`).
+// All requests to replicas go through this file. A round makes the decisions for one key or page: which replicas to
+// ask, and when their answers suffice. A fan-out runs any number of rounds with one hedge delay, one deadline and one
+// timer. Each round ends on its own, so a slow replica delays only the rounds that need it. Requests to one peer in the
+// same turn of the event loop share a frame (`replica-batches.ts`).
 //
-// Invariant: a round is judged after each event, and never in the middle of one, although an answer may arrive while its
-// request is still being sent. An answer that arrives after the round has ended is taken, but not judged.
+// Invariant: `judge` runs after each event and never during one, although an answer may arrive while its request is
+// still being sent. An answer that arrives after the round has ended is passed to `take`, but `judge` does not run.
 
 import type { Clock, Timer } from '../ports/clock.ts'
 
-/** What a fan-out needs of a round. */
+/** A round, as its fan-out sees it. */
 export interface Timed {
   /** Sends the first requests. The round must call `release` when it ends. */
   begin(fanOut: FanOut): void
-  /** The hedge delay or the deadline has passed. */
+  /** Called when the hedge delay or the deadline has passed. */
   onTime(isHedge: boolean): void
 }
 
@@ -71,7 +71,7 @@ export class FanOut {
   }
 }
 
-/** `Role` is what the round needs to know of a request besides its member, such as whom a fallback stands in for. */
+/** `Role` is the data that a round keeps with each request, such as the primary that a fallback stands in for. */
 export abstract class Round<Answer, Role = void> implements Timed {
   /** The number of requests that have not been answered. */
   protected open = 0
@@ -85,9 +85,9 @@ export abstract class Round<Answer, Role = void> implements Timed {
   /** Sends one request. `done` must run once, and may do so synchronously. */
   protected abstract send(member: string, role: Role, done: (answer: Answer) => void): void
   protected abstract take(member: string, role: Role, answer: Answer): void
-  /** The replicas that were asked are slow. */
+  /** Called when the hedge delay has passed, so the replicas that were asked count as slow. */
   protected abstract hedge(): void
-  /** The deadline has passed. */
+  /** Called when the deadline has passed. */
   protected abstract expire(): void
   /** Asks further replicas, or calls `end`. */
   protected abstract judge(): void

@@ -1,28 +1,28 @@
-// Gets a request executed by one of its key's primary replicas: an atomic command, an increment or a lease request. The
-// primaries are asked one at a time, and a slow one is never passed over, since two of them would then execute it.
+// Forwards an atomic command, an increment or a lease request to one of its key's primary replicas. The primaries are
+// asked one at a time and without hedging, because two of them could otherwise execute the request.
 //
 // Invariant: a request goes to a second primary only if the first certainly applied nothing, or if it is repeatable.
 
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Loss } from './replica-answers.ts'
 
-/** A request, with the rules of its kind. A pass asks each of the primaries at most once. */
+/** A request and its retry rules. It is tried in passes, each of which asks every primary at most once. */
 export interface Forwardable<Reply> {
   readonly self: string
   /** In monotonic time. */
   readonly deadlineAt: number
-  /** `none`: it stores nothing. `idempotent`: a second primary can tell whether the first has applied it. */
+  /** `none`: the request stores nothing. `idempotent`: a second primary can tell whether the first applied it. */
   readonly effect: 'none' | 'idempotent' | 'not-idempotent'
   /** Starts a pass, and returns the primaries in the order in which to ask them. */
   startPass(): readonly string[]
-  /** Runs at the start of each pass. A reply is final. */
+  /** Tries to answer without a primary, at the start of each pass. A reply that is not null is final. */
   withoutPrimary?(): Promise<Reply | null> | null
   canAsk(member: string): boolean
-  /** Builds and sends the request, or serves it if `member` is this node. `mayApply` is about the earlier attempts. */
+  /** Sends the request, or serves it if `member` is this node. `mayApply`: an earlier attempt may take effect. */
   ask(member: string, budgetMs: number, mayApply: boolean): Promise<Reply | Loss> | Reply | Loss
-  /** Whether a reply ends the request, or else whether its primary may have applied it. */
+  /** Whether a reply is final, and if not, whether the primary may have applied the request. */
   verdictOf(reply: Reply): 'final' | 'not-applied' | 'unknown'
-  /** The monotonic time until which another pass may start, given the last reply of one that has failed. */
+  /** The monotonic time until which another pass may start, given the last reply of the failed pass. */
   retriesUntil(reply: Reply | null): number
 }
 
@@ -36,7 +36,7 @@ export interface Forwarded<Reply> {
 }
 
 const PAUSE_MS = 25
-/** Well below a link's `inboundMax`: a link that stops reading would also hold back the votes and writes that requests wait for. */
+/** Well below a link's `inboundMax`, because a paused link would also delay the votes and writes of these requests. */
 const FORWARDED_MAX = 1024
 const REPLY_MS_MAX = 100
 const NOT_SENT: Loss = { type: 'unreachable' }
@@ -52,7 +52,7 @@ export class Forwarder {
   /** The requests that wait for a slot, oldest first. */
   readonly #waiting = new Set<() => void>()
 
-  /** At most `forwardedMax` requests are on their way to other members. */
+  /** At most `forwardedMax` requests to other members are in flight at once. */
   constructor(clock: Clock, forwardedMax: number = FORWARDED_MAX) {
     this.#clock = clock
     this.#freeSlots = forwardedMax
@@ -62,7 +62,7 @@ export class Forwarder {
     const clock = this.#clock
     const { self, deadlineAt, effect } = request
     let mayApply = false
-    // These may still have the request in a queue, and could not tell that it was resent to themselves.
+    // Primaries that did not reply are not asked again: they may still have the first copy queued, and would run both.
     const silent: string[] = []
     for (;;) {
       const primaries = request.startPass()
@@ -121,7 +121,7 @@ function isLoss(answer: { readonly type: string }): answer is Loss {
   return answer.type === 'failed' || answer.type === 'unreachable' || answer.type === 'refused'
 }
 
-/** How a loss appears among the replicas' answers in an error. */
+/** The label of a lost request in an error's list of replica answers. */
 export function labelOf(loss: Loss): string {
   return loss.type === 'refused' ? `refused:${loss.reason}` : loss.type
 }

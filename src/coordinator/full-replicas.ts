@@ -1,6 +1,6 @@
 // Remembers which members have no room for values. A write that one replica stores and another refuses has an unknown
-// outcome. So if a quorum needs a member that was full, that member is asked before the others, and they are asked only if
-// it accepts. The knowledge may be outdated without harm: it only decides the order.
+// outcome. So if a quorum needs a member that was full, that member is asked before the others, and they are asked only
+// if it accepts. The knowledge may be outdated without harm: it only decides the order.
 
 import type { RefusalReason } from '../protocol/messages.ts'
 
@@ -22,7 +22,7 @@ export class FullReplicas {
     return member === this.#self() ? this.#isSelfFull() : this.#peers.has(member)
   }
 
-  /** Takes a member's answer to a write that brings a value. */
+  /** Records a member's answer to a write that carries a value. */
   note(member: string, { type, reason }: { readonly type: string; readonly reason?: RefusalReason }): void {
     if (reason === 'storage-full' && member !== this.#self()) this.#peers.add(member)
     else if (type !== 'refused' && type !== 'failed' && type !== 'unreachable') this.#peers.delete(member)

@@ -1,9 +1,11 @@
-// Decides whether an idempotent write may still be applied after a pause has held it up. Its client may have retried it
-// through another node, and the key remembers only so many idempotency keys, so finding no earlier attempt proves nothing.
-// Nor does the write's usual read, which may be older than the pause or settle for this node's own outdated copy.
+// Decides whether an idempotent write may still be applied after a process pause has delayed it. The client may have
+// retried the write through another node, and a key remembers only a limited number of idempotency keys, so finding no
+// earlier attempt proves nothing. The write's usual read is no proof either: it may predate the pause, or use only this
+// node's outdated copy.
 //
-// Such a write therefore reads a majority of the primary replicas again, and goes ahead only if the key still remembers
-// everything since the write was sent. Atomic buckets need no such read: see `covers` in core/atomic/result-window.ts.
+// Such a write therefore reads a majority of the primary replicas again, and proceeds only if the key still remembers
+// every idempotent write since this one was sent. Atomic buckets need no such read: see `covers` in
+// core/atomic/result-window.ts.
 
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
@@ -21,8 +23,8 @@ export interface HeldUpDeps extends ReadingDeps {
 }
 
 /**
- * A busy machine stalls its processes briefly all the time. A write that was paused for less than this is refused only if
- * its key shows that it may have forgotten a retry, and not for lack of proof, so that such a node stays writable.
+ * Brief pauses are common on a busy machine, which must stay writable. After a pause shorter than this, a write is
+ * refused only on evidence that its key may have forgotten a retry, and not merely for lack of proof.
  */
 const BRIEF_PAUSE_MS_MAX = 1000
 
@@ -39,11 +41,11 @@ export interface Window {
   /** In Unix milliseconds. */
   readonly timesMs: readonly number[]
   readonly lengthMax: number
-  /** Whether the key forgets them all when its value expires. */
+  /** Whether the key forgets all of these writes when its value expires. */
   readonly endsWithValue: boolean
 }
 
-/** The monotonic time since which an idempotent write may have been held up; null if it was not, or is not idempotent. */
+/** The monotonic time since which a pause may have delayed an idempotent write; null for any other write. */
 export function heldSince(pauses: Pauses, { idempotencyKey, arrivedAt, delayedSince }: RetryOptions): number | null {
   if (idempotencyKey === undefined || arrivedAt === undefined) return null
   const since = pauses.heldSince(arrivedAt)
@@ -54,7 +56,7 @@ function isBrief(pauses: Pauses, { arrivedAt = Infinity, delayedSince }: RetryOp
   return delayedSince === undefined && pauses.pausedMs(arrivedAt) < BRIEF_PAUSE_MS_MAX
 }
 
-/** Null if the read fails, or could miss a retry. It waits for links unless all of the writes can do without it. */
+/** Returns null if the read fails or could miss a retry. Waits for links unless every write's pause was brief. */
 export async function reread(
   deps: HeldUpDeps,
   reach: QuorumReachability,
@@ -62,7 +64,7 @@ export async function reread(
   writes: readonly RetryOptions[],
 ): Promise<Reread | null> {
   const isOptional = writes.every((write) => isBrief(deps.pauses, write))
-  // While the only primary replica is paused, a retry goes to a fallback.
+  // While the only primary is paused, a retry is stored on a fallback, where this read cannot find it.
   const isAlone = plan.n === 1 && plan.primaries.includes(plan.self)
   if (isAlone && plan.sloppy && plan.fallbacks.length > 0 && plan.settings.conflict !== 'counter') return null
   const question = (asked: Plan): Plan => ({
@@ -70,7 +72,7 @@ export async function reread(
     r: Math.max(asked.bucketR, (asked.n >> 1) + 1),
     isBinding: false,
   })
-  // The first read may only find out that the peers have closed their links.
+  // Allow a second try, because the first may only discover that peers closed their links during the pause.
   for (let left = isOptional ? 1 : 2; left > 0; left--) {
     const beganAt = deps.clock.monotonic()
     const { found } = await readUnderCurrentSettings(deps, isOptional ? null : reach, plan, question, null, null)
@@ -80,8 +82,8 @@ export async function reread(
 }
 
 /**
- * Whether the write was held up, and may have been applied and forgotten. Call it after finding no earlier attempt, and
- * wait for nothing between it and the allocation of the dot.
+ * Whether a retry of this delayed write may have been applied and forgotten. Call this after finding no earlier
+ * attempt, and await nothing between this call and the allocation of the dot.
  */
 export function mayRepeat(
   { pauses, clock, clockBoundMs }: HeldUpDeps,
@@ -101,18 +103,18 @@ export function mayRepeat(
   const { timesMs, lengthMax, endsWithValue } = windowOf()
   const later = timesMs.filter((atMs) => atMs >= sentMs).length
   if (later >= lengthMax || msFromHybrid(evictedUpTo) >= sentMs) return true
-  // An older entry shows that the value has not expired since.
+  // An entry from before the write was sent proves that the value has not expired since.
   if (!endsWithValue || later < timesMs.length) return false
   const hasTtl = (write.expiresAtMs ?? write.ttlMs ?? settings.ttlSeconds) !== null
-  // A marker or tombstone in place of the retry's version shows no expiry, but keeps its timestamp.
+  // If a marker or tombstone replaced the retry's version, it has no expiry, so judge it by its timestamp.
   const mayHideRetry = (version: Version): boolean =>
     isLive(version, sentMs) ? version.expiresAtMs !== null : msFromHybrid(version.timestamp) >= sentMs
   if (hasTtl || keyState.versions.some(mayHideRetry)) return true
-  // A key that has no version from before the write may have expired, and been purged or created again.
+  // If no version predates the write, the key may have expired and then been purged or created again.
   return needsProof && keyState.versions.every(({ timestamp }) => msFromHybrid(timestamp) >= sentMs)
 }
 
-/** Clients take this for a node that is not ready, and send the write again as a new attempt. */
+/** Clients treat this as a node that is not ready, and send the write again as a new attempt. */
 export function heldUpRefusal(plan: Plan): Failure {
   const detail =
     'the write may have waited while a node was paused, and its key cannot show whether a retry was applied meanwhile; this attempt was not applied, so send it again if you still wait for it'

@@ -2,7 +2,7 @@
 // one of the outcomes in `operations.ts`. This file determines which versions a write supersedes. A touch is passed on
 // to `touching.ts`, and a lease holder's write to `lease-writing.ts`.
 //
-// Most GETs and PUTs begin with an opening (`opening.ts`), which is nearly always all that they need.
+// Most GETs and PUTs take the fast path in `opening.ts`, and rarely need more.
 //
 // Invariant: the dot is allocated before anything is sent.
 
@@ -81,7 +81,7 @@ export class KeyCoordinator {
     this.#touching = new Touching(deps, this.#reach, this.#expiries)
   }
 
-  /** Null if the call's reads need full rounds. */
+  /** Returns the fast path for the call's reads, or null if they need full rounds. */
   openReads(call: Call<'get'>, batch: Batch): Opener<Item> | null {
     const deps = this.#deps
     const { options } = call
@@ -115,7 +115,7 @@ export class KeyCoordinator {
       head,
     )
     if (effective.found.type === 'context-not-reached' && effective.plan.settings.eviction) {
-      // What the context names may have been evicted, and a miss is never older than it. Fallbacks cannot report one.
+      // The versions in the context may have been evicted, so report a miss, unless the answer relies on a fallback.
       if (effective.found.receipt.hinted === 0)
         return { ...effective.found, type: 'not-found', context: options.context ?? null }
     }
@@ -129,7 +129,7 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  /** Null if the call's writes need full rounds. */
+  /** Returns the fast path for the call's writes, or null if they need full rounds. */
   openWrites(call: Call<'put'>, batch: Batch): Opener<Item> | null {
     const deps = this.#deps
     const { options } = call
@@ -142,7 +142,7 @@ export class KeyCoordinator {
     return needsPreparing(deps, context) ? null : new WriteOpener(deps, this.#reach, batch, plan, call, context)
   }
 
-  /** A read's opening, and then a write's under the context that it found. In `lww` that would not prove the order. */
+  /** A fast-path read, then a fast-path write under its context. Not for `lww`, which must also check the order. */
   #openAfterRead(call: Call<'put'>, batch: Batch, plan: Plan): Opener<Item> | null {
     const deps = this.#deps
     const { options } = call
@@ -267,15 +267,16 @@ export class KeyCoordinator {
       }
     const context = given ?? contextOf(found.keyState)
     // A visible version also represents its duplicate attempts, and the client's context may name any of them. A
-    // context that has seen a value covers its later touches too.
-    // In `lww` the attempt that it names may have lost to another, and then only its token shows that they are one write.
+    // context that has seen a value covers its later touches too. In `lww`, the attempt that the context names may have
+    // lost to another attempt; then only the idempotency token shows that both are the same write.
     const gone = found.keyState.versions.filter(
       (v) => context.seen.has(v.dot) || context.seen.has(originOf(v)) || isObsoleteAttempt(v, context.tokenTombstones),
     )
     const superseded = versions.filter((shown) =>
       gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),
     ).length
-    // After a miss in a bucket with eviction, a replica may still hold a value, or a lease holder may be about to write one.
+    // After a miss in a bucket with eviction, a replica may still hold a value, or a lease holder may be about to write
+    // one.
     const isMiss = plan.settings.eviction && versions.length === 0
     // No tombstone is needed if the context covers no live version and no dot that this read has not seen.
     if (!isMiss && superseded === 0 && context.seen.isSubsetOf(found.keyState.seen)) {

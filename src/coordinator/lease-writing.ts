@@ -1,16 +1,17 @@
-// Writes a lease holder's result so that it overwrites no write or DELETE that followed the grant (G18). The lease owner
-// takes no part in that, so it may crash or be partitioned. Three things protect the later write:
+// Writes a lease holder's result so that it overwrites no write or DELETE that followed the grant (G18). The lease
+// owner takes no part in that, so it may crash or be partitioned. Three things protect the later write:
 //
-// 1. The lease write's timestamp is fixed at the grant, one clock bound in the past. Every write that begins later beats
-//    it, wherever and in whatever order the two meet. A lease write that loses is never reissued with a higher timestamp.
+// 1. The lease write's timestamp is fixed at the grant, one clock bound in the past. Every write that begins later
+//    beats it, wherever and in whatever order the two meet. A lease write that loses is never reissued with a higher
+//    timestamp.
 // 2. The coordinator first reads all primaries, and gives up if one has a version that the grant did not see. That
 //    needs no clock, and it covers writes that began long before the grant.
 // 3. A replica refuses a lease write if it holds or has evicted a version that is at least as late
 //    (`replica/write-limits.ts`).
 //
 // The timestamp could be lower still, directly above what the grant saw. But in a full cache the eviction marks advance
-// all the time, and would pass it during nearly every computation. Where they may pass even this timestamp, the grant
-// stores a placeholder: a mark says nothing about a key that the replica holds.
+// all the time, and would pass it during nearly every computation. If they may pass even the chosen timestamp, the
+// grant stores a placeholder, because a mark does not apply to a key that the replica holds.
 
 import { parseStoredName } from '../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -32,23 +33,23 @@ export interface LeaseWriteDraft {
   readonly lease: Lease
   /** Null for a negative entry. */
   readonly content: Content | null
-  /** Without one, a value never expires, and a negative entry has expired already, by every clock. */
+  /** If null, a value never expires, and a negative entry is written as already expired. */
   readonly lifetimeMs: number | null
 }
 
-/** The timestamp for the write of a lease that is granted at `nowMs`. It stays below that of a write that follows `known`. */
+/** The timestamp for a lease granted at `nowMs`. It is below that of any ordinary write that follows `known`. */
 export function writeTimestampOf(known: PrimariesRead, nowMs: number, clockBoundMs: number): HybridTime {
   return Math.max(latestKnown(known) + 1, hybridFromMs(nowMs - clockBoundMs))
 }
 
-/** Whether the marks trail the clock so closely that they may pass the lease write's timestamp before the lease ends. */
+/** Whether the eviction marks are so recent that they may pass the lease timestamp before the lease ends. */
 export function needsPlaceholder({ evictedUpTo }: PrimariesRead, { writeTimestamp }: Lease, leaseMs: number): boolean {
   return evictedUpTo > 0 && evictedUpTo + hybridFromMs(leaseMs) >= writeTimestamp
 }
 
 /**
- * Writes a negative entry that has already expired. Returns the lease for the holder's write that follows it, or undefined
- * if the key has changed.
+ * Writes a negative entry that has already expired. Returns the lease for the holder's write that follows it, or
+ * undefined if the key has changed.
  */
 export async function writePlaceholder(
   deps: TimestampDeps,
@@ -88,7 +89,7 @@ export async function writeWithLease(
   }
   const version: Version = {
     dot: deps.dotAllocator.next(plan.name.partition),
-    // The expiry of the old value may have been recorded since the grant.
+    // A tombstone for the old value's expiry may have been written since the grant, and this write must follow it.
     timestamp: Math.max(lease.writeTimestamp, latestKnown(known) + 1),
     expiresAtMs: lifetimeMs !== null ? nowMs + leaseWrite.lifetimeMs : content ? null : 0,
     token: null,
@@ -102,7 +103,7 @@ export async function writeWithLease(
   return { ...written, attempt, context: EMPTY_CONTEXT, isUnproven }
 }
 
-/** Whether the key was written since the grant, or may have been, because a replica has evicted something as late. */
+/** Whether the key was written since the grant, or may have been because an eviction mark has reached the lease. */
 function isVoid({ leaseTimestamp, writeTimestamp }: Lease, { keyState, evictedUpTo }: PrimariesRead): boolean {
   const isExpiry = (version: Version): boolean =>
     version.content === null && !isLeaseWrite(version) && version.timestamp === expiryTimestampOf(leaseTimestamp)

@@ -6,7 +6,7 @@ import { hash64FromHex, hashOfFields, hexOf } from '../core/hash64.ts'
 import { KEY_BYTES_MAX } from '../protocol/fields.ts'
 import type { ListPosition } from '../protocol/listing-messages.ts'
 
-/** An offset is the first 52 bits of a hash: a position for clients whose cursor must be a number. Keys may share one. */
+/** An offset is the first 52 bits of a hash, for clients whose cursor must be a number. Keys may share one. */
 export function offsetOf({ hash }: ListPosition): number {
   return Number.parseInt(hash.slice(0, 13), 16)
 }

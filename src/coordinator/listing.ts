@@ -1,5 +1,5 @@
-// Lists a bucket in (hash, key) order, or an ordered one in key order. One round (`scan-round.ts`) usually fills a page. A key on which the replicas
-// disagree is resolved by a quorum read.
+// Lists a bucket in (hash, key) order, or an ordered one in key order. One round (`scan-round.ts`) usually fills a
+// page. A key on which the replicas disagree is resolved by a quorum read.
 //
 // Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
 // position in that order, so membership changes do not move it.
@@ -22,14 +22,14 @@ export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHer
   readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
 }
 
-/** Tombstones fill a reply too, so each further round asks for twice as many entries as the page has seen, up to this. */
+/** Tombstones take up room in replies, so each round asks for twice the entries seen so far, up to this limit. */
 const ENTRIES_MAX = 1000
 /**
  * How long a listing runs before it yields to the event loop. At R=1 it may need only local data and would never wait.
  */
 const TURN_MS = 10
 
-// Each retry needs a membership or settings change during the previous attempt.
+// A listing is retried only if the members or settings changed during the previous attempt.
 const ATTEMPTS_MAX = 4
 
 /**
@@ -130,7 +130,7 @@ class Listing {
     this.#deadlineAt = deps.clock.monotonic() + timeoutMs
   }
 
-  /** Fills the page. Returns where it lacked a quorum, if it did. */
+  /** Fills the page. Returns the position at which a quorum was missing, or null. */
   async run(): Promise<{ readonly at: ListPosition; readonly acknowledged: number } | null> {
     const { clock, hedgeMs } = this.#deps
     const { required, halfTimeAt } = this.#plan

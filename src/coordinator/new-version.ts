@@ -32,7 +32,7 @@ export interface Draft {
   readonly content: Content | null
   readonly context: CausalContext
   readonly token: AttemptToken | null
-  /** When the request arrived. It orders the write among others, however long the read before it took. */
+  /** When the request arrived. This time orders the write, however long its preliminary read took. */
   readonly arrivedAt: HybridTime
   /** Null: the version never expires. */
   readonly lifetimeMs: number | null
@@ -45,15 +45,15 @@ export interface WrittenVersion extends WriteResult {
   readonly attempt: Attempt
   readonly context: CausalContext
   /**
-   * The write is not strict, whichever replicas acknowledged it: it may have lost to an earlier strict write, or may not replace all
-   * that it should.
+   * The write must not be reported as strict, whichever replicas acknowledged it: it may have lost to an earlier strict
+   * write, or may not supersede every version that it should.
    */
   readonly isUnproven: boolean
 }
 
 /** The last instant that a `Date` can represent. */
 const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
-/** A write that has taken longer is reissued only above a timestamp in the future. */
+/** A write that took longer than this is reissued only if it lost to a timestamp in the future. */
 const REISSUE_MS_MAX = 1000
 
 export async function writeNewVersion(
@@ -78,11 +78,11 @@ export async function writeNewVersion(
   const { result, effectivePlan, hadLiveValue } = await write(deps, reach, started, attempt)
   const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
   const first = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
-  // A strict read has seen every earlier strict write, and the timestamp follows what it saw.
+  // No order check is needed after a strict read: it saw every earlier strict write, and the timestamp is above them.
   return read?.guarantee === 'strict' && !isFuture ? first : inOrder(deps, reach, started, draft, first, sentAt)
 }
 
-/** Goes on from the opening of a write that needed no read or preparation. */
+/** Continues a write that began on the fast path (`write-opening.ts`) and needed no read or preparation. */
 export async function writeAllocated(
   deps: TimestampDeps,
   reach: QuorumReachability,
@@ -129,7 +129,8 @@ function inOrder(
 
 /**
  * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, an attempt that is no longer the latest
- * version may have been overwritten, or may have lost to an earlier write without being reissued. No replica knows which.
+ * version may have been overwritten, or may have lost to an earlier write without being reissued. No replica knows
+ * which.
  */
 export async function writeAgain(
   deps: TimestampDeps,
@@ -165,12 +166,12 @@ async function reissueIfLost(
   if (hasOtherAttempt(keyState, version)) {
     const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
     if (winner === undefined) return { ...first, isUnproven: true }
-    // That attempt may be on a single replica.
+    // The winning attempt may be on a single replica, so replicate it to a quorum.
     const again = await writeAgain(deps, reach, started, { version: winner, keyState, intent: 'repair' }, first.context)
     return { ...again, hadLiveValue: first.hadLiveValue }
   }
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
-  // While a write is held up, it or its retry can be read and then overwritten. Reissuing it would apply it twice.
+  // During a delay, this write or its retry may have been read and overwritten. Reissuing it would apply it twice.
   const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
   if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
   // The second attempt supersedes the first, wherever that was stored.

@@ -1,8 +1,8 @@
-// The opening of a round: its first requests, and a count of the answers. Nearly every operation needs nothing more, and then
-// costs one small object. At anything unusual the opening hands over to the full round (`read-round.ts`, `write-round.ts`),
-// which adopts the requests that were sent, and so goes on from where the opening was.
+// The fast path of a read or write, called its opening. It sends the first requests and counts the answers, which is
+// all that nearly every operation needs, and it allocates only one small object. On anything unusual it hands over to
+// the full round (`read-round.ts`, `write-round.ts`), which adopts the requests already sent and continues from there.
 //
-// Invariant: an opening concludes only what the full round would conclude from the same answers.
+// Invariant: an opening reaches only the result that the full round would reach from the same answers.
 
 import type { KeyName } from '../replica/replica.ts'
 import type { Batch } from './batch.ts'
@@ -24,11 +24,11 @@ export interface Opener<Item> {
 export abstract class Opening<Answer extends object> implements HeadStart<Answer>, Timed {
   readonly name: KeyName
   protected readonly primaries: readonly string[]
-  /** The position of its item in the call. */
+  /** The index of this operation's item in the call. */
   protected readonly at: number
-  /** Null once it has ended or handed over. */
+  /** Null once the opening has ended or handed over. */
   protected fanOut: FanOut | null = null
-  /** For each primary that was asked: its answer, or else who has adopted the request, or else null. */
+  /** Per primary: undefined if not asked, null if pending, the full round's callback if adopted, or the answer. */
   readonly #asked: (Answer | ((answer: Answer) => void) | null | undefined)[]
 
   constructor(name: KeyName, primaries: readonly string[], at: number) {
@@ -41,7 +41,7 @@ export abstract class Opening<Answer extends object> implements HeadStart<Answer
   abstract readonly batch: Batch
   abstract begin(fanOut: FanOut): void
   abstract onTime(isHedge: boolean): void
-  /** Gets every answer that no full round has adopted by then. */
+  /** Receives each answer, unless a full round has adopted its request. */
   protected abstract take(answer: Answer, member: string): void
 
   protected noteAsked(member: string): void {

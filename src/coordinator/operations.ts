@@ -23,7 +23,7 @@ export interface KeyOptions {
   readonly explain?: boolean
   /** A read asks the other primary replicas from a random one on, instead of in preference order. */
   readonly spread?: boolean
-  /** A read of an atomic bucket asks all acceptors at once, because one has been slow or differs. */
+  /** Makes a read of an atomic bucket ask all acceptors at once. Set after one was slow or disagreed. */
   readonly asksAll?: boolean
   /** The caller uses no context or ETag, so an outcome may have empty ones. */
   readonly ignoresContext?: boolean
@@ -39,20 +39,20 @@ export type Precondition =
 export interface GetOptions extends KeyOptions {
   /** The read must reflect every write in this context. */
   readonly context?: CausalContext
-  /** How many equal reads this one counts as in the key's rate; 1 if omitted. */
+  /** How many identical reads this one represents in the key's request rate; 1 if omitted. */
   readonly times?: number
-  /** The answer must not come from the coordinator's memory. */
+  /** The answer must not come from the coordinator's local cache. */
   readonly isFresh?: boolean
 }
 
-/** In atomic buckets every write takes these. Elsewhere only a PUT takes the first. */
+/** In atomic buckets, these apply to every write. In other buckets, only a PUT takes `idempotencyKey`. */
 export interface RetryOptions {
   readonly idempotencyKey?: string
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
   readonly retryAgeMs?: number
   /** When the request reached this node, in monotonic time. By default, when the coordinator gets it. */
   readonly arrivedAt?: number
-  /** Since when a pause of another node may have held the request up, in monotonic time. */
+  /** The monotonic time since which a pause of another node may have delayed the request. */
   readonly delayedSince?: number
 }
 
@@ -102,7 +102,7 @@ export interface IncrementOptions extends KeyOptions, RetryOptions, Pick<PutOpti
   readonly precondition?: Precondition
 }
 
-/** `add` is for sets and `set` for maps. The removals come first, and with a context take only what it has seen. */
+/** `add` is for sets and `set` for maps. Removals apply first; with a context, only to elements that it has seen. */
 export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> {
   readonly add?: readonly string[] | undefined
   readonly set?: readonly (readonly [field: string, json: string])[] | undefined
@@ -135,7 +135,7 @@ export interface Receipt {
   readonly ring: number
   /** DELETE only: the number of live versions that it superseded. */
   readonly superseded?: number
-  /** Set if the answer is from the coordinator's memory: the age of the read that the counts describe. */
+  /** Set if the answer is from the coordinator's local cache: the age of the read that the counts describe. */
   readonly cachedMs?: number
 }
 
@@ -171,9 +171,9 @@ export interface Found extends WithReceipt {
   readonly etag: string
   /** Maps the ETag of each hidden duplicate attempt to that of the visible one. A client may have received either. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
-  /** All versions of a counter, set or map that is yet to be joined, if some that are not live have removals. */
+  /** For a counter, set or map that is not joined yet: all its versions, if any dead one carries removals. */
   readonly removals?: { readonly versions: readonly Version[]; readonly asOfMs: number }
-  /** For a counter, set or map that was joined from versions with different expiries: the earliest, when its value may change. */
+  /** For a counter, set or map joined from versions with different expiries: the earliest expiry. */
   readonly changesAtMs?: number
 }
 
@@ -181,7 +181,7 @@ export interface NotFound extends WithReceipt {
   readonly type: 'not-found'
   /** Present if the read found a tombstone or an expired version. */
   readonly context: CausalContext | null
-  /** In a bucket with eviction: the expired value or negative entry that the read found. Only lease reads may show it. */
+  /** In a bucket with eviction: the expired value or negative entry that was found. Only lease reads show it. */
   readonly expiredVersion?: Version
 }
 
@@ -265,7 +265,7 @@ export interface Updated extends WithReceipt {
   readonly context: CausalContext | null
 }
 
-/** `results` has one entry for each step. `not-atomic`: the bucket is neither atomic nor a cache, and nothing was applied. */
+/** `results` has one entry per step. `not-atomic`: nothing ran, as the bucket is neither atomic nor a cache. */
 export type ExecuteOutcome =
   | { readonly type: 'executed'; readonly results: readonly StepResult[] }
   | { readonly type: 'not-atomic'; readonly conflict: string }
@@ -304,7 +304,7 @@ export type Failure =
   | (WithReceipt & { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number })
   | (WithReceipt & { readonly type: 'not-an-integer' })
   | (WithReceipt & { readonly type: 'integer-overflow' })
-  /** The key may have forgotten an earlier attempt of this write, so its outcome is unknown. This attempt did nothing. */
+  /** This attempt did nothing. The key may have forgotten an earlier one, so the write's outcome is unknown. */
   | (WithReceipt & { readonly type: 'retry-too-old' })
   | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
   | (WithReceipt & UpgradeRequired)
@@ -321,7 +321,7 @@ export interface WrongBucketMode {
 /** Some members run a version that could not read what the feature sends or stores. Nothing was applied. */
 export interface UpgradeRequired {
   readonly type: 'upgrade-required'
-  /** The subject of a sentence, such as `deleting a bucket`. */
+  /** The feature, worded as the subject of an error message, such as `deleting a bucket`. */
   readonly feature: string
   readonly members: readonly string[]
 }
@@ -341,7 +341,7 @@ export interface ListOptions extends Pick<KeyOptions, 'expectConflict'> {
   readonly cursorPerKey?: boolean
   /** Without a cursor: starts at this offset in hash space (`listing-cursor.ts`), and gives the page a `next`. */
   readonly fromOffset?: number
-  /** Lists an ordered bucket in UTF-8 byte order. The range is from `start` up to, but not including, `end`, in both directions. */
+  /** Lists an ordered bucket in UTF-8 byte order. The range includes `start` and excludes `end` either way. */
   readonly order?: 'asc' | 'desc' | undefined
   readonly start?: string | undefined
   readonly end?: string | undefined
@@ -356,7 +356,7 @@ export interface Page {
   readonly resyncing?: true
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */
   readonly cursors?: readonly string[]
-  /** With `fromOffset`, unless the listing has ended: the offset to go on from, and how many of `keys` lie before it. */
+  /** With `fromOffset`, unless the listing has ended: the next offset, and how many of `keys` lie before it. */
   readonly next?: { readonly offset: number; readonly keysBefore: number }
 }
 
@@ -375,7 +375,7 @@ export type ListOutcome =
     }
   | { readonly type: 'not-serving'; readonly detail: string }
 
-/** `calls.ts` has the form in which front ends hand these to the coordinator. */
+/** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
 export interface Operations {
   get(options: GetOptions): Promise<GetOutcome>
   put(options: PutOptions): Promise<PutOutcome>

@@ -1,18 +1,18 @@
-// Tells which requests may have waited while this process was paused: stopped, swapped out, or its machine suspended. Their
-// clients may have retried them elsewhere meanwhile (`held-up.ts`).
+// Tells which requests may have waited while this process was paused: stopped, swapped out, or its machine suspended.
+// Their clients may have retried them elsewhere meanwhile (`held-up.ts`).
 //
-// A request that waited in a socket buffer shows no sign of it, and seems to arrive when the pause ends. So every request
-// that arrives while the backlog may still be draining counts as sent when the pause began.
+// A request that waited in a socket buffer shows no sign of it, and seems to arrive when the pause ends. So every
+// request that arrives while the backlog may still be draining counts as sent when the pause began.
 
 import type { Clock, Timer } from '../ports/clock.ts'
 
 const TICK_MS = 50
-/** A shorter gap between two ticks goes unnoticed. */
+/** A gap between two ticks that is shorter than this is not a pause. */
 export const PAUSE_MS_MIN = 200
-/** A shorter gap is no pause if the process was working during it. */
+/** A gap shorter than this is not a pause either if the process used the CPU for `BUSY_SHARE_MIN` of it. */
 const BUSY_MS_MAX = 1000
 const BUSY_SHARE_MIN = 0.25
-/** The backlog gets as long to drain as the pause lasted, up to this. */
+/** After a pause, the backlog is assumed to drain for as long as the pause lasted, but at most this long. */
 const DRAIN_MS_MAX = 2000
 const PAUSES_MAX = 16
 
@@ -82,7 +82,7 @@ export class Pauses {
     this.#seenCpuMs = cpuMs
     if (gapMs < PAUSE_MS_MIN) return
     const pauses = this.#pauses
-    // An earlier backlog has not drained during this gap. Some of each gap counts, so that a slow node gets past it.
+    // No backlog drains during a gap, so extend its time, but by less than the gap, so that a slow node finishes too.
     for (const pause of pauses) if (pause.drainedAt > beganAt) pause.drainedAt += gapMs - PAUSE_MS_MIN
     if (wasBusy) return
     this.#endedAt = now

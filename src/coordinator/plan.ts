@@ -177,7 +177,7 @@ export function baseReadPlan(plan: Plan, monotonicNow: number): Plan {
   return { ...plan, writeBackUntil: monotonicNow + Math.max(0, plan.deadlineAt - monotonicNow) / 2 }
 }
 
-/** A write that the request did not ask for: to the bucket's W of primaries, whatever the request's own level is. */
+/** The plan for an internal write: it goes to the bucket's W primaries, whatever W the request asked for. */
 export function atBucketW(plan: Plan): Plan {
   const options = { ...plan.options, w: plan.settings.w, sloppy: false }
   const others = plan.others && { ...plan.others, w: plan.others.bucketW }

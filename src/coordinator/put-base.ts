@@ -206,8 +206,8 @@ function attemptOf(keyState: KeyState, asked: Asked): Version | 'mismatch' | nul
 }
 
 /**
- * When the last earlier use of this idempotency key expires. A token with this context timestamp is not confused with those writes'
- * attempts.
+ * When the last earlier use of this idempotency key expires. A token with this context timestamp is not confused with
+ * those writes' attempts.
  */
 function earlierUseExpiry({ versions, tokenTombstones }: KeyState, { id }: IdempotencyToken): HybridTime {
   const earlier = [...versions.map(tokenUseOf), ...tokenTombstones].filter((used) => used?.id === id)

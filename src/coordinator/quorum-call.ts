@@ -1,5 +1,5 @@
-// The simplest round (`fan-out.ts`): asks replicas until their answers suffice. It knows nothing about the question: the
-// caller sends it, and says when the answers are enough.
+// The simplest round (`fan-out.ts`): asks replicas until their answers suffice. It knows nothing about the question:
+// the caller sends it, and says when the answers are enough.
 //
 // Invariant: the call ends exactly once, and later answers are dropped.
 
@@ -9,7 +9,7 @@ import { FanOut, Round } from './fan-out.ts'
 export interface QuorumCall<Answer> {
   readonly clock: Clock
   readonly first: readonly string[]
-  /** Asked when `first` has not sufficed, or has taken `hedgeMs`. */
+  /** These members are asked if the answers of `first` do not suffice, or take longer than `hedgeMs`. */
   readonly reserve?: readonly string[]
   readonly hedgeMs: number
   /** In monotonic time. Without it, every `ask` must be answered within its own budget. */
@@ -17,8 +17,8 @@ export interface QuorumCall<Answer> {
   /** `done` runs once, possibly synchronously. */
   readonly ask: (member: string, done: (answer: Answer) => void) => void
   /**
-   * Judges the answers so far. After `doubtful` a long wait is not worth it, so the remaining replicas get only `hedgeMs`
-   * more. Without a judge, the call waits for all.
+   * Judges the answers so far. After `doubtful` a long wait is not worth it, so the remaining replicas get only
+   * `hedgeMs` more. Without a judge, the call waits for all.
    */
   readonly judge?: (answers: ReadonlyMap<string, Answer>) => 'enough' | 'doubtful' | 'open'
 }

@@ -1,6 +1,6 @@
-// The opening of a read (`opening.ts`). It reads the local copy and asks as many other primaries as the quorum needs. It
-// concludes if they hold the same versions, none has expired, and the cluster has not changed. The rules of the bucket's
-// mode go on from those versions.
+// The fast path of a read (`opening.ts`). It reads the local copy and asks as many other primaries as the quorum needs.
+// It succeeds if they all hold the same versions, none has expired, and the cluster has not changed.
+// `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
 
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
@@ -22,15 +22,15 @@ import type { Queued } from './replica-batches.ts'
 export interface ReadRules {
   /** The number of replicas that must agree. */
   readonly quorum: number
-  /** Whether only votes count, as in an atomic bucket. */
+  /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
   readonly ofVotes: boolean
   onOpen?(): void
-  /** Goes on from the agreed state, or returns false if that needs a full round. `latestMs` is by the clock furthest ahead. */
+  /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
   conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
   inFull(at: number, head: HeadStart<ReadAnswer>): void
 }
 
-/** What the reads of one call share. `plan` is that of any of its keys. */
+/** State shared by the reads of one call. `plan` is the plan of an arbitrary one of its keys. */
 export class ReadOpener implements Opener<Item> {
   readonly deps: ReadingDeps
   readonly batch: Batch
@@ -38,7 +38,7 @@ export class ReadOpener implements Opener<Item> {
   readonly rules: ReadRules
   /** How many replicas each read asks. */
   readonly width: number
-  /** Whether the key states have their `seen`, which a context, a read repair and the digest of a lone request need. */
+  /** Whether key states must include `seen`. Contexts, read repair and the digest of an unbatched read need it. */
   readonly withSeen: boolean
   readonly #local: Reader | null
 
@@ -71,7 +71,7 @@ export class ReadOpener implements Opener<Item> {
   }
 }
 
-/** It is its own request and expectation, since every object that waits for a reply costs a cache miss. */
+/** One object is both the request and its expectation: each extra object that awaits a reply costs a cache miss. */
 class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer> {
   keyState: KeyState | null
   digest: string | null = null

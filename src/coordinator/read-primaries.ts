@@ -1,5 +1,6 @@
 // Asks every primary replica what it knows of a key in a bucket with eviction. Unlike a quorum read, this also reports
-// versions that another replica's eviction mark hides, and it repairs nothing. Leases are granted and checked against the result.
+// versions that another replica's eviction mark hides, and it repairs nothing. Leases are granted and checked against
+// the result.
 
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
@@ -27,7 +28,7 @@ export interface PrimariesRead extends Known {
 
 export type ReadPrimariesDeps = Pick<ReadingDeps, 'replicas' | 'clock' | 'hedgeMs'>
 
-/** Takes at most half of the remaining time. Once the answers are conclusive, the other primaries get one more hedge delay. */
+/** Uses at most half of the remaining time. Once the result is conclusive, other primaries get one hedge delay. */
 export async function readAllPrimaries(deps: ReadPrimariesDeps, plan: Plan): Promise<PrimariesRead> {
   const isConclusive = (answers: ReadonlyMap<string, ReadAnswer>): boolean =>
     [...answers.values()].filter((answer) => isComplete(answer) && !answer.resyncing).length > plan.n - plan.bucketW

@@ -2,8 +2,8 @@
 // fallbacks, and ends when the tally reaches a verdict. It never writes.
 //
 // Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
-// ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted a
-// later one.
+// ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted
+// a later one.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
@@ -44,7 +44,7 @@ export interface ReadRoundParams {
   readonly trace: string | null
   /** Whether a key state has a live version. */
   readonly isLive: (keyState: KeyState) => boolean
-  /** The primaries that it has asked come first in `primaries`. */
+  /** The requests that the fast path has already sent. Their members come first in `primaries`. */
   readonly head?: HeadStart<ReadAnswer> | null
 }
 
@@ -68,7 +68,7 @@ export interface ReadRoundResult {
   readonly contextReached: boolean
   /** The primaries whose answers were merged. */
   readonly primaries: readonly PrimaryAnswer[]
-  /** Some of them are resyncing, and the others are fewer than `overlap`. */
+  /** Some of these primaries are resyncing, and fewer than `overlap` are not. */
   readonly mayMissWrites: boolean
   /** The earliest hybrid time among these primaries. All of them have reached it. */
   readonly knownTime: HybridTime
@@ -79,7 +79,7 @@ export interface ReadRoundResult {
 
 const DEADLINE = { type: 'deadline' } as const
 
-/** A request's role is whether its member is asked as a fallback. */
+/** The `Role` of a request is true if its member is asked as a fallback. */
 export class ReadRound extends Round<ReadAnswer, boolean> {
   readonly #replicas: Replicas
   readonly #params: ReadRoundParams
@@ -210,7 +210,7 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
     const { clock, deadlineAt } = this.fanOut
     const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
     if (head?.hasAsked(member)) {
-      // `same` refers to the local copy as the opening read it.
+      // `same` refers to the local copy that the fast path read. If that copy has changed since, ask again.
       return head.adopt(member, (answer) => {
         const expected = question.expect && (question.expect.keyState ?? EMPTY_KEY_STATE)
         if (answer.type !== 'answered' || !answer.same) done(answer)
@@ -266,7 +266,7 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
 
   #conclude(): void {
     const live = this.#isLive()
-    // While enough primaries are being asked, the verdict is pending.
+    // The verdict stays pending while the requests in flight can still complete the quorum.
     const missing = repliesMissing(this.#tally, live)
     if (missing > 0 && missing <= this.open && this.#fallbacksAsked === 0 && !this.#tally.closed) return
     let verdict = readVerdict(this.#tally, live)

@@ -1,5 +1,5 @@
 // Chooses the order in which a read asks the primary replicas, and whether it asks all of them. Reads that start in the
-// same turn of the event loop choose alike where they can, so that they share one batch instead of one per peer.
+// same turn of the event loop make the same choice where they can, so that they share one batch.
 
 import type { Random } from '../ports/random.ts'
 import type { Plan } from './plan.ts'
@@ -12,7 +12,7 @@ export interface ReadTargetDeps {
   readonly readAllRate: number
 }
 
-/** The local replica is asked first in any case. A read of one replica keeps to the preference order. */
+/** The local replica is always asked first. A read at R=1 uses the preference order. */
 export function readOrder({ replicas, random }: ReadTargetDeps, plan: Plan): readonly string[] {
   const { primaries, r, options } = plan
   if (options.spread) return rotatedPrimaries(plan, random.next())
@@ -23,7 +23,7 @@ export function readOrder({ replicas, random }: ReadTargetDeps, plan: Plan): rea
 
 export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: Plan): boolean {
   if (r >= n) return false
-  // Most such reads ask no peer, so one that does must not decide for the rest of the turn.
+  // Most reads at R=1 ask no peer, so each decides for itself instead of sharing this turn's decision.
   if (r === 1) return random.next() < readAllRate
   if (replicas.preferredReader === undefined) replicas.readsAskAll = random.next() < readAllRate
   return replicas.readsAskAll

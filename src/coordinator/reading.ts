@@ -45,7 +45,7 @@ export interface ReadingDeps extends ReadTargetDeps {
 export interface ReadResult {
   readonly type: 'read'
   readonly keyState: KeyState
-  /** The key may have had an evicted version with a timestamp up to this, which a write must follow. 0 if not. */
+  /** A version with a timestamp up to this may have been evicted, so a write needs a greater one. 0 if none was. */
   readonly evictedUpTo: HybridTime
   /** The time at which expiry was evaluated, in Unix milliseconds. */
   readonly asOfMs: number
@@ -56,7 +56,7 @@ export interface ReadResult {
   readonly mayMissWrites: boolean
 }
 
-// Each extra round needs a concurrent write or an expiry during the previous one.
+// A round is repeated only after a concurrent write or an expiry during the previous one.
 const ROUNDS_MAX = 4
 
 export async function read(
@@ -153,12 +153,12 @@ export function agreedResult(
   return { type: 'read', keyState, evictedUpTo: 0, asOfMs, guarantee, replied: r, hinted: 0, mayMissWrites: false }
 }
 
-/** Whether the replies that were collected since `startedAt` still prove what their replicas hold. */
+/** Whether the replies since `startedAt` still count. In a memory-only bucket, a replica may since have crashed. */
 function isPrompt({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: Plan, startedAt: number): boolean {
   return settings.durability !== 'memory' || clock.monotonic() - startedAt <= VOLATILE_QUORUM_MS_MAX
 }
 
-// Each extra round needs another settings change during the previous one.
+// A read is repeated only if the settings changed again during the previous attempt.
 const CHANGES_MAX = 3
 
 export interface ReadUnderSettings {
@@ -234,7 +234,7 @@ export function repairIfBehind(
   late: Answered,
   keyState: KeyState,
 ): void {
-  // Evicted data is not fetched back, and a miss is not spread.
+  // Do not restore a version that the late replica may have evicted, and do not repair it with a miss.
   if (plan.settings.eviction && greatestTimestamp(keyState.versions) <= (late.evictedUpTo ?? 0)) return
   if (deps.readRepair && !sameVersions(late.keyState ?? EMPTY_KEY_STATE, keyState)) repair(deps, plan, member, keyState)
 }
@@ -320,7 +320,8 @@ function writeBack(
     for (const { member, answer: reply } of differing) {
       const answer = answers.get(member)
       if (answer?.type !== 'written') continue
-      // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the result.
+      // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the
+      // result.
       const gone = !answer.hadLiveValue && answer.refused.every(isOver) ? [] : answer.refused
       back.refused.push(...gone)
       back.hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))

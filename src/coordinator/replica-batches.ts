@@ -1,9 +1,9 @@
-// Collects the requests of one kind that a turn of the event loop sends to a member, and sends them as one request. A batch
-// costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing before the
-// end of the turn anyway, so collecting adds no delay.
+// Collects the requests of one kind that go to a member in one turn of the event loop, and sends them as one batch. A
+// batch costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing
+// before the end of the turn anyway, so collecting adds no delay.
 //
-// Invariant: every request gets exactly one answer, which is one that it could have got alone. Whatever is unusual
-// (a refusal, a stale member table, a bootstrapping replica) is handled by sending the request alone after all.
+// Invariant: every request gets exactly one answer, and it could have got the same answer without batching. In any
+// unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.
 
 import type { Schedule } from '../link/outbox.ts'
 import { BATCH_KEYS_MAX } from '../protocol/batch-messages.ts'
@@ -24,11 +24,11 @@ export interface Queued<Question, Answer> {
   done(answer: Answer | Loss, member: string): void
 }
 
-/** How requests of one kind travel. */
+/** How requests of one kind are sent, alone or in a batch. */
 export interface BatchKind<Question, Answer> {
   /** The feature level that a member needs. */
   readonly level: number
-  /** Replaces `Batching.keysMin`. */
+  /** Overrides `Batching.keysMin`. */
   readonly keysMin?: number
   sendAlone(member: string, request: Queued<Question, Answer>): void
   /** `done` gets an answer for each question, or null where that one must be sent alone. */
@@ -40,11 +40,11 @@ export interface BatchKind<Question, Answer> {
   ): void
 }
 
-/** The requests of a batch share the latest of their deadlines, so these may differ only by this much. */
+/** A batch uses the latest deadline of its requests, so a deadline may differ from the first by at most this. */
 const DEADLINES_APART_MS_MAX = 50
 /** A larger request gains nothing from a batch. */
 const REQUEST_BYTES_MAX = 16 << 10
-/** A batch takes no further request beyond this, so that the link need not send it in parts. */
+/** A batch of this size takes no more requests, so that the link need not send it in parts. */
 const BATCH_BYTES_MAX = 64 << 10
 
 interface Batch<Request> {

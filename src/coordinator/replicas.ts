@@ -159,7 +159,7 @@ export class Replicas {
     else this.#writes.add(member, write.name.bucket, roughBytesOf(write), { question: write, deadlineAt, done })
   }
 
-  /** Sends a client's write to primaries, with the others of this turn. */
+  /** Sends a client's write to primaries, batched with the other writes of this event loop turn. */
   queueWrite(members: readonly string[], write: Queued<OutgoingWrite, WriteAnswer>): void {
     const bytes = roughBytesOf(write.question)
     for (const member of members) this.#writes.add(member, write.question.name.bucket, bytes, write)
@@ -271,7 +271,7 @@ export class Replicas {
     else this.#reads.add(member, question.name.bucket, question.name.key.length, { question, deadlineAt, done })
   }
 
-  /** Sends a plain read to a peer, with the others of this turn. Returns false if the peer cannot be asked. */
+  /** Sends a plain read to a peer, batched with this turn's other reads. Returns false if the peer cannot be asked. */
   queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, ofVotes: boolean): boolean {
     if (!this.#peers.reachable(member) || (ofVotes && this.#levelOf(member) < BATCH_EXTENSION_LEVEL)) return false
     const { bucket, key } = read.question.name

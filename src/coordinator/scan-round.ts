@@ -1,8 +1,8 @@
-// Reads a run of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first, then in
-// preference order, replacing any that fails or is slow. A member gets one request for all of its partitions, or one for each
-// if it is too old for that. A listing in key order needs all partitions for any key.
+// Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
+// then in preference order, replacing any that fails or is slow. A member gets one request for all of its partitions;
+// below `SCAN_LEVEL` it gets one per partition. A listing in key order must hear from all partitions to list any key.
 //
-// Invariant: a reply says nothing about what follows its end, so the result ends at the earliest end of any reply.
+// Invariant: a reply says nothing about keys after its end, so the result ends at the earliest end of any reply.
 
 import { compareUtf8 } from '../core/bytes.ts'
 import { hash64FromHex, hexOf } from '../core/hash64.ts'
@@ -30,12 +30,12 @@ export interface ScanDeps {
   readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | Loss>
 }
 
-/** What the rounds of one page share. */
+/** State shared by the rounds of one page. */
 export interface ScanPlan {
   readonly view: ClusterView
   readonly question: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion' | 'range'>
   readonly required: number
-  /** The monotonic time from which a few keys are better than waiting for more. */
+  /** From this monotonic time on, a round returns the keys that it has instead of waiting for more. */
   readonly halfTimeAt: number
   /** The members that missed a hedge delay. Later rounds ask them last. */
   readonly slow: Set<string>
@@ -47,20 +47,20 @@ export interface Candidate extends ListPosition {
 }
 
 export interface Scanned {
-  /** In order, with tombstones. */
+  /** In listing order, including deleted keys. */
   readonly candidates: readonly Candidate[]
   /** Where the next round begins. Null after the last partition. */
   readonly end: ListPosition | null
-  /** Null unless the partition at `end` lacks a quorum: then, the number of replicas that answered for it. */
+  /** If the partition at `end` lacks a quorum, the number of replicas that answered for it. Otherwise null. */
   readonly acknowledged: number | null
-  /** Some partition was read from a resyncing replica and too few others. */
+  /** Some partition was read from a resyncing replica and from too few up-to-date ones. */
   readonly mayMissWrites: boolean
 }
 
 interface Tally {
   readonly id: PartitionId
   readonly readers: readonly string[]
-  /** One bit for each of `readers`. */
+  /** A bit mask of the `readers` that were asked. */
   asked: number
   open: number
   /** The open requests that have missed the hedge delay. */
@@ -77,7 +77,7 @@ interface Ask {
 }
 
 const PARTITIONS_MAX = 4096
-/** While a member needs a request for each partition. */
+/** The most partitions per round while a reachable member is so old that it needs a request for each. */
 const SINGLE_PARTITIONS_MAX = 16
 
 export class ScanRound extends Round<ScanReply | Loss, Ask> {
@@ -91,13 +91,13 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
   readonly #first: number
   readonly #isRange: boolean
   readonly #compare: Order
-  /** From the first partition on. Those that a reply does not reach are dropped. */
+  /** One tally per partition, in order. Partitions after the earliest end of a reply are dropped. */
   readonly #tallies: Tally[] = []
   /** The earliest end of a reply, if it is within the last of `#tallies`. */
   #end: ListPosition | null = null
   readonly #found = new Map<string, Candidate & { readonly digest: string; readonly tally: Tally; votes: number }>()
   readonly #openAsks = new Map<Ask, string>()
-  /** With this many keys, the round ends before a partition that waits for a slow member. */
+  /** Once it has this many keys, the round ends early instead of waiting for a partition with a slow member. */
   #keysEnough = Infinity
   #hasQuorums = false
   #isExpired = false
@@ -150,7 +150,7 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
   protected take(member: string, ask: Ask, answer: ScanReply | Loss): void {
     this.#openAsks.delete(ask)
     if (this.isOver) return
-    // The refusal has made this node and the member exchange their tables.
+    // A stale refusal has triggered a table sync with the member, so ask it once more.
     if (answer.type === 'refused' && isStale(answer) && !ask.isAgain) return this.ask(member, { ...ask, isAgain: true })
     const { partitions } = this.#plan.view.ring
     const reply = answer.type === 'scan' && isValid(answer, ask.request, partitions, this.#compare) ? answer : null
@@ -197,7 +197,7 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     if (first === undefined) {
       if (this.#isExpired || !tallies.some((tally) => tally.open > 0 && this.#missing(tally) > 0))
         return this.#finish(null)
-      // A replica that is asked only in place of a resyncing one gets one hedge delay.
+      // Every partition has its quorum. Wait one hedge delay for the replicas asked in place of resyncing ones.
       if (!this.#hasQuorums) this.after(this.fanOut.hedgeDelayMs(), () => this.expire())
       this.#hasQuorums = true
       return
@@ -213,7 +213,7 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     return Math.max(this.#plan.required - answered, this.#overlap - complete)
   }
 
-  /** Returns whether it has asked any member. A request that cannot be sent is answered at once, and needs a replacement. */
+  /** Returns whether any member was asked. The caller repeats it, because a request may fail synchronously. */
   #askMore(): boolean {
     const { view, question, required, slow } = this.#plan
     const ranks = new Map<string, number>()
@@ -242,7 +242,7 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     const count = this.#tallies.length
     for (const [member, ids] of wanted) {
       for (const partitions of this.#older.includes(member) ? ids.map((id) => [id]) : [ids]) {
-        // Keys are spread evenly, so a page needs few of them from a member that has few partitions, and none of the first.
+        // Keys are spread evenly, so ask for fewer if the member has few of the partitions, or its first one is late.
         const skipped = this.#isRange ? 0 : partitionOf(partitions[0] as PartitionId) - this.#first
         const share = (this.#isRange ? 0 : 1 / (skipped + 1)) + partitions.length / count
         const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
@@ -304,8 +304,8 @@ function comparePositions(a: ListPosition, b: ListPosition): number {
 }
 
 /**
- * The keys follow `after` in order, in partitions that were asked for. In hash order the end is the last key, or starts a later
- * partition.
+ * Checks that the keys follow `after`, are in order, and lie in the requested partitions. In hash order, `end` must be
+ * the last key or the start of a later partition.
  */
 function isValid(
   { keys, end, bootstrapping }: ScanReply,

@@ -41,7 +41,7 @@ export function latestKnown({ keyState, evictedUpTo }: Known): HybridTime {
   return Math.max(greatestTimestamp(keyState.versions), evictedUpTo)
 }
 
-/** Whether a write that follows `timestamp` would be too far ahead for a replica that stores nothing as late. */
+/** Whether a write above `timestamp` would exceed the clock bound at a replica that does not store `timestamp`. */
 export function isInFuture({ clock, hybrid, clockBoundMs }: TimestampDeps, timestamp: HybridTime): boolean {
   const wallMs = clock.now()
   return timestampAfter(timestamp) > hybridFromMs(wallMs + clockBoundMs) && timestamp > hybrid.read(wallMs)
@@ -51,7 +51,7 @@ export interface Prepared {
   /** The context to write under. */
   readonly context: CausalContext
   readonly predecessor: KeyState | undefined
-  /** The write omits a token tombstone that no replica has shown, so another attempt of what it replaces may survive. */
+  /** The write omits a token tombstone that no replica reported, so a duplicate of the replaced write may survive. */
   readonly mayLeaveDuplicate: boolean
 }
 
@@ -67,11 +67,11 @@ export async function followFutureContext(
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
   const isLww = policyOf(plan.settings).ordersByTimestamp
   const stored = latestKnown(known)
-  // In `lww` the write would lose to a version that its client has seen and this read has not. The replicas decide.
+  // In `lww`, a lower timestamp would lose to a version that the client saw and this read missed, so keep the context.
   if (stored < context.timestamp && isLww && !includesContext) return { context, predecessor, mayLeaveDuplicate: false }
-  // If the context's timestamp is greater, its version is purged or will be superseded by its dot: the write need not
-  // follow it. It must not carry a token tombstone that is later than itself, or it and another attempt could remove
-  // each other.
+  // If the context's timestamp is greater than the stored one, its version is purged or will be superseded by dot, so
+  // the write need not be later. The write must not carry a token tombstone that is later than itself, or it and
+  // another attempt could remove each other.
   const tokenTombstones = context.tokenTombstones.filter(({ timestamp }) => timestamp <= stored)
   const isRetired = ({ id }: TokenTombstone): boolean =>
     known.keyState.tokenTombstones.some((held) => held.id === id && held.supersedesDuplicates)
@@ -80,8 +80,8 @@ export async function followFutureContext(
 }
 
 /**
- * Returns the state that it has replicated, if any. Best effort: if it fails, the write that follows is refused and
- * reports that. Uses at most half of the remaining time.
+ * Replicates the latest known version if its timestamp is in the future, and returns the replicated state. This is best
+ * effort and uses at most half of the remaining time. If it fails, the write that follows is refused.
  */
 export async function replicateIfInFuture(
   deps: TimestampDeps,
@@ -97,7 +97,7 @@ export async function replicateIfInFuture(
     await write(deps, reach, started, { version: held, keyState: known.keyState, intent: 'repair' })
     return known.keyState
   }
-  // The timestamp is that of an eviction mark. A tombstone carries it, and hides only what the mark hides already.
+  // The timestamp comes from an eviction mark, so replicate it as a tombstone, which hides only what the mark does.
   const dot = deps.dotAllocator.next(plan.name.partition)
   const version: Version = { dot, timestamp, expiresAtMs: null, token: null, content: null }
   const keyState = writeKeyState(version, DotSet.empty(), [])
@@ -122,8 +122,8 @@ export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boole
 }
 
 /**
- * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping or resyncing replica
- * accepts a write without knowing the earlier ones, so the remaining primaries are asked too if too few others have answered.
+ * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping or resyncing replica accepts a
+ * write without knowing the earlier ones, so the remaining primaries are asked too if too few others have answered.
  */
 export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: WriteRoundResult): Promise<OrderCheck> {
   const witnesses = witnessesOf(plan, written)
@@ -137,7 +137,7 @@ export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: W
     }
   }
   await ask(written.filter(({ refused }) => refused.length > 0).map(({ member }) => member))
-  // Replicas have different marks, and each would evict the write on arrival unless it follows theirs.
+  // Eviction marks differ between replicas, and each evicts a write that is not above its mark, so ask them all.
   if (witnesses.size < needed || knownTo(answered).evictedUpTo > 0)
     await ask(plan.primaries.filter((member) => !witnesses.has(member)))
   return { ...knownTo(answered), isConclusive: witnesses.size >= needed }
@@ -156,8 +156,7 @@ function witnessesOf(plan: Plan, written: WriteRoundResult['written']): Set<stri
 }
 
 /**
- * Any set of this many primaries includes one that holds each strict write. A write is never asked for more than its
- * own W.
+ * Any set of this many primaries includes one that holds each strict write. The number is capped at the write's own W.
  */
 function witnessesNeeded({ n, w, bucketR, bucketW }: Plan): number {
   return Math.min(w, n - strictPrimariesNeeded(n, bucketR, bucketW) + 1)

@@ -1,6 +1,6 @@
-// Runs a touch: reads the key, and writes the live version back with a new expiry (`core/causality/touch.ts` has the
-// order). Only a primary replica that holds the value, or a later one, live accepts it. If too few do, the value has
-// expired or was deleted, or they have not received it yet, and another read tells which.
+// Runs a touch: reads the key, and writes the live version back with a new expiry (`core/causality/touch.ts` defines
+// how touches are ordered). A primary accepts a touch only if it holds that value, or a later one, and it is live. If
+// too few accept, the value has expired, was deleted, or has not reached them yet, and another read tells which.
 //
 // Invariant: a touch goes to primary replicas only. A hint could be delivered long after the value is gone.
 
@@ -35,7 +35,7 @@ export interface TouchDeps extends ReadingDeps, WritingDeps {
 
 /** Nodes of level 0 would order a touch by its own dot. */
 const TOUCH_LEVEL = 1
-// Each extra round needs an expiry, a delete or a lagging replica during the previous one.
+// A round is repeated only after an expiry, a delete or a lagging replica in the previous one.
 const ROUNDS_MAX = 4
 
 export class Touching {
@@ -67,7 +67,7 @@ export class Touching {
       const read = await readUnderCurrentSettings(this.#deps, this.#reach, current, question, mustInclude, explanation)
       const { plan, found } = read
       if (found.type !== 'read') return partial ?? found
-      // The read may have brought news of the bucket's settings or of a member's level.
+      // Check again: the read may have updated the bucket's settings or a member's feature level.
       const lateRefusal = this.#refusal(plan)
       if (lateRefusal) return partial ?? lateRefusal
       const versions = shown(found)
@@ -79,7 +79,7 @@ export class Touching {
       }
       if (isValueLost(found)) return partial ?? { type: 'value-lost', receipt: readReceipt(plan, found) }
       if (round > 1) {
-        // The replicas that refused lack the value, as new primaries do until it has been streamed to them.
+        // Send the value first: the replicas that refused lack it, as new primaries do until streaming delivers it.
         const attempt = { version: held, keyState: found.keyState, intent: 'repair' } as const
         await write(this.#deps, this.#reach, { plan, explanation }, attempt)
       }

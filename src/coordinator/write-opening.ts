@@ -1,4 +1,4 @@
-// The opening of a PUT (`opening.ts`). It sends the new version to all primaries, concludes when W of them
+// The fast path of a PUT (`opening.ts`). It sends the new version to all primaries, answers the caller when W of them
 // have stored it as expected, and ends when all have.
 
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -25,7 +25,7 @@ import { storedOutcome } from './write-outcomes.ts'
 import { type Acknowledgement, acknowledgementOf, metBy } from './write-round.ts'
 import { type Attempt, finishInBackground } from './writing.ts'
 
-/** What the writes of one call share. `plan` is that of any of its keys whose partition is not moving. */
+/** State shared by the writes of one call. `plan` is the plan of any one key whose partition is not moving. */
 export class WriteOpener implements Opener<Item> {
   readonly deps: TimestampDeps
   readonly reach: QuorumReachability
@@ -33,7 +33,7 @@ export class WriteOpener implements Opener<Item> {
   readonly plan: Plan
   readonly call: Call<'put'>
   readonly context: CausalContext
-  /** The same for all writes that conclude. */
+  /** The receipt is the same for all writes that finish on the fast path, so it is built once. */
   receipt: Receipt | null = null
   #open = 0
   #actor: Actor | null = null
@@ -55,7 +55,7 @@ export class WriteOpener implements Opener<Item> {
     this.context = context
   }
 
-  /** `readAt`: when the write arrived, if it has read first. */
+  /** `readAt` is the write's arrival time, given only if a read preceded it. */
   open({ key, content, ttlMs }: Item, at: number, readAt?: HybridTime): boolean {
     const { deps, batch, plan, context } = this
     const { ring, settings, name: any } = plan
@@ -74,7 +74,7 @@ export class WriteOpener implements Opener<Item> {
     return true
   }
 
-  /** The writes count as in progress together, until the last one is released. */
+  /** Counts the call's writes as in progress until the last one is released. */
   #hold(dot: Dot): void {
     if (dot.actor !== this.#actor) this.#ends.push(this.deps.inProgress(dot))
     this.#actor = dot.actor
@@ -88,7 +88,7 @@ export class WriteOpener implements Opener<Item> {
   }
 }
 
-/** It is its own request, since every object that waits for a reply costs a cache miss. */
+/** One object is both the opening and its request: each extra object that awaits a reply costs a cache miss. */
 class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued<OutgoingWrite, WriteAnswer> {
   readonly intent = 'client'
   readonly keyState: KeyState
@@ -136,7 +136,7 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
     return this.#opener.plan.options.trace ?? null
   }
 
-  /** All count as asked from the start, because an answer may come at once and hand over. */
+  /** Marks all primaries as asked before sending, because a synchronous answer may already trigger the handover. */
   begin(fanOut: FanOut): void {
     this.fanOut = fanOut
     for (const member of this.primaries) this.noteAsked(member)
@@ -194,7 +194,7 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
     return written
   }
 
-  /** After the hedge delay, a full round would only ask fallbacks. */
+  /** At the hedge delay, hands over only if there are fallbacks to ask, since a full round would do nothing else. */
   onTime(isHedge: boolean): void {
     const { sloppy, fallbacks } = this.#opener.plan
     if (this.fanOut !== null && (!isHedge || (sloppy && fallbacks.length > 0))) this.#handOver()

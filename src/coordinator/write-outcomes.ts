@@ -101,7 +101,7 @@ function receiptOfVersion({ effectivePlan, result, isUnproven }: WrittenVersion)
   return isUnproven ? notStrict(receipt) : receipt
 }
 
-/** Includes what the replicas reported, if that still fits in a token. */
+/** The context to return after a write. It includes the replicas' contexts if the result fits in a token. */
 function contextAfter(
   context: CausalContext,
   version: Version,

@@ -37,7 +37,7 @@ export interface WriteRoundParams {
   readonly sloppy: boolean
   /** Too few replicas are reachable. Nothing is sent, so that the write is certainly not applied. */
   readonly nothingToSend: boolean
-  /** It has sent the write to all primaries already. */
+  /** The requests that the fast path has already sent to all primaries. */
   readonly head?: HeadStart<WriteAnswer> | null
 }
 
@@ -54,7 +54,7 @@ export interface WriteRoundResult {
   readonly tally: WriteTally<RefusalReason>
   /**
    * The primaries whose acknowledgements count towards W but not towards a strict receipt: those that are resyncing, or
-   * all of them if a write to memory was too slow.
+   * all of them if a write to a memory-only bucket took too long.
    */
   readonly doubted?: readonly string[]
   /**
@@ -74,7 +74,7 @@ export interface RoundDeps {
 const NONE: ReadonlySet<string> = new Set()
 const NO_MEMBERS: readonly string[] = []
 
-/** A request's role is the primary that its member is to hold a hint for, or null. The round ends when all have ended. */
+/** The `Role` of a request is the primary that it stores a hint for, or null. The round ends with its last request. */
 export class WriteRound extends Round<WriteAnswer, string | null> {
   readonly #deps: RoundDeps
   readonly #write: OutgoingWrite
@@ -99,7 +99,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   #decidedAt = 0
   /** Null unless a resyncing replica has acknowledged. */
   #resyncing: string[] | null = null
-  /** The wait for an acknowledgement in place of a resyncing replica's. */
+  /** The state of the wait for another primary's acknowledgement, if W was met only with a resyncing replica. */
   #strictWait: 'running' | 'elapsed' | null = null
 
   /**
@@ -231,7 +231,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
           reason: answer.reason,
           absent: !FINAL_REFUSALS.has(answer.reason),
         })
-        // A touch that misses its value goes on with another read, so a silent replica must not use up its time.
+        // A refused touch is followed by another read, so wait only a quarter of the remaining time for other replicas.
         if (answer.reason === 'not-live') this.after(this.fanOut.leftMs / 4, () => this.expire())
         // The primary rejected this particular write. Storing it on a fallback would bypass that rejection.
         if (hintFor === null && FINAL_REFUSALS.has(answer.reason)) return
@@ -374,7 +374,7 @@ function isClockAhead(answer: WriteAnswer): boolean {
   return answer.type === 'refused' && answer.reason === 'clock-ahead'
 }
 
-/** The result of a round that primaries have met without a fallback or any doubt. Its tally lists no replicas. */
+/** The result of a write that met W on up-to-date primaries alone. Its tally lists no replicas. */
 export function metBy(
   { primaries, w: required }: Pick<Plan, 'primaries' | 'w'>,
   written: readonly Acknowledgement[],
@@ -394,7 +394,7 @@ export function metBy(
   return { verdict: { state: 'met', counts }, written, hinted: [], tally, doubted: NO_MEMBERS, notAsked: NONE }
 }
 
-/** A spread that adds a property is several times slower. */
+/** Copies field by field, because an object spread that adds a property is several times slower. */
 export function acknowledgementOf(member: string, written: Written): Acknowledgement {
   const { type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing } = written
   return { member, type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing }

@@ -59,7 +59,7 @@ export interface WriteResult {
   readonly hadLiveValue: boolean | null
 }
 
-// Each extra round needs a storage replacement or a membership change during the previous one.
+// A round is repeated only after a storage replacement or a membership change during the previous one.
 const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
 const LINK_RETRIES_MAX = 2
@@ -78,7 +78,7 @@ export function write(
   return written
 }
 
-/** Goes on from the opening of a write that has met W, for the hints of the other primaries. */
+/** Continues a fast-path write that has met W, so that primaries that do not acknowledge it get hints. */
 export function finishInBackground(
   deps: WritingDeps,
   started: Started,
@@ -173,8 +173,8 @@ export function priorState({ written, hinted }: Pick<WriteRoundResult, 'written'
 }
 
 /**
- * Computes `WriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that nothing
- * preceded it. `newTo` are those that did in earlier rounds.
+ * Computes `WriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that
+ * nothing preceded it. `newTo` are those that did in earlier rounds.
  */
 function hadLiveValueIn(result: WriteRoundResult, newTo: readonly string[]): boolean | null {
   if (priorState(result).some((answer) => answer.hadLiveValue)) return true

@@ -65,7 +65,7 @@ export interface HttpAppOptions {
   readonly access?: AccessControl | undefined
   /** The certificate that this node presents to clients, if any. */
   readonly ownCertificate?: () => ServerCertificate | null
-  /** Front ends on one event loop share it. Absent: this one has its own. */
+  /** Front ends on one event loop share admission control. If absent, this front end creates its own. */
   readonly admission?: Admission | undefined
   /** The node's meter, to which this front end adds its requests. */
   readonly traffic?: TrafficMeter | undefined
@@ -146,7 +146,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     const { url } = request
     if (isKeyTarget(url)) {
       const names = namesOfTarget(url)
-      // A receipt shows the bucket's N. A request that failed before the `onRequest` hook has no principal.
+      // A receipt reveals the bucket's N, so it needs read access. `principal` is unset before the `onRequest` hook.
       const mayKnow = access.allows(request.principal ?? ANONYMOUS, 'read', names?.bucket)
       reply.header('quorate-receipt', refusalReceipt(node, mayKnow ? names : null, problem.code))
     }
@@ -181,7 +181,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       maxHeaderSize: limits.headerBytesMax,
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(1000, limits.headersTimeoutMs),
-      // `refusalOfHead` checks this, so that the response is a problem.
+      // `refusalOfHead` checks for Host instead, so that the error has a problem body.
       requireHostHeader: false,
       // Two Host lines are joined into an invalid host instead of one being dropped.
       joinDuplicateHeaders: true,
@@ -214,7 +214,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     for (const one of [method].flat()) {
       const latency = metrics.route(one, url)
       if (url === WATCH_ROUTE || url === CHANGES_ROUTE) {
-        // A wait is not latency, and the end of all watches at a shutdown is not an outage. Only a 500 reaches the alerts.
+        // Waits are not latency, and watches ending at shutdown are not an outage, so only a 500 counts for alerts.
         const observe = (status: number): void => {
           countWatchResponse(url === WATCH_ROUTE ? 'watch' : 'changes', status)
           if (status === 500) latency.observe(status, 0)
@@ -223,7 +223,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         continue
       }
       const kind = trafficKindOf(one, url)
-      // A listing scans partitions, so one of them would hide the latency of all requests on keys.
+      // Listings scan partitions and would dominate the latency of requests on keys, so theirs is left out.
       if (kind !== null) traffic.include(kind, latency, url !== '/v1/kv/:bucket')
       byMethod.set(one, latency)
     }
@@ -386,7 +386,7 @@ function trafficKindOf(method: string, route: string): TrafficKind | null {
   return method === 'GET' || method === 'HEAD' ? 'reads' : 'writes'
 }
 
-/** These methods need no look at `routeOptions`, which fastify builds on every access. */
+/** These methods have only one key route, so they can skip `routeOptions`, which fastify builds on every access. */
 function hasOneRoute(method: string): boolean {
   return method === 'GET' || method === 'PUT'
 }

@@ -16,7 +16,7 @@ declare module 'fastify' {
      * passes `request.principal` to `KvService` or filters its response with `AccessControl.allows`.
      */
     permission?: Permission
-    /** A token with only this permission gets as far as the route's `preValidation` hook, which must answer it. */
+    /** A token with only this lesser permission reaches the route's `preValidation` hook, which must respond. */
     permissionWithoutChange?: Permission
   }
   interface FastifyRequest {
@@ -37,7 +37,7 @@ export function refusalOfAccess(access: AccessControl, request: FastifyRequest, 
   const lesser = required === undefined ? request.routeOptions.config.permissionWithoutChange : undefined
   const allows = (one: Permission): boolean => access.allows(request.principal, one, bucket)
   if (lesser !== undefined && allows(lesser) && !allows(permission)) return null
-  // Only a call that is logged needs a description.
+  // Only admin calls and refusals are logged, so other calls skip building the description below.
   if (permission !== 'admin' && allows(permission)) return null
   const rejection = access.authorize(request.principal, permission, {
     operation: `${request.method} ${url ?? '(no route)'}`,
@@ -90,7 +90,7 @@ export function documentPermission(route: RouteOptions): void {
   const refusals = problemDocs('unauthenticated', 'forbidden', 'cross-origin', 'host-not-allowed')
   const declared = typeof schema.response === 'object' ? schema.response : null
   const response: Record<string, { readonly headers?: object }> = { ...declared }
-  // On a key's routes, every problem response has the same further headers.
+  // On the routes of a key, all problem responses carry the same extra headers, so copy them from the 403.
   const common = response['403']?.headers
   for (const [status, doc] of Object.entries(refusals))
     response[status] = { ...doc, headers: { ...common, ...doc.headers } }

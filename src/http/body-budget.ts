@@ -21,7 +21,7 @@ export class BodyBudget {
     return this.#bytes + bytes <= this.#bytesMax + extra
   }
 
-  /** For a response that sends many bodies in turn. The caller must `release` what it took. */
+  /** Reserves bytes for a response that sends many bodies in turn. The caller must `release` them. */
   take(bytes: number): boolean {
     const fits = this.fits(bytes)
     if (fits) this.#bytes += bytes

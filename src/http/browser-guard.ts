@@ -1,9 +1,9 @@
 // Keeps web pages from acting on a node through a visitor's browser. There are two ways in:
 //
-// - Cross-site request forgery. A page may send a POST anywhere without a preflight. Browsers name the page in `Origin` on every
-//   such request, but send `Sec-Fetch-Site` only to HTTPS and localhost, so both are checked.
-// - DNS rebinding. The page's own name is made to resolve to the node, so its requests are same-origin and it can read as well.
-//   Only `Host` gives that away.
+// - Cross-site request forgery. A page may send a POST anywhere without a preflight. Browsers name the page in `Origin`
+//   on every such request, but send `Sec-Fetch-Site` only to HTTPS and localhost, so both are checked.
+// - DNS rebinding. The page's own name is made to resolve to the node, so its requests are same-origin and it can read
+//   as well. Only `Host` gives that away.
 //
 // Requests that carry no sign of a browser pass with any `Host`.
 
@@ -53,7 +53,7 @@ function hostName(host: string): string {
 
 function isFromBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true
-  // A same-origin GET over plain HTTP has neither. PowerShell's client also calls itself Mozilla.
+  // A same-origin GET over plain HTTP has neither header, so check User-Agent. PowerShell also calls itself Mozilla.
   const agent = headers['user-agent'] ?? ''
   if (agent.startsWith('Mozilla/') && !agent.includes('PowerShell/')) return true
   // Firefox lets a page replace User-Agent, but not remove these two. Node's fetch sends them too, together with
@@ -70,7 +70,7 @@ function refusalOfOrigin(headers: IncomingHttpHeaders): Refusal | null {
   if (origin === undefined && site === undefined) return null
   const page = origin === undefined ? 'a page of another origin' : `a page with Origin ${quoted(origin)}`
   const detail = `${page} may not change anything on this node; send the request from a server or from the node's own origin (a proxy must pass on Host or set X-Forwarded-Host)`
-  // Clients know this case by the code `bad-header`.
+  // Clients rely on the code `bad-header` for this case.
   if (site === 'cross-site') return new Refusal('bad-header', `Sec-Fetch-Site is cross-site: ${detail}`)
   return isSameOrigin(headers) ? null : new Refusal('cross-origin', detail)
 }

@@ -57,7 +57,7 @@ export class Connection implements Reader {
 
   accept(request: IncomingRequest, response: ServerResponse, serve: Serve): void {
     const { bytesRead } = this.#socket
-    // The request before it in the same read may have been answered while the parser was still running.
+    // Detects pipelining even if the previous request of this read was answered while the parser was still running.
     const isSameRead = bytesRead === this.#bytesReadAtRequest
     this.#bytesReadAtRequest = bytesRead
     const isNext = this.responses.push(response) === 1 && !this.#isPaused

@@ -6,8 +6,8 @@ import type { Socket } from 'node:net'
 import { connectionOf } from './connection.ts'
 
 /**
- * How often idle connections are closed. The first sweep waits as long, so that a busy client gets `Connection: close`
- * instead.
+ * How often idle connections are closed. The first sweep also waits this long, so that a busy client gets `Connection:
+ * close` on a response instead.
  */
 const SWEEP_INTERVAL_MS = 100
 

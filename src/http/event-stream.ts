@@ -1,6 +1,6 @@
-// Server-sent events (HTML Standard, section 9.2) with back-pressure. A stream sends one buffer at a time, in slices, so a
-// slow reader shows progress and one that has stalled is dropped. Unsent buffers count against the node's budget for
-// responses, once however many streams share them.
+// Server-sent events (HTML Standard, section 9.2) with back-pressure. A stream sends one buffer at a time, in slices,
+// so a slow reader shows progress and one that has stalled is dropped. Unsent buffers count against the node's budget
+// for responses, once however many streams share them.
 //
 // Invariant: data is JSON on one line and an id is made by the node, so no key, value or metadata can forge an event.
 
@@ -22,7 +22,7 @@ export function wantsEvents({ headers }: Pick<FastifyRequest, 'headers'>): boole
 /** JSON leaves these characters as they are, and some libraries split lines at them. */
 const UNICODE_NEWLINES = /[\u0085\u2028\u2029]/g
 
-/** Without `json`, it only moves the reader's last event id. */
+/** An event without `json` only updates the reader's last event id. */
 export function eventText(id: string | null, json: string | null): string {
   assert(id === null || !/[\0\r\n]/.test(id), 'an event id is one line')
   const data = json?.replace(UNICODE_NEWLINES, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
@@ -41,7 +41,7 @@ const COMMENT = ':\n\n'
 /** How long the connection may take to accept the end of a stream. */
 const LAST_EVENT_MS = 250
 
-/** What the streams of one server share. */
+/** State shared by the streams of one server. */
 export class EventStreams {
   open = 0
   /** The readers that were dropped because they stalled. */
@@ -81,7 +81,7 @@ export class EventStream {
   /** Set while the reader is behind. */
   #stopWaiting: (() => void) | null = null
 
-  /** Sends the headers. The owner calls `end` when the client leaves, and `onEnd` is called once however it ends. */
+  /** Sends the headers. The caller calls `end` when the client leaves. `onEnd` runs once, however the stream ends. */
   constructor(streams: EventStreams, reply: FastifyReply, onEnd: () => void) {
     this.#streams = streams
     this.#onEnd = onEnd
@@ -108,7 +108,7 @@ export class EventStream {
     this.#streams.release(events)
   }
 
-  /** Waits for no reader: one that is behind loses its connection, and discards the event that it has in part. */
+  /** Does not wait for the reader. A reader that is behind is disconnected, and discards its incomplete event. */
   end(problem?: Problem): void {
     if (!this.#isOpen) return
     this.#isOpen = false

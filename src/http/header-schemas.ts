@@ -15,7 +15,7 @@ import {
 
 const TAGS = '^(?:\\*|[\\t ,]*(?:W/)?"[^"]*"[\\s\\S]*)$'
 
-/** Each is a query parameter of this name and a header `Quorate-<name>`. `option-values.ts` has their spellings. */
+/** Each option is both a query parameter and a `Quorate-<name>` header. `option-values.ts` parses the values. */
 export const OPTIONS = {
   r: option('Replicas that must answer a read: 1..N, `one`, `quorum` or `all`, in any case. Default: the bucket’s.'),
   w: option(

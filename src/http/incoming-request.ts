@@ -74,14 +74,14 @@ export function whenGone({ socket }: IncomingMessage, response: ServerResponse, 
   response.on('close', onGone)
 }
 
-/** Aborts as `whenGone` calls. */
+/** Returns a signal that aborts when `whenGone` would call its listener. */
 export function whileConnected(request: IncomingMessage, response: ServerResponse): AbortSignal {
   const controller = new AbortController()
   whenGone(request, response, () => controller.abort())
   return controller.signal
 }
 
-/** One write may answer thousands of long polls. Their connections must not queue up to be read, as under overload. */
+/** One write may answer thousands of long polls at once. Admission control must not treat that as overload. */
 export function exemptFromPacing(request: IncomingMessage): void {
   if (request instanceof IncomingRequest) request.isForService = false
 }

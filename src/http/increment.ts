@@ -1,5 +1,5 @@
-// The amount and the sum of an increment in JSON. Both are signed 64-bit integers, and a JSON number is exact only up to
-// 2^53, so larger ones are strings of digits.
+// The amount and the sum of an increment in JSON. Both are signed 64-bit integers, and a JSON number is exact only up
+// to 2^53, so larger ones are strings of digits.
 
 import { isInt64, parseInt64 } from '../core/atomic/steps.ts'
 import { badField, isFields } from './batch/fields.ts'

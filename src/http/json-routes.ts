@@ -1,5 +1,5 @@
-// Declares the routes that take and return JSON. One entry gives a route its permission, its validation and its part of the
-// OpenAPI document, with the problems that follow from its shape.
+// Declares the routes that take and return JSON. One entry gives a route its permission, its validation and its part of
+// the OpenAPI document, with the problems that follow from its shape.
 
 import type {} from '@fastify/swagger'
 import type {
@@ -21,15 +21,15 @@ type Options<Shape extends RouteGenericInterface> = RouteOptions<Server, Incomin
 
 export interface JsonRoute<Shape extends RouteGenericInterface>
   extends Omit<FastifySchema, 'response' | 'tags'>, Pick<Options<Shape>, 'preValidation' | 'exposeHeadRoute'> {
-  /** Returns the JSON of the answer, or else `reply` after sending another response. */
+  /** Returns the JSON body, or `reply` if the handler has sent a response itself. */
   readonly handler: (request: FastifyRequest<Shape>, reply: FastifyReply) => unknown
   readonly operationId: string
   readonly summary: string
   readonly permission: Permission
   readonly permissionWithoutChange?: Permission
-  /** Its status is 204 if it has no body, and else 200. */
+  /** The success response. Its status is 204 if it has no body, and otherwise 200. */
   readonly answer: ResponseDoc
-  /** Besides those of every route, and those of a malformed query or body. */
+  /** Further problem codes, besides those of every route and those for a malformed query or body. */
   readonly problems?: readonly ProblemCode[]
 }
 
@@ -67,11 +67,11 @@ export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
       ...options,
     })
   }
-  // A route's shape is a claim about what its schemas let through.
+  // The cast is safe as long as each route's `Shape` matches its schemas.
   return add as AddRoute
 }
 
-/** Awaiting a reply gives undefined. JSON is one line in a Buffer, which fastify's serializers leave alone. */
+/** Sends the handler's result as JSON. A handler that returns `reply` yields undefined, since a reply is thenable. */
 function answering(handler: JsonRoute<RouteGenericInterface>['handler']): RouteHandlerMethod {
   return async (request, reply) => {
     const json = await handler(request, reply)

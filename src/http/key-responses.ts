@@ -98,7 +98,7 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
     const detail = `the key has no live sibling ${quoted(sibling)}; read it without ?sibling= to see the current ones`
     return problemResponse(headers, { code: 'not-found', detail })
   }
-  // Conditions count only where the response would be a 200 (RFC 9110, section 13.2.1).
+  // Preconditions apply only if the response would be a 200 (RFC 9110, section 13.2.1).
   const validators = { etag, aliases, lastModifiedMs: modifiedMs }
   switch (judgeConditions(request.headers, validators)) {
     case 'send': {
@@ -122,8 +122,8 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
       addStateHeaders(headers, context, versions.length, etag, modifiedMs)
       return { status: 304, headers, body: null }
     case 'not-modified-since':
-      // A client that names no entity tag may hold an earlier version from the same second. With the context it could
-      // overwrite the current version without having seen it.
+      // Omit the context: a client that sent no entity tag may hold an earlier version from the same second, and could
+      // then overwrite the current version without having seen it.
       addStateHeaders(headers, null, versions.length, etag, modifiedMs)
       return { status: 304, headers, body: null }
     case 'precondition-failed':

@@ -22,8 +22,8 @@ export const HTTP_LIMITS = {
    */
   unreadMs: 90_000,
   /**
-   * The bodies of all requests on keys and of all batches in flight, in bytes. The default holds sixteen values of the largest
-   * configurable size.
+   * The bodies of all requests on keys and of all batches in flight, in bytes. The default holds sixteen values of the
+   * largest configurable size.
    */
   bodyBytesMax: 256 * 1024 * 1024,
   /**

@@ -22,7 +22,7 @@ export interface Listeners {
   close(): void
 }
 
-/** Connections that wait to be accepted. Beyond it the kernel drops them, and clients try again only after a second. */
+/** The listen backlog. The kernel drops connections beyond it, and clients retry only after a second. */
 const BACKLOG = 4096
 
 const LOOPBACK = new BlockList()

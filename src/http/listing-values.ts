@@ -44,7 +44,7 @@ export async function pageWithValues(
     if (index > 0 && (hasFailed || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) return
     // Listing the keys may have used up the time, and the page must still make progress.
     const readMs = Math.ceil(Math.max(leftMs, timeoutMs / 4))
-    // A fallback might say that a key has no value, which would skip it.
+    // The read is not sloppy: a fallback might report that the key has no value, and the key would be skipped.
     const options = {
       principal,
       caller,

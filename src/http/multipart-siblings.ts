@@ -1,4 +1,5 @@
-// Lists siblings as multipart/mixed (RFC 2046, section 5.1). Each part has the headers and the exact bytes of one value.
+// Lists siblings as multipart/mixed (RFC 2046, section 5.1). Each part has the headers and the exact bytes of one
+// value.
 
 import { randomUUID } from 'node:crypto'
 import { formatDot } from '../core/causality/dot.ts'
@@ -18,7 +19,7 @@ export function multipartSiblings(
   versions: readonly LiveVersion[],
   nowMs: number,
 ): { readonly contentType: string; readonly body: Buffer } {
-  // The values were stored before the boundary was drawn, so none can be made to contain it.
+  // The boundary is random and chosen after the values were stored, so no client can put it into a value.
   const boundary = randomUUID()
   const chunks: Uint8Array[] = []
   for (const version of versions) {

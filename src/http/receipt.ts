@@ -40,10 +40,10 @@ function receiptText(receipt: Receipt): string {
 
 const UNANSWERED: readonly string[] = ['in-flight', 'unreachable']
 
-/** What the outcome of every operation on a key has. */
+/** The fields that the outcomes of all key operations have. */
 export type Receipted = Pick<Failure, 'receipt' | 'explain' | 'revision'>
 
-/** Lists the recorded entries and, for a failed operation, each replica that has not responded. Null without `explain`. */
+/** Lists the recorded entries and, after a failure, each replica that has not responded. Null without `explain`. */
 export function explainOf(node: NodeApi, { bucket, key }: KeyParams, outcome: Failure | Receipted): string | null {
   const { explain: noted } = outcome
   if (noted === undefined) return null

@@ -26,7 +26,7 @@ export function problemOfFastifyError(error: unknown): Problem | null {
   }
 }
 
-/** After these problems the node may be unable to place a key. */
+/** With these problems, the node may not know a key's replicas. */
 const UNPLACEABLE: readonly ProblemCode[] = ['not-ready', 'internal']
 
 /** `names` is null if the path of the key could not be decoded. */

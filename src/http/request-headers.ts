@@ -30,7 +30,7 @@ function badHeader(name: HeaderName, wanted: string, given: unknown): Refusal {
 export interface Option<T> {
   readonly parameter: OptionName
   readonly header: HeaderName
-  /** Completes "must be …". */
+  /** The valid values, worded to follow "must be" in an error message. */
   readonly wanted: string
   /** Returns undefined if the text is malformed or out of range. */
   readonly parse: (text: string) => T | undefined
@@ -108,7 +108,7 @@ export function readRetryAgeMs(headers: IncomingHttpHeaders): number | undefined
   return readHeader(RETRY_AGE, headers)
 }
 
-/** A retry that waits to be read, or behind other operations, may meanwhile be forgotten by its key. */
+/** Adds the time that a retry waited on this node to its age, since its key may have forgotten the write meanwhile. */
 export function ageRetry(request: { readonly key: string; retryAgeMs?: number | undefined }, waitedMs: number): void {
   if (request.retryAgeMs)
     request.retryAgeMs = Math.min(request.retryAgeMs + Math.ceil(waitedMs), TTL_SECONDS_MAX * 1000)
@@ -176,7 +176,7 @@ export function readResolve(headers: IncomingHttpHeaders, query: OptionQuery = N
 /** The event id, and the value of `after`, of a key without a live value. */
 export const NO_VALUE = 'none'
 
-/** Returns an ETag without its quotes, or `NO_VALUE`. A client that reconnects repeats its URL, so the header wins. */
+/** Returns an unquoted ETag, or `NO_VALUE`. Last-Event-ID overrides the query, which a reconnecting client repeats. */
 export function readAfter(headers: IncomingHttpHeaders, inQuery: string | undefined): string | undefined {
   const inHeader = headers['last-event-id']?.toString() || undefined
   const text = inHeader ?? inQuery
@@ -245,7 +245,7 @@ export function readPrecondition(headers: IncomingHttpHeaders): Precondition | u
   if (match === undefined) return noneMatch === undefined ? undefined : { type: 'none' }
   const tags = parseEntityTags(match)
   if (tags === null) throw badHeader('if-match', ENTITY_TAGS_WANTED, match)
-  // A value cannot both exist and not exist, so no tag matches.
+  // If-Match and `If-None-Match: *` can never both hold, so return a condition that always fails.
   if (noneMatch !== undefined) return { type: 'match', etags: [] }
   return { type: 'match', etags: tags === '*' ? '*' : tags.filter((t) => !t.weak).map((t) => t.tag) }
 }

@@ -21,7 +21,7 @@ export interface RequestSchema {
   readonly maxLength?: number
   readonly minItems?: number
   readonly maxItems?: number
-  /** Completes "must be …" where the keywords cannot, as for a pattern. */
+  /** The valid values, worded to follow "must be", where the keywords cannot describe them, as for a pattern. */
   readonly 'x-expected'?: string
 }
 

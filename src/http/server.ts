@@ -67,7 +67,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
   })
   const connections = new Connections(app.server)
-  // In this order, `connections` sees decrypted sockets, and the limit also counts handshakes.
+  // TLS is attached after `connections`, which needs decrypted sockets, and before the limit, which counts handshakes.
   const cutTls = tls === null ? null : terminateTls(app.server, tls, limits.headersTimeoutMs)
   const requiresTls = tls !== null && !tls.allowsPlainHttp
   const warnOfSurplus = rateLimitedWarning(logger, 'turning clients away: the connection limit is reached')
@@ -81,14 +81,14 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
       assert(request instanceof IncomingRequest)
       if (limit.isSurplus(request.socket)) {
         closeAfter(response)
-        // An orchestrator restarts a node that fails its liveness probe.
+        // /healthz is exempt, because an orchestrator restarts a node that fails its liveness probe.
         if (request.url !== '/healthz') request.refusal = tooManyConnections(limits.connectionsMax)
       }
       if (requiresTls && !(request.socket instanceof TLSSocket)) {
         closeAfter(response)
         request.refusal = tlsRequired()
       }
-      // A pipelined request is late if it arrives during the drain, not if its turn comes then.
+      // A pipelined request is late only if it arrives during the drain, not if it arrived earlier and is served then.
       if (isDraining) {
         closeAfter(response)
         request.isLate = true
@@ -123,7 +123,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   const finish = (withinMs: number): Promise<boolean> => {
     isDraining = true
     const ended = connections.end(withinMs)
-    // By now their responses are marked to close their connections.
+    // End watchers after `connections.end`, so that their responses already carry `Connection: close`.
     endWatchers()
     return ended
   }

@@ -1,4 +1,5 @@
-// The subset of RFC 9651 (Structured Field Values) that Quorate uses: strings, integers, decimals, parameters and lists.
+// The subset of RFC 9651 (Structured Field Values) that Quorate uses: strings, integers, decimals, parameters and
+// lists.
 
 type BareItem = string | number
 

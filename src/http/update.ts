@@ -10,7 +10,7 @@ export type Changes = Pick<UpdateRequest, 'add' | 'set' | 'remove'>
 const NAMES = ['add', 'set', 'remove']
 const EXAMPLES = '{"add": ["a"], "remove": ["b"]} for a set, or {"set": {"a": 1}, "remove": ["b"]} for a map'
 const DEPTH_MAX = 64
-/** Twice the largest collection, even if every byte of it is a six-character escape. */
+/** Enough for twice the largest collection, even if every byte is sent as a six-character JSON escape. */
 const BODY_BYTES_MAX = 3 << 20
 
 /** A number as the client wrote it, since a double would round long ones. */

@@ -86,7 +86,7 @@ export function describeVersion({ dot, timestamp, expiresAtMs, content }: LiveVe
   if (expiresAtMs !== null) fields.expires = new Date(expiresAtMs).toISOString()
   if (content.meta.length === 0) return fields
   fields.meta = Object.fromEntries(userMetaOf(content).map(([name, value]) => [name, textOf(value)]))
-  // In `meta`, such a value looks the same as the UTF-8 of its Latin-1 characters.
+  // `meta` cannot distinguish invalid UTF-8 from the text of its Latin-1 characters, so also give it in base64.
   const binary = userMetaOf(content).filter(([, value]) => !isUtf8(Buffer.from(value, 'latin1')))
   if (binary.length > 0) fields.metaBase64 = Object.fromEntries(binary.map(([name, value]) => [name, btoa(value)]))
   const encoding = contentEncodingOf(content)

@@ -22,7 +22,7 @@ export interface Descriptors {
 
 export interface DescriptorBudget {
   readonly clientConnectionsMax: number
-  /** Accepted on the peer port. As many descriptors again are left for connections that this node opens. */
+  /** The limit on accepted peer connections. The same number is reserved for connections that this node opens. */
   readonly peerConnectionsMax: number
   readonly openValueFilesMax: number
 }

@@ -29,7 +29,7 @@ export async function lockDirectory(path: string): Promise<Release> {
     const alias = await shortPath(path, NAME_BYTES_MAX)
     try {
       const server = await hold(path, alias.path)
-      // The socket file stays: a number that was used once must not become free again.
+      // The socket file stays, because a lock number must never be reused.
       return () => new Promise((resolve) => server.close(() => resolve()))
     } finally {
       await alias.dispose()

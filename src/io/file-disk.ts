@@ -181,8 +181,7 @@ class RealFile implements DiskFile {
       if (failures !== this.#failures) throw new Error('an append before this one failed')
       try {
         const gathered = gather(chunks, length)
-        // The first append is not preallocated for: recovery takes a segment that is longer than its header to be in
-        // use.
+        // Do not preallocate on the first append: recovery treats a segment longer than its header as in use.
         if (this.#isLog && position > 0 && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
         if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()

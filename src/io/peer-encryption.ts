@@ -49,7 +49,7 @@ export function connectTls(socket: Duplex, { id, psk }: PresharedKey): Promise<T
       ...TLS_OPTIONS,
       socket,
       pskCallback: () => ({ identity: id, psk }),
-      // A server that presents a certificate has not used the key.
+      // Reject any certificate: a server that presents one has not used the pre-shared key.
       rejectUnauthorized: true,
       checkServerIdentity: () => new Error('the peer presented a certificate instead of the pre-shared key'),
     })

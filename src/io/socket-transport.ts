@@ -76,7 +76,7 @@ export class SocketTransport implements Transport {
         upgraded(socket)
         accept(new SocketConnection(stream, remote, encryption))
       }
-      // A refusal is an upgrade too, because the dialer's HTTP client shows no other response.
+      // A refusal is also sent as an upgrade response, because the dialer's HTTP client exposes no other kind.
       const refuse = (verdict: string, why: EncryptionRefusal): void => {
         socket.end(upgradeResponse(verdict), () => socket.destroy())
         refused(remote, why)

@@ -39,7 +39,7 @@ export class SystemClock implements Clock {
 
 const waiting: (() => void)[] = []
 
-/** A flush may add another, which then runs in the same turn. */
+/** A flush may schedule another flush, which then runs in the same turn. */
 function flushAll(): void {
   try {
     for (const flush of waiting) flush()

@@ -22,12 +22,13 @@ export type HandshakeStep =
   | { readonly step: 'wait' }
 
 /**
- * A peer sends no proof once it sees another cluster id. To authenticate a peer of another cluster, this side leaves the id out of its
- * hello and withholds its own proof, so the peer proves the secret and never admits this node.
+ * A peer sends no proof once it sees another cluster id. To authenticate a peer of another cluster, this side leaves
+ * the id out of its hello and withholds its own proof, so the peer proves the secret and never admits this node.
  *
  * - `open`: the hello is sent at once, as it is.
  * - `anonymous`: it is sent at once, without the id.
- * - `deferred`: it is sent after the peer's, and without the id if that is of another cluster. Only acceptors defer, or both would wait.
+ * - `deferred`: it is sent after the peer's, and without the id if that is of another cluster. Only acceptors defer, or
+ *   both would wait.
  */
 export type Opening = 'open' | 'anonymous' | 'deferred'
 
@@ -126,7 +127,7 @@ export class Handshake {
     // The proof covers both hellos, so unlike the transport's negotiation they cannot have been altered.
     if (mine.encryptsLinks && hello.encryptsLinks && !this.#isEncrypted) return refuse('protocol', DOWNGRADED)
     if (this.#isAnonymous) {
-      // A caller that asks for another name has reached a reused address.
+      // If the caller wants another node, it has reached a reused address.
       const isForThisNode = hello.to === null || hello.to === mine.name
       return isForThisNode ? { step: 'foreign', hello } : refuse('wrong-cluster', CLUSTER_IDS_DIFFER)
     }

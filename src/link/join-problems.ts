@@ -7,7 +7,7 @@ import { clusterNamesDiffer, PLAIN_TEXT_REFUSED, SECRETS_DIFFER } from './handsh
 import type { CloseReason } from './peer-link.ts'
 
 export interface JoinProblem {
-  /** Completes a sentence whose subject is the address. */
+  /** The rest of a sentence that begins with the address. */
   readonly text: string
   /** Waiting will not help, unlike with a peer that has not started yet. */
   readonly isMisconfigured: boolean

@@ -131,7 +131,7 @@ export class PeerLinks implements Peers {
       linked: (member) => this.#links.has(member),
       dial: (address, expected) => this.#dial(address, expected),
       onPersistentProblem: (problem, { isMisconfigured }) => {
-        // To a member, a seed that is down is routine.
+        // Once this node is a member, a seed that is down is not worth a warning.
         const matters = isMisconfigured || this.#environment.hooks.localHello().clusterId === null
         if (matters && this.#refusals.isDue(problem)) logger.warn({}, problem)
       },
@@ -450,7 +450,8 @@ export class PeerLinks implements Peers {
     if (duplicate !== undefined && duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name))
       return this.#retire(link, 0)
     this.#links.set(peer.name, link)
-    // Both ends agree on a renewal. After dialing at once they may not, and would keep each other's duplicate busy.
+    // Drain the old link only after a renewal. After a simultaneous dial the two ends may disagree on the winner, and
+    // each would keep the other's duplicate busy.
     if (duplicate !== undefined) this.#retire(duplicate, duplicate.role === link.role ? settings.drainMsMax : 0)
     else {
       logger.info(
@@ -464,8 +465,8 @@ export class PeerLinks implements Peers {
   #refused(link: PeerLink, reason: GoodbyeFrame['reason'], detail: string): void {
     const { logger, hooks } = this.#environment
     const peer = link.claimed && printable(link.claimed.name, NAME_BYTES_MAX)
-    // Both ends send their hello at once, so either may refuse first. For a link that this node dialed, treat both
-    // cases alike.
+    // Both ends send their hello at once, so either may refuse first. On a link that this node dialed, handle its own
+    // refusal as if the peer had sent it.
     const isOurs = link.role === 'initiator' && (reason === 'wrong-cluster' || reason === 'bad-secret')
     if (isOurs) hooks.onGoodbye(peer, reason, detail)
     else if (this.#refusals.isDue(peer, reason))
@@ -479,7 +480,7 @@ export class PeerLinks implements Peers {
       this.#environment.logger.warn({ peer, remote, reason, detail }, 'peer refused')
   }
 
-  /** Closes a duplicate link after one failure timeout, or up to `drainMs` later while requests are in progress on it. */
+  /** Closes a duplicate link after one failure timeout, or up to `drainMs` later if it still has requests. */
   #retire(link: PeerLink, drainMs: number): void {
     const { clock, settings } = this.#environment
     clock.after(settings.failureTimeoutMs, () => {

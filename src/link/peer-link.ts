@@ -273,7 +273,7 @@ export class PeerLink {
     const { hooks, counters, settings } = this.#environment
     const reader = this.#reader
     this.#time = hooks.hybridTime()
-    // Nothing is written before the end of the turn, so this is an upper bound for the whole loop.
+    // Nothing is written to the connection before the end of the turn, so this bound holds for the whole loop.
     const onWire = this.#connection.pendingBytes
     try {
       while (this.#stage !== 'closed' && !this.#paused && reader.advance()) {

@@ -1,8 +1,8 @@
-// How large a frame, and the queue of frames, may be on one link. The queue is sized for ordinary frames, so that a
-// slow peer holds little memory. An oversize frame (a key's siblings from more than three replicas) is counted on top:
-// otherwise it would block all other requests, and two of them in opposite directions would stop both ends from
-// reading. Invariant: at most one oversize frame is counted on top, and none is sent to a peer that would close the
-// link over it.
+// Limits the size of a frame and of the send queue on one link. The queue is sized for ordinary frames, so that a slow
+// peer holds little memory. An oversize frame (a key's siblings from more than three replicas) is allowed in addition
+// to the queue's limit. Otherwise it would block all other requests, and two in opposite directions would stop both
+// ends from reading. Invariant: at most one oversize frame is queued, and none is sent to a peer that would close the
+// link on it.
 
 import { type LinkSettings, OVERSIZE_FRAMES_LEVEL } from './settings.ts'
 

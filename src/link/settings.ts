@@ -53,7 +53,8 @@ export const DEFAULT_LINK_SETTINGS = {
   seedIntervalMs: 5000,
   /**
    * The limit on the TLS records of an encrypted link, in both directions together. The link is renewed at half of it.
-   * AES-GCM is safe for 2^24.5 records under one key (RFC 8446, section 5.5), and Node cannot update a connection's keys.
+   * AES-GCM is safe for 2^24.5 records under one key (RFC 8446, section 5.5), and Node cannot update a connection's
+   * keys.
    */
   recordsMax: 2 ** 24,
   /** How long a link that was renewed may stay open for its requests. It is longer than any request's budget. */

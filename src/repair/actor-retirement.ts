@@ -29,7 +29,7 @@ export interface ActorRetirementDeps extends SyncServiceDeps {
    * is requested.
    */
   readonly endedActorsMax: number
-  /** An actor whose retirement would let a counter shrink. */
+  /** The latest actor that a counter wants retired, because that would make its stored value smaller. */
   readonly wantedRetired: () => Actor
   /** The minimum time before this node requests the next epoch. The number of epochs is finite. */
   readonly epochMsMin: number

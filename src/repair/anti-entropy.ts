@@ -37,7 +37,7 @@ export interface AntiEntropyDeps extends SyncServiceDeps {
    * client load.
    */
   readonly ownShareMax: number
-  /** Called while this node is bootstrapping with a peer's highest ballot, before any partition is synced with it. */
+  /** While this node bootstraps, receives a peer's highest ballot before any partition is synced with that peer. */
   readonly onBallotFloor?: (ballot: number) => void
 }
 
@@ -378,7 +378,7 @@ export class AntiEntropy {
     })
     if (reply.syncId !== syncId)
       throw new QuorateError('protocol', 'the sync reply has a different sync id than the request')
-    // The page may lack what the peer has purged, and this node is about to adopt that.
+    // Adopt the peer's purge floors before its records, because the page omits what the peer has purged.
     if (reply.floors) this.#deps.floors?.merge(partition, reply.floors)
     return reply
   }

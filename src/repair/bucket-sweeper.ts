@@ -1,5 +1,5 @@
 // Removes the records and hints of deleted buckets. They are unreachable from the moment of the deletion, so this only
-// gives back memory and disk. It keeps no progress of its own: after a restart it removes whatever is left.
+// frees memory and disk. It stores no progress: after a restart it removes whatever is left.
 //
 // Partition clocks keep the dots of removed records, as they do after a purge. Replicas therefore converge once each of
 // them has swept, in whatever order they do it.
@@ -19,7 +19,7 @@ export class BucketSweeper {
     this.#deps = deps
   }
 
-  /** Removes everything of the buckets that were deleted before the call. */
+  /** Removes all records and hints of the buckets that were deleted before the call. */
   async pass(signal: AbortSignal): Promise<void> {
     const { storage, clock } = this.#deps
     const turns = new TimeSlicer(clock)

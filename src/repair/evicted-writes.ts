@@ -1,9 +1,9 @@
-// Anti-entropy for writes that the peer has evicted. It cannot send them, yet this replica is about to add their dots to
-// its clock, and may hold older versions of their keys. So the peer sends all the records that it still has of such a
-// bucket, and then its eviction mark. This replica adopts the mark, and drops every record at or below it that the peer
-// did not send.
+// Anti-entropy for writes that the peer has evicted. The peer cannot send them, yet this replica is about to add their
+// dots to its clock, and may hold older versions of their keys. So the peer sends all records that it still has of such
+// a bucket, and then its eviction mark. This replica adopts the mark, and drops every record at or below it that the
+// peer did not send.
 //
-// Replicas that receive their writes in time never get here: they have the dots of whatever the others evict.
+// Replicas that receive their writes in time never need this: they already have the dots of whatever the others evict.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -27,7 +27,7 @@ import { TimeSlicer, WORK } from './throttle.ts'
 /** The marks of one partition, by bucket. */
 export type Marks = ReadonlyMap<string, EvictionMark>
 
-/** The marks that stand for a write that a replica with this clock may lack. */
+/** The eviction marks that cover a write that a replica with this clock may lack. */
 export function marksMissedBy(evictor: Evictor, partition: PartitionId, clock: DotSet, isComplete: boolean): Marks {
   const missed = new Map<string, EvictionMark>()
   for (const { name, marks } of evictor.buckets) {
@@ -94,7 +94,7 @@ export class EvictedWrites {
     let dropped = 0
     for (const [name, mark] of decodeMarks(encodedMarks)) {
       this.#assertStillOwned()
-      // Most of the writes that were on their way when the sync began have arrived by now.
+      // Check again: most writes that were in flight when the sync began have arrived by now.
       if (hasReceived(storage.clockOf(this.#partition), !replica.isBootstrapping(this.#partition), mark)) continue
       if (this.#deps.clusterView()?.settingsOf(name).isDeleted) continue
       const bucket = replica.evictor.of(name)
@@ -108,7 +108,7 @@ export class EvictedWrites {
     const partition = this.#partition
     const sent = this.#sent.get(bucket.name)
     const turns = new TimeSlicer(this.#deps.clock)
-    // The mark comes first, so that no outdated version can arrive behind the scan.
+    // Adopt the mark first, so that no outdated version can be stored where the scan has already passed.
     bucket.marks.adopt(partition, mark)
     const isOfBucket = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean => name === bucket.name
     let dropped = 0

@@ -1,6 +1,6 @@
-// Frees the memory of values that have expired or were deleted while they wait as hints for a member that is down. An
-// expired version becomes an expiry marker. A DELETE usually reaches the same hint, but not if another node keeps its
-// hint. So a hint is also compared with a primary replica's record, and takes that over if the result is smaller.
+// Frees the memory of hinted values that expired or were deleted while their target is down. An expired version becomes
+// an expiry marker. A DELETE usually merges into the same hint, but not if another node holds the DELETE's hint. So
+// each hint is also merged with a primary replica's record, and replaced if the result is smaller.
 //
 // Invariant: a hint loses a live version only to one that supersedes it, as in any merge.
 
@@ -18,17 +18,17 @@ import { TimeSlicer, WORK } from './throttle.ts'
 
 export interface HintTrimmingDeps extends SyncServiceDeps {
   readonly reachable: (member: string) => boolean
-  /** Versions that expired before this time may become markers. −Infinity while none may. */
+  /** Versions that expired before this time may become expiry markers. It is −Infinity while none may. */
   readonly markBeforeMs: () => number
   /** Resolves with a complete primary's key state. Null if it has none, has this digest, or does not answer. */
   readonly read: (member: string, hint: StoredHint, digest: string) => Promise<KeyState | null>
 }
 
-/** What is known of one revision of a hint, so that a pass need not decode it again. */
+/** Cached facts about one revision of a hint, so that a pass need not decode it again. */
 interface Known {
-  /** The earliest expiry that has not been acted on. */
+  /** The earliest expiry of a version that is not an expiry marker yet. */
   expiresAtMs: number
-  /** The cycle of comparisons that last included it. */
+  /** The last cycle in which this hint was compared with a primary. */
   cycle: number
   /** The digest of the state that it was last compared with, which the primary need not send again. */
   digest: string
@@ -36,7 +36,7 @@ interface Known {
   digestUntilMs: number
 }
 
-/** A smaller hint is hardly more than its marker or tombstone would be. */
+/** Smaller hints are skipped, because an expiry marker or tombstone would save almost nothing. */
 const HINT_BYTES_MIN = 128
 /** One pass makes at most this many comparisons, of hints of about this total size. The next one continues. */
 const COMPARISONS = { countMax: 8192, bytesMax: 64 << 20, atOnce: 16 }
@@ -96,7 +96,7 @@ export class HintTrimming {
     const values = theirs.versions.filter((version) => !isExpiryMarker(version))
     known.digest = keyStateDigest(theirs)
     known.digestUntilMs = Math.min(...values.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
-    // A touch is never hinted, since it could revive its value. Its marker cannot.
+    // A live touch must not enter a hint, since it could revive its value later. Its expiry marker is harmless.
     if (values.some(({ touch }) => touch !== undefined)) return
     const held = decodeKeyState(hint.keyState)
     const merged = mergeKeyStates(held, theirs, hint.conflict)
@@ -112,7 +112,7 @@ export class HintTrimming {
       const entry = storage.memtable.get(partition, bucket, key)
       return entry ? keyStateOf(decodeRecord(entry.bytes), storage.clockOf(partition)) : null
     }
-    // A cache counts the read as a use, so the fallbacks that are asked first, and thus get its DELETEs, do without.
+    // The read would count as a use for eviction. The first fallbacks skip it, because they receive the DELETEs anyway.
     const { eviction, sloppy } = view.settingsOf(bucket).settings
     const down = primaries.filter((member) => !reachable(member)).length
     if (eviction && sloppy && view.ring.fallbacks(partition).filter(reachable).slice(0, down).includes(view.self))

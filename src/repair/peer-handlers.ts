@@ -16,8 +16,8 @@ export interface RepairHandlerDeps {
 }
 
 /**
- * A full node still accepts tombstones, so it grants a fraction: a sender of values finds out cheaply that they are
- * refused.
+ * A full node still accepts tombstones, so it grants a fraction of the usual bytes. A sender of values then wastes
+ * little before it learns that they are refused.
  */
 const FULL_GRANT_DIVISOR = 16
 

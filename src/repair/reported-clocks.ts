@@ -21,7 +21,7 @@ interface Pull extends Report {
 export interface Pulled {
   /** The dots that each of them had when this node pulled from it. */
   readonly stable: DotSet
-  /** This node has received all that any of them held at this wall time. */
+  /** This node has received everything that any other primary held at this wall time. */
   readonly untilMs: number
 }
 

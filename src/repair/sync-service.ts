@@ -98,7 +98,7 @@ export class SyncService {
       leaves || bootstrapping || this.#levelOf(from.name) < 1
         ? new Map()
         : marksMissedBy(replica.evictor, partition, theirs, !request.bootstrapping)
-    // The peer drops every record of these buckets that it is not sent.
+    // Send all records of these buckets, because the peer drops those that it does not receive (`evicted-writes.ts`).
     const inDoubt = missed()
     const page = skipsRecords
       ? { records: [], next: null }

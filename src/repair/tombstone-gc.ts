@@ -3,11 +3,12 @@
 // safe; it always needs proof from the other replicas.
 //
 // Invariant: nothing is removed until every primary has reported a clock that covers it, from its current storage and
-// while not bootstrapping. Meanwhile an expired version gives up its value (core/causality/expiry-marker.ts).
+// while not bootstrapping. Until then an expired version keeps only its metadata (core/causality/expiry-marker.ts).
 //
 // In `lww` buckets a touch may sit on a single replica, and would revive its value on one that had purged the expired
-// version or the tombstone. So there a node goes by what it has pulled from the others, which includes such a touch. A
-// replica accepts no touch once the value has expired or it has the tombstone.
+// version or the tombstone. So in those buckets a node purges only what it has also pulled from all other primaries,
+// which would have brought it such a touch. A replica accepts no touch once the value has expired or it has the
+// tombstone.
 
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -51,7 +52,7 @@ interface Pass {
 interface BucketRules extends PruneCriteria {
   readonly bucket: string
   readonly hasRegisters: boolean
-  /** In a bucket with a purge floor, a record that has to wait is due again only when that may have risen. */
+  /** In a bucket with a purge floor, the earliest time at which the floor may rise. Waiting records are due then. */
   readonly heldUntilMs: number | undefined
 }
 
@@ -126,7 +127,7 @@ export class TombstoneGc {
     const isWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
     for (const first of isWhole ? [0] : leaves) {
       const last = isWhole ? LEAVES - 1 : first
-      // Whatever is noted during the scan is kept.
+      // Reset before the scan, so that due times noted during the scan are kept.
       due.reset(first, last, Infinity)
       for (const work of this.#scan(partition, first, last, { due, criteria, afterPull, clusterView, floorOf })) {
         if (!turns.isOver(work)) continue
@@ -138,8 +139,8 @@ export class TombstoneGc {
   }
 
   /**
-   * Prunes the records in a range of leaves and notes when each leaf is next due. Yields the amount of work done wherever
-   * the caller may pause.
+   * Prunes the records in a range of leaves and notes when each leaf is next due. Yields the amount of work done
+   * wherever the caller may pause.
    */
   *#scan(partition: PartitionId, first: number, last: number, pass: Pass): IterableIterator<number> {
     const { replica, storage, indexes } = this.#deps
@@ -175,8 +176,8 @@ export class TombstoneGc {
   }
 
   /**
-   * In an atomic bucket only a tombstone is purged, whatever its ballot says about the time. It takes a round to turn a
-   * deleted or expired register into one (atomic/sweeper.ts).
+   * In an atomic bucket only tombstones are purged, regardless of their timestamp, which is a ballot. A deleted or
+   * expired register becomes a tombstone only through a Paxos round (atomic/sweeper.ts).
    */
   #pruneRegister(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const { replica, onExpiredRegister } = this.#deps

@@ -3,7 +3,7 @@
 // those would miss on some reads. With shared counts the replicas make nearly the same choices.
 //
 // Only a count that has risen is sent, so a hot key costs nothing once its count is at the maximum. The receiver takes
-// the greater count. A message that is lost affects only the hit ratio.
+// the greater count. A lost message affects only the hit ratio.
 
 import type { Peers } from '../link/peers.ts'
 import type { UsesReply, UsesRequest } from '../protocol/messages.ts'

@@ -11,7 +11,7 @@ import type { Fetched, Located } from '../storage/value-reader.ts'
 
 export interface ValueFetchDeps {
   readonly clusterView: () => ClusterView | null
-  /** Resolves with the member's state of the key and whether it has seen the dot, or with null if it does not answer. */
+  /** Resolves with the member's key state and whether it has seen the dot, or with null if it does not answer. */
   readonly read: (
     member: string,
     name: KeyName,

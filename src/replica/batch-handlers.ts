@@ -1,7 +1,7 @@
 // Answers the batches of requests that coordinators send (protocol/batch-messages.ts).
 //
-// Invariants: a key whose result is null was left unchanged. No key waits for another, except that a batch
-// shares one fsync or its loads from disk, and the commands of an atomic bucket one reply.
+// Invariants: a key whose result is null was left unchanged. No key waits for another, except that a batch shares one
+// fsync or its loads from disk, and that the commands for an atomic bucket share one reply.
 
 import { ByteReader, MalformedBytes, Split } from '../core/bytes.ts'
 import { decodeKeyState, splitKeyState } from '../core/causality/key-state.ts'
@@ -21,7 +21,7 @@ import type { KeyName, LocalRead } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Written } from './written.ts'
 
-/** A reply takes no further key state beyond this. */
+/** Once a reply has this size, no more key states are added to it. */
 const REPLY_BYTES_MAX = 1 << 20
 
 type ReadResult = ReadBatchReply['results'][number]

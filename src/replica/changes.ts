@@ -1,8 +1,8 @@
 // Finds the keys that a consumer of the change feed lacks, as for a replica in an anti-entropy sync: by comparing each
 // record with the consumer's partition clock.
 //
-// Invariants: a clock is copied before its records are read, and is durable before it is sent. The purge floor is read after
-// them, so it covers whatever was purged before the scan reached it.
+// Invariants: a clock is copied before its records are read, and is durable before it is sent. The purge floor is read
+// after them, so it covers whatever was purged before the scan reached it.
 
 import { decodeRegister } from '../core/atomic/register.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -28,7 +28,7 @@ export interface ChangesDeps extends Omit<ListDeps, 'keyIndexes'> {
 }
 
 const RECORDS_PER_TURN = 4096
-/** No further partition is begun after this share of the budget. */
+/** A request starts no further partition after this share of its time budget. */
 const BUDGET_SHARE = 1 / 4
 const NO_DOTS: DotSet = DotSet.empty()
 
@@ -102,11 +102,11 @@ export async function changesHere(
             ...registerIn(settings.conflict === 'atomic' ? record : null, nowMs),
           })
       }
-      // Only a scan counts records. The entries of recent changes would not survive a pause.
+      // Only a full scan counts records and pauses. Entries from the recent-changes log would be invalid after a pause.
       if (records >= RECORDS_PER_TURN) await pause()
     }
     if (records >= RECORDS_PER_TURN) await pause()
-    // After corruption a clock may be below its floor for good, and no cursor could cover that.
+    // After corruption the clock may stay below the floor, so a cursor need cover only the part that the clock has.
     const floor = floors.of(bucket, partition)?.floor ?? NO_DOTS
     isExpired =
       seen !== null && !floor.isSubsetOf(seen) && !floor.intersect(storage.clockOf(partition)).isSubsetOf(seen)
@@ -118,8 +118,8 @@ export async function changesHere(
 }
 
 /**
- * The dots by which the record differs from what the consumer has. A write may remove a version and leave none of its own,
- * so the context counts too, but only as far as the clock has it: a cursor would never cover the rest.
+ * The record's dots that the consumer lacks. A write may remove a version without leaving one of its own, so the
+ * record's context counts too, but only the part that the partition clock has: no cursor could ever cover the rest.
  */
 function dotsLacking(record: KeyRecord, clock: DotSet, seen: DotSet | null): DotSet {
   const dots = DotSet.of(...record.versions.map(({ dot }) => dot).filter((dot) => !seen?.has(dot)))

@@ -1,5 +1,5 @@
-// The keys of this node's records in byte order, for each bucket that is `ordered`. An index is not stored: it is built in the
-// background at startup and when the setting is turned on, while it already follows the changes.
+// The keys of this node's records in byte order, for each bucket that is `ordered`. An index is not stored: it is built
+// in the background at startup and when the setting is turned on, while it already follows the changes.
 //
 // Invariant: only a complete index is handed out.
 
@@ -11,7 +11,7 @@ import { SortedKeys } from '../storage/sorted-keys.ts'
 
 interface Index {
   readonly keys: SortedKeys
-  /** A record under another replication factor is a leftover that no listing shows. */
+  /** The bucket's replication factor. Records stored under another one are leftovers, and are not listed. */
   readonly n: number
   isComplete: boolean
 }

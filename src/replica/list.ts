@@ -1,6 +1,7 @@
-// Lists one replica's keys of a bucket in some of its partitions, in (hash, key) order. Each key has a digest, so that the
-// coordinator can tell whether the replicas agree. A partition holds the records of all buckets, so the scan filters raw
-// bytes and yields to the event loop. An ordered bucket's index serves ranges in key order, and finds the keys of a rare prefix.
+// Lists one replica's keys of a bucket in some of its partitions, in (hash, key) order. Each key has a digest, so that
+// the coordinator can tell whether the replicas agree. A partition holds the records of all buckets, so the scan
+// filters raw bytes and yields to the event loop. An ordered bucket's index serves ranges in key order, and finds the
+// keys of a rare prefix.
 //
 // Invariant: the member table and the bucket's settings were those of the request throughout the scan. Otherwise a
 // partition may have been dropped meanwhile, or the keys may be in other partitions, and either would look empty.
@@ -37,13 +38,13 @@ export type ListResult = ScanReply | ListRefusal
 
 /** A scan yields after it has examined this many records, which takes a few milliseconds. */
 export const RECORDS_PER_TURN = 32_768
-/** A scan begins no further partition after this share of its budget, so that a listing of a large table makes progress. */
+/** A scan starts no further partition after this share of its budget, so that a large listing makes progress. */
 const BUDGET_SHARE = 1 / 4
 
 /** The most keys that one request takes from an index, in one turn. */
 const INDEXED_KEYS_MAX = 2048
 const INDEX_POLL_MS = 20
-/** No byte of UTF-8 is as large. */
+/** Sorts after every key, because 0xff never occurs in UTF-8. */
 const ABOVE_ALL = Buffer.of(0xff)
 
 /** Resolves once the listed state is durable. */
@@ -117,7 +118,7 @@ function listed({ hash, key, bytes }: MemtableEntry, nowMs: number): ListedKey[]
     : [{ hash: hexOf(hash), key, digest: hexOf(digest), live: liveOf(record.versions, nowMs).length > 0 }]
 }
 
-/** The records with the prefix in scan order, by partition. Null if there is no index, or they are many. */
+/** The records with the prefix, by partition and in scan order. Null without an index, or if there are too many. */
 function fewWithPrefix(deps: ListDeps, { bucket, prefix }: ScanRequest): Map<PartitionId, MemtableEntry[]> | null {
   const index = prefix === '' ? null : deps.keyIndexes.of(bucket)
   const keys =
@@ -129,7 +130,7 @@ function fewWithPrefix(deps: ListDeps, { bucket, prefix }: ScanRequest): Map<Par
   return Map.groupBy(entries.sort(comparePositions), ({ key }) => idOf(key))
 }
 
-/** The keys that follow `after` in the range's order, or all if it is empty. */
+/** The keys that follow `after` in the range's order, or all keys in the range if `after` is empty. */
 function keysIn(
   index: SortedKeys,
   prefix: string,

@@ -42,7 +42,7 @@ export class PartitionIndexes {
     this.partitions = partitions
   }
 
-  /** Sets the buckets that the trees leave out. One that is no longer named stays out while it has records. */
+  /** Sets the buckets that the Merkle trees exclude. A bucket no longer listed stays excluded while it has records. */
   leaveOut(buckets: readonly string[]): void {
     const hasRecords = (bucket: string): boolean => this.#memtable.usageOf(bucket).keys > 0
     if (buckets.some((bucket) => !this.#leftOut.has(bucket) && hasRecords(bucket))) {

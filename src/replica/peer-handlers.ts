@@ -29,7 +29,7 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
     const { intent, durable, hintFor } = request
     const keyState = decodeKeyState(request.keyState)
     const options = { intent, durable, budgetMs, mergedAway: mergedAwayOf(request, keyState) }
-    // A rejection comes after the merge, so it must not become a refusal. The link then sends no reply.
+    // A rejected promise must not become a refusal, because the merge has already happened. The link sends no reply.
     if (hintFor !== null)
       return service.hint(request, keyState, request, hintFor, options).then((held) => hintReply(requests, held))
     const result = service.write(from.name, request, keyState, request, options)
@@ -103,8 +103,8 @@ function readReply(
 }
 
 /**
- * Only a primary replica accepts these dots, and only those the key state has seen: a clock must not claim dots that
- * nothing replaced.
+ * Only a primary replica accepts `mergedAway` dots, and only those that the key state has seen: the partition clock
+ * must not claim dots that nothing has superseded.
  */
 function mergedAwayOf({ mergedAway, hintFor }: WriteRequest, { seen }: KeyState): DotSet | undefined {
   if (mergedAway === undefined) return undefined

@@ -15,12 +15,12 @@ import { withExpiryMarkers } from '../core/data-types/expiry.ts'
 export interface PruneCriteria {
   /** The dots that every primary has reported. */
   readonly stable: DotSet
-  /** In a bucket with a change feed, only what this covers too is pruned (`purge-floors.ts`). */
+  /** In a bucket with a change feed, a dot must also be below this floor to be pruned (`purge-floors.ts`). */
   readonly floor?: DotSet | undefined
   /** A version may be purged if its `purgeTimeMs` is before this. */
   readonly purgeBeforeMs: number
   readonly forgetTokensBeforeMs: number
-  /** An expired version is purged only if it expired before this too, and the retention of its removals ended. */
+  /** An expired version is purged only if its expiry, and the retention of its removals, also ended before this. */
   readonly expiredBeforeMs: number
   readonly mode: ConflictMode
   /** Whether a version that expired before `purgeBeforeMs` and cannot be purged may become an expiry marker. */
@@ -45,7 +45,7 @@ export function pruneRecord(
   given: PruneCriteria,
 ): Pruned & { readonly next: KeyRecord | null } {
   const criteria = given.floor ? { ...given, stable: belowFloor(record, given.stable, given.floor) } : given
-  // Most records are here only for their span.
+  // Fast path: most records hold one version without expiry, and only need their causal metadata stripped.
   if (
     record.tokenTombstones.length === 0 &&
     record.versions.length === 1 &&
@@ -54,7 +54,7 @@ export function pruneRecord(
     return stripRecord(record, clock, criteria)
   const { stable, purgeBeforeMs, forgetTokensBeforeMs, expiredBeforeMs, mode, mayMark } = criteria
   const isPurgeable = (version: Version): boolean => purgeTimeMs(version) < purgeBeforeMs
-  // A version with removals says what is removed from its siblings, so it stays for as long as they do.
+  // A version's removals apply to its siblings, so it must stay for as long as they do.
   const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
   // Another replica may receive a sibling at any time during which removals are retained.
   const isOver = (version: Version): boolean =>
@@ -96,8 +96,8 @@ export function stripRecord(
 }
 
 /**
- * Every context includes all retired actors, whether or not they wrote the key. The floor lags behind and need not have them,
- * or nothing would be pruned while actors keep retiring.
+ * The stable dots that the floor covers. Retired actors are exempt: every context includes all of them, and the floor
+ * lags behind, so otherwise nothing would be pruned while actors keep retiring.
  */
 function belowFloor({ versions }: KeyRecord, stable: DotSet, floor: DotSet): DotSet {
   if (!versions.every(({ dot }) => floor.has(dot))) return DotSet.empty()

@@ -1,10 +1,11 @@
-// Keeps tombstones for the consumers of a change feed. Each partition of such a bucket has a floor: the dots that all primary
-// replicas had `changesSeconds` ago. Only what the floor covers is pruned, and a cursor that does not cover it has expired.
+// Keeps tombstones for the consumers of a change feed. Each partition of such a bucket has a floor: the dots that all
+// primary replicas had `changesSeconds` ago. Only what the floor covers is pruned, and a cursor that does not cover it
+// has expired.
 //
-// A candidate becomes the floor once it is old enough, so tombstones stay for between one and two such periods. A bucket
-// keeps its floors after its feed is turned off, because an old cursor may be presented when it is on again.
+// A candidate becomes the floor once it is old enough, so tombstones stay for between one and two such periods. A
+// bucket keeps its floors after its feed is turned off, because an old cursor may be presented when it is on again.
 //
-// Invariant: a floor is in the WAL before any removal that it covers, also one that a peer's sync causes.
+// Invariant: a floor is in the WAL before any removal that it covers, including removals caused by anti-entropy.
 
 import { ByteReader, ByteWriter } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -21,7 +22,7 @@ interface Floor {
 
 /** Followed by the partition, a slash and the stored name. */
 const CATALOG_PREFIX = 'purge-floor/'
-/** The entry under this partition only records that the bucket has had a feed. */
+/** The catalog entry under this partition id holds no floor. It only records that the bucket has had a feed. */
 const MARKER: PartitionId = 0
 const NONE: Floor = { floor: DotSet.empty(), candidate: DotSet.empty(), sinceMs: 0 }
 /** Allows for the time that a consumer's request takes. */

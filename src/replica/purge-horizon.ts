@@ -1,13 +1,12 @@
-// The latest time by which this replica has purged expired values. It is durable, because after a restart and a step
-// back of the clocks the replica would otherwise take a purged value for a lost one, and restore it from a peer that
-// still holds it.
+// The latest time up to which this replica has purged expired values. It is durable, because after a restart and a
+// backward clock step the replica would otherwise mistake a purged value for a lost one, and restore it from a peer.
 
 import { writtenExpiryOf } from '../core/causality/expiry-marker.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { Storage } from '../storage/storage.ts'
 
 const CATALOG_KEY = 'purge-horizon'
-/** The horizon is rounded up, so that it costs at most one WAL entry in this time. */
+/** The horizon is rounded up to this step, so that it needs at most one WAL entry per step. */
 const STEP_MS = 1000
 
 export class PurgeHorizon {
@@ -25,8 +24,8 @@ export class PurgeHorizon {
   }
 
   /**
-   * Covers those of `versions` that expire by `toMs`. Call it before they are purged, so that the WAL holds no purge
-   * beyond the horizon.
+   * Raises the horizon to `toMs` if any of `versions` expires by then. Call it before they are purged, so that the WAL
+   * holds no purge beyond the horizon.
    */
   advance(versions: readonly Version[], toMs: number): void {
     if (!versions.map(writtenExpiryOf).some((atMs) => atMs !== null && atMs > this.#ms && atMs <= toMs)) return

@@ -1,4 +1,5 @@
-// The latest changes in each partition, for buckets with a change feed. They spare a consumer that is nearly up to date a scan.
+// The latest changes in each partition, for buckets with a change feed. They spare a consumer that is nearly up to date
+// a scan.
 //
 // Invariant: a log names every key whose record has changed since the partition's clock was `base`.
 
@@ -19,7 +20,7 @@ interface Log {
   bytes: number
 }
 
-/** For the newer logs of all partitions together. The older ones take as much again. */
+/** The limit for the newer logs of all partitions together. The older logs can take the same amount. */
 const BYTES_MAX = 8 << 20
 const CHANGE_BYTES = 160
 

@@ -12,15 +12,15 @@ import { compareByTimestamp, isLive, type Version } from '../core/causality/vers
 export type MayBePurged = (version: Version) => boolean
 
 /**
- * Tombstones may be purged, and so may versions that expire by `expiredByMs`. So may a value with a TTL that was
- * written after `writtenAfterMs`, a time in the future: the clocks have stepped back since, and it may have expired
- * before they did.
+ * Tombstones may have been purged, and so may versions that expire by `expiredByMs`. So may a value with a TTL whose
+ * timestamp is after `writtenAfterMs`, a time in the future: the clocks have stepped back since it was written, and it
+ * may have expired before that step.
  */
 export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
   return (version) => {
     if (!isLive(version, expiredByMs)) return true
     const writtenAtMs = msFromHybrid(version.timestamp)
-    // An expiry before the timestamp marks a write that was made after the step, above a future timestamp.
+    // An expiry before the timestamp means that the write came after the step and inherited a future timestamp.
     return version.expiresAtMs !== null && version.expiresAtMs > writtenAtMs && writtenAtMs > writtenAfterMs
   }
 }
@@ -39,7 +39,7 @@ export function isLostHere(
   // replicas may have dropped the version that the other holds.
   if (record && !MERGE_POLICIES[conflict].ordersByTimestamp) return false
   const held = record?.versions[0]
-  // A tombstone or expired version that was received and is gone was purged here, and `held` came after that.
+  // If this replica once received a purgeable version and no longer has it, it purged it, and `held` came later.
   if (held) return compareByTimestamp(version, held) > 0 && !(mayBePurged(version) && clock.has(version.dot))
   return !mayBePurged(version) && !(record && contextOf(record, clock).has(version.dot))
 }

@@ -143,7 +143,7 @@ export class ReplicaService {
 
   /**
    * Applies clients' writes to one bucket, and waits for one fsync. A result is null where a write was refused. A full
-   * storage takes none: its fsync may stall, and that would hold up the refusals.
+   * storage refuses the whole batch: its fsync may stall, which would delay the refusals.
    */
   writeAll(
     asker: string,
@@ -162,7 +162,7 @@ export class ReplicaService {
         const result = this.#write(admitted, asker, name, keyState, options)
         return 'stored' in result ? result : null
       } catch (error) {
-        // The storage has changed nothing for this key. Throwing would refuse the keys that it has taken.
+        // Nothing changed for this key. Throwing would refuse the whole batch, including the keys already written.
         if (error instanceof QuorateError) return null
         throw error
       }
@@ -232,7 +232,7 @@ export class ReplicaService {
       : localReadResult(localRead, missing, resyncing)
   }
 
-  /** Reads keys of one bucket with `Replica.peek`, until anything is awaited. Null stands for any refusal, too. */
+  /** Returns a reader that uses `Replica.peek`, valid until anything is awaited. Any refusal also yields null. */
   reader(
     bucket: string,
     configVersion: ConfigVersion,
@@ -317,13 +317,13 @@ export class ReplicaService {
 
   #admitBucket(bucket: string, configVersion: ConfigVersion, isAtomic: boolean): Admitted | Refused {
     const clusterView = this.#clusterView()
-    // The caller knows that this node is a member before this node does. The refusal triggers a member table sync and a
-    // retry.
+    // The caller learned of this node's membership first. The refusal triggers a member table sync and a retry.
     if (!clusterView) return { type: 'refused', reason: 'stale-members' }
     if (!this.#serving()) return { type: 'refused', reason: 'not-serving' }
     if (configVersion.membersDigest !== clusterView.membersDigest) return { type: 'refused', reason: 'stale-members' }
     const { settings, version } = clusterView.settingsOf(bucket)
-    // An atomic bucket takes no plain reads, writes or hints. Their sender planned them before the bucket was configured.
+    // An atomic bucket takes no plain reads, writes or hints. Their sender planned them before the bucket was
+    // configured.
     if (
       version === NOT_FINALIZED ||
       configVersion.settingsVersion !== version ||
@@ -341,7 +341,7 @@ export class ReplicaService {
   }
 }
 
-/** A PUT may have been planned before its bucket was configured. */
+/** Detects a plain PUT to a counter, set or map bucket, which was planned before the bucket was configured. */
 function isOfOtherMode(settings: BucketSettings, { versions }: KeyState, intent: WriteOptions['intent']): boolean {
   return intent === 'client' && policyOf(settings).servedBy === 'data-types' && versions.some(isForeign)
 }

@@ -88,7 +88,7 @@ export interface WriteOptions {
   readonly batch?: Moment | undefined
 }
 
-/** What a client's write is judged by. A batch reads it once. */
+/** The time and storage state against which a client's write is checked. A batch reads them once. */
 export interface Moment {
   readonly wallMs: number
   readonly time: HybridTime
@@ -111,11 +111,11 @@ export type Peeked = LocalRead | Promise<LocalRead | null> | true | null
 
 export interface PeekOptions {
   readonly durable: boolean
-  /** Without it, values are valid only until the next change. */
+  /** Whether values are copied. If not, they are valid only until the next change. */
   readonly copies: boolean
-  /** Without it, the key state's `seen` is empty, so it must not be merged or sent. */
+  /** Whether the key state includes `seen`. If not, it must not be merged or sent. */
   readonly withSeen: boolean
-  /** The bucket is atomic, and a copy of a register is no answer. */
+  /** Set for an atomic bucket, where only an acceptor's vote is an answer, and a mere copy of a register is not. */
   readonly ofVotes: boolean
   /** How many more bytes of values may be loaded from disk. `peek` subtracts from it. */
   loadBytesLeft: number
@@ -123,7 +123,7 @@ export interface PeekOptions {
 
 /** Limits what a read does for values on disk. */
 export interface LoadOptions {
-  /** The caller has the key state with this digest. If that is the one here, its values are not loaded and must not be used. */
+  /** The digest of the caller's key state. If the local one matches, its values are not loaded and must not be used. */
   readonly expectDigest?: string | null
   /** The caller is repairing its own copy, so a damaged value is not fetched from other replicas. */
   readonly ownCopyOnly?: boolean
@@ -212,7 +212,7 @@ export class Replica {
       const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo }, moment)
       if (reason) return { type: 'refused', reason }
     } else if (options.intent === 'repair') {
-      // Reads of a key wait until its last change is durable, so a read must not leave one behind on a full disk.
+      // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
       if (recordsExpiry({ before, merged, keyState }) && this.#isDiskFull())
         return { type: 'refused', reason: 'storage-full' }
     } else if (options.intent === 'handoff') {
@@ -222,8 +222,8 @@ export class Replica {
         return { type: 'refused', reason: 'storage-full' }
     }
     let lsn = merged.changed ? this.#commit(name, entry, before, merged, cache) : (entry?.lsn ?? this.#storage.lastLsn)
-    // Update the clock after the record, whose past keeps these dots until it is pruned. After a crash between the two,
-    // the clock claims nothing that the record does not cover.
+    // Update the clock after the record, whose context keeps these dots until it is pruned. After a crash between the
+    // two, the clock then claims nothing that the record does not cover.
     if (options.mergedAway?.isEmpty === false) lsn = this.joinClock(name.partition, options.mergedAway)
     // Build the result before waiting for the fsync, because the record may change meanwhile.
     const result = writtenOf(
@@ -301,8 +301,9 @@ export class Replica {
   }
 
   /**
-   * Like `localRead`, but null instead of waiting for the WAL or a peer, or of an answer that needs a flag. True if the
-   * record has only the `expected` version, or if it has values on disk and the `expected` digest.
+   * A fast `localRead`. Returns null if the read would have to wait for the WAL or a peer, or if its answer needs a
+   * flag such as `bootstrapping`. Returns true if the record has only the `expected` version, or has values on disk and
+   * the `expected` digest.
    */
   peek(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
     const entry = how.copies ? this.#storage.memtable.get(name.partition, name.bucket, name.key) : this.#entry(name)
@@ -363,8 +364,8 @@ export class Replica {
   }
 
   /**
-   * No write of the key that this replica has received is later than this: the timestamp of the version that it holds, or
-   * else the partition's eviction mark. Only for buckets with eviction, since others purge tombstones without a trace.
+   * An upper bound on the timestamps of all writes of the key that this replica has received: that of the stored
+   * version, or else the eviction mark. Valid only with eviction, since other buckets purge tombstones without a trace.
    */
   latestTimestamp(name: KeyName): HybridTime {
     const entry = this.#entry(name)
@@ -429,7 +430,7 @@ export class Replica {
     // A value that expired and was purged before the clocks stepped back must not be mistaken for a lost one.
     const nowMs = Math.max(this.#nowMs(), this.#peakTimeMs(), this.#purgeHorizon.ms)
     const skewMs = 2 * this.#limits.clockBoundMs
-    // By a clock that is known to be behind, every timestamp would seem to be in the future.
+    // If this node's clock is known to be wrong, it cannot tell which timestamps are in the future.
     const futureMs = this.#isClockOff() ? Infinity : this.#nowMs() + skewMs
     if (record && keyState.versions.length === 0) {
       const isHeld = !record.versions.every(mayBePurgedBy(nowMs, futureMs))

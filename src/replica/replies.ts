@@ -12,8 +12,8 @@ export function digestOfRead({ keyState, evictedUpTo }: LocalRead): string {
 }
 
 /**
- * `knowsResync` is about the requester. One that does not know the state is told that the replica is bootstrapping, which
- * keeps its receipts true.
+ * `knowsResync` says whether the requester understands the resyncing state. An older one is told that the replica is
+ * bootstrapping instead, so that it does not count the replica towards a strict receipt.
  */
 export function bootstrappingFor(
   { bootstrapping, resyncing }: { readonly bootstrapping: boolean; readonly resyncing?: boolean | undefined },

@@ -2,10 +2,10 @@
 // before the fsync, so after an unclean shutdown their quorums no longer overlap on this node. The replica is then
 // resyncing: it still serves those buckets, but counts towards no strict receipt in them.
 //
-// A lost write is on another primary replica, so a partition is safe again after an anti-entropy round with each of them.
-// One more case needs time: a write that this node acknowledged before the crash may reach its other replica only after
-// that round. So an operation is strict only if it took at most `VOLATILE_QUORUM_MS_MAX`, and a round counts only if it
-// began at least that long after the restart.
+// A lost write is on another primary replica, so a partition is safe again after an anti-entropy round with each of
+// them. One more case needs time: a write that this node acknowledged before the crash may reach its other replica only
+// after that round. So an operation is strict only if it took at most `VOLATILE_QUORUM_MS_MAX`, and a round counts only
+// if it began at least that long after the restart.
 //
 // The catalog key `resyncing` carries the state across a clean shutdown.
 

@@ -49,7 +49,7 @@ export function reasonToRefuse(
   const had = before?.versions ?? NO_VERSIONS
   const nowMs = msFromHybrid(time)
   const [arriving] = keyState.versions
-  // A touch that finds a later value is accepted and loses to it, as if it had come just before.
+  // A touch that finds a later live value is accepted and loses to it, as if the touch had arrived just before.
   if (arriving?.touch && !had.some((held) => isLive(held, nowMs) && compareOrigins(held, arriving) >= 0))
     return 'not-live'
   if (arriving && isLeaseWrite(arriving) && arriving.timestamp <= (before ? greatestTimestamp(had) : evictedUpTo))

@@ -1,7 +1,7 @@
 // One client connection: reads commands, starts as many as its window allows, and writes their replies in order.
 //
 // Invariants: every command that was started is answered, unless the connection breaks. The socket is read only while
-// the parser has no input left, so a client that is ahead of the node, or does not read, waits in TCP.
+// the parser has no input left, so a client that sends too fast, or does not read, is held back by TCP flow control.
 
 import type { Socket } from 'node:net'
 import { type Admission, OVERLOADED } from '../service/admission.ts'
@@ -32,7 +32,7 @@ interface Slot {
   readonly operations: number
   readonly protocol: Protocol
   readonly startedAt: number
-  /** Its shares of the window while it runs. */
+  /** What the command counts towards the connection's window while it runs. */
   bytes: number
   readonly reservedBytes: number
   /** Null until it has ended. With `isValue`, the bytes are written as a bulk string. */
@@ -40,7 +40,7 @@ interface Slot {
   isValue: boolean
 }
 
-/** Closing a socket with unread input resets it, and the client may lose the last replies. So it gets this long to leave. */
+/** Closing a socket with unread input resets it and may lose replies, so the client gets this long to close. */
 export const LINGER_MS = 1000
 /** What a write that waits in a socket costs beyond its bytes. */
 const WRITE_OVERHEAD_BYTES = 512
@@ -55,7 +55,7 @@ export class Connection implements Caller, Reader {
   waited: Reader['waited'] = null
   presence: Caller['presence'] = 'connected'
   operations = 0
-  /** The memory that it holds in input, commands and replies, as last reported. */
+  /** The memory that this connection holds in input, commands and replies, as last reported. */
   heldBytes = 0
   /** Resolves once the last reply has been handed to the operating system, or the connection is broken. */
   readonly finished: Promise<void>
@@ -72,17 +72,17 @@ export class Connection implements Caller, Reader {
   #isExclusive = false
   /** The operations whose replies are not written yet. */
   #window = 0
-  /** The running commands and the unsent replies. */
+  /** The size of the running commands and the unsent replies. */
   #bytes = 0
   #reservedBytes = 0
   /** `finishing`: only the input that has been read is still served. `closing`: no further command starts. */
   #state: 'open' | 'finishing' | 'closing' = 'open'
   #isScheduled = false
-  /** Read once for the commands that start together, and once for those that end together. */
+  /** The time, cached once per group of commands that start together or end together. */
   #now = 0
-  /** `running`: admission control has let it start the commands that it has. */
+  /** The state in admission control. `running` means that the commands already read may start. */
   #turn: 'none' | 'paused' | 'running' = 'none'
-  /** The operations that started in its last turn, which predict those of the next. */
+  /** The number of operations started in the connection's last turn, as an estimate for the next. */
   #turnOperations = 0
 
   constructor(id: number, socket: Socket, shared: Shared, hooks: ConnectionHooks) {

@@ -61,7 +61,7 @@ export class Databases {
       : this.#node.getBucket(bucket).settings.eviction
   }
 
-  /** For a bucket that was not configured when a read began, and in which that read has found a key. */
+  /** The error, if any, for a read that found a key in a bucket that was not configured when the read began. */
   whyUnusable(bucket: string): ReplyError | null {
     const conflict = this.conflictOf(bucket)
     if (conflict === null) return holdsOtherKeys(bucket)
@@ -92,7 +92,7 @@ export class Databases {
     if (mode !== 'absent') return mode
     if (outcome.type === 'bucket-fixed') throw holdsOtherKeys(bucket)
     if (outcome.type === 'precondition-failed') throw tryAgain('the bucket was just deleted; nothing was written')
-    // A member that this node has never reached counts as an old one.
+    // A member that was never reached counts as feature level 0, so report it as unreachable instead of outdated.
     const members = this.#node.peers().flatMap(({ name, reachable }) => (reachable ? [] : name))
     const isDown = outcome.type === 'upgrade-required' && outcome.members.every((name) => members.includes(name))
     throw errorOf(isDown ? { type: 'members-unreachable', members } : outcome)

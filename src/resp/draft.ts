@@ -1,4 +1,4 @@
-// A copy of one key, on which commands run at once. The engine stores the outcome (`atomic/serial-batch.ts`).
+// A copy of one key, on which commands run synchronously. `atomic/serial-batch.ts` stores the outcome.
 
 import { applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
@@ -18,7 +18,7 @@ export class Draft implements Context {
     this.limits = { valueBytesMax }
   }
 
-  /** Every key of the command must be this one. */
+  /** Runs a command whose keys must all be this draft's key. */
   run(command: KeyCommand, words: Words): Reply {
     return attempt(() => {
       if (command.change) return command.change(words, this)

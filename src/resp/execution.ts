@@ -38,7 +38,7 @@ export function jobOf(plan: Plan, shared: Shared): Job {
   return new PlanJob(plan, gets === 0 ? 0 : gets * shared.node.largestValueBytes)
 }
 
-/** A command on one key, which is the usual one, needs no promise. */
+/** The job of the usual command, which has one key. It avoids allocating a promise. */
 class PlanJob implements Job, Receiver<readonly Result[]> {
   readonly operations: number
   readonly reservedBytes: number

@@ -1,5 +1,5 @@
-// Maps the service's outcomes to error replies. The code tells a client what happened to its write: `UNKNOWN` means that
-// it may take effect, and every other code that it did not. `TRYAGAIN` means that a retry can succeed.
+// Maps the service's outcomes to error replies. The code tells a client what happened to its write: `UNKNOWN` means
+// that it may take effect, and every other code that it did not. `TRYAGAIN` means that a retry can succeed.
 
 import type { Failure } from '../coordinator/operations.ts'
 import type { BucketOutcome } from '../node/api.ts'

@@ -1,5 +1,5 @@
-// Runs steps on one key through `KvService`. An atomic bucket or a cache takes them as one command. Reads, and the steps that an
-// `lww` bucket allows, become the service's plain operations.
+// Runs steps on one key through `KvService`. An atomic bucket or a cache takes them as one command. Reads, and the
+// steps that an `lww` bucket allows, become the service's plain operations.
 
 import { answer, type Item, type Receiver } from '../core/receiver.ts'
 import { applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
@@ -36,7 +36,7 @@ export interface Target {
 const ABSENT: Result = { status: 'absent', existed: false, expiresAtMs: null, content: null, sum: null }
 const DONE: Result = { ...ABSENT, status: 'done', existed: true }
 
-/** A draining connection reads no more input, so every command arrived before. */
+/** A draining connection reads no more input, so every command arrived before the drain. */
 const arrivedBeforeDrain = true
 const ignoresContext = true
 
@@ -45,8 +45,8 @@ export function isRead({ op, condition }: Step): boolean {
 }
 
 /**
- * The receiver gets one result for each step, or a `ReplyError`. `mode` is null for steps that only read, which share one
- * read.
+ * The receiver gets one result for each step, or a `ReplyError`. `mode` is null for steps that only read, which share
+ * one read.
  */
 export function runSteps(
   service: KvService,
@@ -71,8 +71,8 @@ export function runSteps(
 }
 
 /**
- * An EXPIRE that does not wait its turn could be lost to a concurrent INCR. Without a quorum or during an upgrade no INCR
- * runs, so the steps can run alone.
+ * Runs the steps at the primary, in order with other commands, because an EXPIRE could otherwise be lost to a
+ * concurrent INCR. Without a quorum or during an upgrade no INCR can run, so the steps then run as plain operations.
  */
 async function runInCache(service: KvService, request: KeyRequest, steps: readonly Step[]): Promise<readonly Result[]> {
   const outcome = await service.call('execute', { ...request, steps })
@@ -101,7 +101,7 @@ export function runPlain(
   )
 }
 
-/** The key that a read has found. Only its value and expiry have a meaning. */
+/** Builds a cell from the result of a read. Only its value and expiry are meaningful. */
 export function cellOf({ content, expiresAtMs }: Pick<Result, 'content' | 'expiresAtMs'>): Cell {
   return { revision: 1, value: content && { content, expiresAtMs, version: 1, writtenAtMs: 0 } }
 }

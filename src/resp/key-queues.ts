@@ -180,7 +180,7 @@ function countSharing(first: Waiter, queue: readonly Waiter[], mode: Mode): numb
     if (waiter.target !== first.target) return true
     if (!first.isWrite) return waiter.isWrite
     for (const { op, condition, content } of waiter.operation.steps) {
-      // A guard would stop the other commands too.
+      // A WATCH guard that fails would also stop the other commands in the call.
       if (condition === 'revision') return true
       steps++
       bytes += content?.bytes.length ?? 0

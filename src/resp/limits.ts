@@ -24,16 +24,16 @@ export const REPLY_BYTES_MAX: number = 64 * MIB
 /** The key operations of one connection that have started and whose replies are not written yet. */
 export const WINDOW_OPERATIONS = 256
 /**
- * A connection starts no command while its running commands and unsent replies take this much. A read counts as the
- * largest value on this node until it ends. It is large because some clients write a whole pipeline before they read.
+ * A connection starts no command while its running commands and unsent replies take this much. A running read counts as
+ * the largest value on this node. The limit is high because some clients write a whole pipeline before they read.
  */
 export const WINDOW_BYTES: number = 32 * MIB
 /** The keys of one command that are in progress together. */
 export const GROUP_KEYS_MAX = 32
 
 /**
- * A `SET NX` that repeats one refused less than `apart` ago is tried every `poll` for `each`, until its repeats have waited
- * `total` (`lock-waits.ts`).
+ * A `SET NX` that repeats one refused less than `apart` ms ago is retried every `poll` ms for up to `each` ms. The
+ * waiting stops once the whole series has waited `total` ms (`lock-waits.ts`).
  */
 export const LOCK_WAIT_MS = { apart: 50, poll: 1, each: 100, total: 1000 } as const
 
@@ -41,7 +41,7 @@ export const LOCK_WAIT_MS = { apart: 50, poll: 1, each: 100, total: 1000 } as co
 export const SCRIPT_MS_MAX = 250
 /** The memory of the Lua interpreter, with its garbage and the compiled scripts. */
 export const LUA_BYTES_MAX: number = 64 * MIB
-/** One value that a script returns, encodes or passes to a command. Each element counts 16 bytes more than its length. */
+/** Limits a value that a script returns, encodes or passes to a command. Each element counts 16 extra bytes. */
 export const LUA_VALUE_BYTES_MAX: number = 16 * MIB
 export const LUA_DEPTH_MAX = 1000
 /** The cache of scripts drops the least recently used ones beyond these. */

@@ -1,6 +1,6 @@
 // Lets a client that spins on a lock wait for it. Such clients count their attempts, and choose the count for Redis's
-// latency: phpredis gives up after ten, 2 ms apart, and then drops the session's write. A quorum round makes each holder
-// take longer, so the node keeps trying for a while before it answers a repeated `SET NX`.
+// latency: phpredis gives up after ten, 2 ms apart, and then drops the session's write. A quorum round makes each
+// holder take longer, so the node keeps trying for a while before it answers a repeated `SET NX`.
 //
 // Invariant: the reply is that of the last attempt, and none is made once the connection has sent another command.
 
@@ -31,7 +31,7 @@ export class LockWaits {
     this.#isAlone = isAlone
   }
 
-  /** Returns the job that runs the plan, which is `job` itself unless the plan only sets a key that is absent. */
+  /** Returns `job`, or a job that waits for the lock if the plan only sets an absent key (`SET NX`). */
   around(plan: Plan, job: Job): Job {
     const { key, steps } = plan.operations[0] ?? { key: '', steps: [] }
     const token = steps.length === 1 && steps[0]?.condition === 'absent' ? steps[0].content?.bytes : undefined

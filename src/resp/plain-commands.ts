@@ -1,7 +1,7 @@
-// Recognizes the commands that make up nearly all traffic straight from their bytes: GET, and SET with at most a relative
-// expiry. Those of a pipeline go to the service together, as the items of one request.
+// Recognizes the commands that make up nearly all traffic straight from their bytes: GET, and SET with at most a
+// relative expiry. Those in one pipeline go to the service together, as the items of one request.
 //
-// Invariant: a plain command means what its plan in `commands/strings.ts` means. Any doubt leaves it to that plan.
+// Invariant: a plain command behaves exactly like its plan in `commands/strings.ts`, which handles every unusual case.
 
 import type { Item } from '../core/receiver.ts'
 import { GET, type Step } from '../core/atomic/steps.ts'
@@ -20,7 +20,7 @@ export interface Plain extends Item {
   /** Undefined for a GET. */
   readonly content: Content | undefined
   readonly ttlMs: number | null
-  /** What it counts as in the connection's window. */
+  /** The size that the command counts towards the connection's window. */
   readonly bytes: number
 }
 
@@ -59,7 +59,7 @@ export function planOf({ key, content, ttlMs }: Plain): Plan {
   }
 }
 
-/** `lower` consists of letters. */
+/** Compares ignoring case. `lower` must consist of lower-case letters. */
 function isWord(chunk: Buffer, bounds: Int32Array, word: number, lower: string): boolean {
   const from = bounds[2 * word] as number
   if ((bounds[2 * word + 1] as number) - from !== lower.length) return false

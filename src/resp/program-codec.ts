@@ -1,5 +1,5 @@
-// A program is a command that runs at a primary replica of its key. It travels there as a step, and its reply comes back as
-// that step's result, both in MessagePack.
+// A program is a command that runs at a primary replica of its key. It travels there as a step, and its reply comes
+// back as that step's result, both in MessagePack.
 
 import { Packr } from 'msgpackr'
 import { GET, type Step } from '../core/atomic/steps.ts'

@@ -1,7 +1,9 @@
-// Runs programs (`program-codec.ts`) for the engine, one at a time and in slices, so that the node keeps serving.
+// Runs programs (`program-codec.ts`) at a primary replica, one at a time and in time slices, so that the node keeps
+// serving.
 //
 // A hook in Lua cannot interrupt a library function such as a pattern match, and `pcall` would catch its error. So V8's
-// watchdog ends a slice that takes too long, wherever it is. The interpreter is then in an unknown state, and is replaced.
+// watchdog ends a slice that takes too long, wherever it is. The interpreter is then in an unknown state, and is
+// replaced.
 
 import { setImmediate } from 'node:timers/promises'
 import { type Context, createContext, Script } from 'node:vm'
@@ -17,7 +19,7 @@ import { type Reply, ReplyError } from './reply.ts'
 import { type AskMembers, ScriptCache } from './script-cache.ts'
 
 const SLICE_MS = 10
-/** A program that was stopped before it had half of its time on a processor gets this many more tries. */
+/** A program that timed out with less than half of its time limit spent on the CPU is retried this many times. */
 const RETRIES_MAX = 2
 const TOO_SLOW = new ReplyError(`ERR the script was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
 const NO_LUA = new ReplyError('ERR a node could not load Lua; check its installation')
@@ -35,7 +37,7 @@ export class RedisPrograms implements Programs {
   readonly #tasks: Task[] = []
   #watchdog: { readonly script: Script; readonly context: Context } | null = null
   #needsLua = false
-  /** The watchdog starts a thread, so a slice has one only if the last slice ran a script. Other scripts get their own. */
+  /** A watchdog costs a thread, so a slice gets one only if the last slice ran a script. Otherwise each script does. */
   #hasRunScript = false
   #isWatched = false
   #runner: ScriptRunner | null = null

@@ -1,4 +1,5 @@
-// The listening server of the Redis protocol: binds the port, limits connections and their memory, and drains at shutdown.
+// The listening server of the Redis protocol: binds the port, limits connections and their memory, and drains at
+// shutdown.
 
 import { once } from 'node:events'
 import { createServer, type Server, type Socket } from 'node:net'
@@ -36,7 +37,7 @@ export interface RespServerOptions {
   readonly counters: RedisCounters
   readonly limits?: Partial<RespLimits>
   readonly onServed?: ConnectionHooks['onServed']
-  /** Null without TLS. `terminate` gives a server's listeners decrypted sockets, and returns a function that cuts them. */
+  /** Null without TLS. `terminate` puts TLS in front of a server, and returns a function that closes its sockets. */
   readonly tls: { readonly terminate: (server: Server) => () => void; readonly allowsPlainText: boolean } | null
 }
 

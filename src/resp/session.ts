@@ -76,7 +76,7 @@ export class Session {
     }
   }
 
-  /** For a command that Redis would take. */
+  /** Refuses a command that Redis would accept. In a transaction, the error is deferred to EXEC. */
   #refuseSupport(reply: ReplyError): Action {
     return { reply: this.#transaction?.refuse(reply) ?? reply }
   }

@@ -1,8 +1,8 @@
-// The commands between MULTI and EXEC. On one key of an atomic bucket or a cache they run as one command of the engine.
-// Anything else is refused, unless it may run as a plain batch.
+// The commands between MULTI and EXEC. If they use one key of an atomic bucket or a cache, they run as one atomic
+// command. Any other transaction is refused, unless it is allowed to run as a plain batch.
 //
-// Clients send the whole transaction without waiting, and some hang unless each command is queued and EXEC answers an
-// array. So a refusal shows only there, as the reply to every command.
+// Clients send the whole transaction without waiting, and some hang unless each command is queued and EXEC answers with
+// an array. So a refusal appears only in that array, as the reply to every command.
 
 import { STEPS_MAX } from '../service/limits.ts'
 import { keyOf } from './commands/arguments.ts'
@@ -50,13 +50,13 @@ export class Transaction {
     return this.#bytes
   }
 
-  /** For a command that Redis does not queue either. */
+  /** Aborts the transaction after a command that Redis would not queue either. */
   abort(): void {
     this.#isAborted = true
     this.refuse(ABORTED)
   }
 
-  /** Queues a command that cannot run, so that none does. */
+  /** Answers QUEUED for a command that cannot run, and makes EXEC refuse all commands. */
   refuse(refusal: ReplyError): Reply {
     this.#refusal ??= refusal
     this.#queued = []
@@ -118,7 +118,7 @@ export class Transaction {
   #whyNotAtomic(watch: Watch | null): ReplyError | null {
     const { databases } = this.#shared
     const { bucket } = this.#client.target
-    // Null stands for keys that a command does not name.
+    // Null stands for a command whose keys are not known in advance.
     const keys = this.#queued.flatMap(({ command, words }): readonly (Buffer | null)[] => {
       if (command.kind === 'key') return keysOf(command, words)
       return command.kind === 'local' ? [] : [command.kind === 'script' ? declaredKeyOf(words) : null]

@@ -52,7 +52,7 @@ async function guardOf(key: string, { shared: { databases, service }, target }: 
     return outcome.results[0] as StepResult
   }
   let result = await stat()
-  // An absent key has a revision only while it has a register, which a remembered result keeps for five minutes.
+  // An absent key has a revision only while it has a register. An idempotency key keeps one for five minutes.
   if (!result.existed && mode === 'atomic') result = await stat(`watch ${performance.timeOrigin} ${++pins}`)
   return { key, steps: [{ ...STAT, condition: 'revision', versions: [result.revision] }], atomicFeature: 'WATCH' }
 }

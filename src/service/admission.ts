@@ -23,11 +23,11 @@ import { QUEUE_INTERVAL_MS, type Times, WaitQueue } from './wait-queue.ts'
 export const MODEST_CALLERS = 512
 /** Waiting and running together. */
 export const OPERATIONS_MAX = 16_384
-/** The bytes are half of what a link queues. The last operation to enter a pool may exceed them. */
+/** The byte limit is half of a link's send queue. The last operation to enter a pool may exceed it. */
 export const SHARED_POOL: Usage = { operations: 2048, bytes: 16 * 1024 * 1024 }
 export const LANE_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
 const SWEEP_MS = 100
-/** While anything waits, the clock is read at least once per `SWEEP_MS`. The rest of a longer gap was a pause. */
+/** While anything waits, the clock is read at least once per `SWEEP_MS`. A gap beyond this is a process pause. */
 const GAP_MS_MAX = 2 * SWEEP_MS
 
 export const OVERLOADED: Rejected = rejected(
@@ -43,17 +43,17 @@ export interface EventLoop {
 }
 
 export interface Work {
-  /** Undefined counts as a caller of its own that never leaves. */
+  /** If undefined, the work counts as a separate caller that never disconnects. */
   readonly caller: Caller | undefined
-  /** The number of operations. Several have only small values. */
+  /** The number of operations. Work with more than one has only small values. */
   readonly size: number
   /** The size of the value that it sends to replicas. */
   readonly bytes: number
-  /** How long it may wait for replicas that are busy with others, or in an overloaded queue. */
+  /** How long the work may wait for busy replicas, or in an overloaded queue. */
   readonly timeoutMs: number
   /** Equal for operations that wait for the same replicas. Called only if the shared pool is full. */
   lane(): string
-  /** Its operations one by one. Called only if there are several, and the shared pool is full. */
+  /** Splits the work into single operations. Called only if there are several and the shared pool is full. */
   split(): readonly Work[]
   /** `release` must be called once for each operation that has ended, and not before `start` has returned. */
   start(release: () => void): void
@@ -79,7 +79,7 @@ interface Usage {
 
 interface Waiter {
   readonly work: Work
-  /** In running time. */
+  /** In running time, which excludes process pauses (`Times.runningMs`). */
   readonly queuedAtMs: number
 }
 
@@ -126,7 +126,7 @@ export class Admission {
     return true
   }
 
-  /** Call after accepting a connection. Node accepts one per turn, so long turns would lock out health checks. */
+  /** Call after accepting a connection. Node accepts one per turn, so long turns would delay health checks. */
   shortenTurn(): void {
     if (this.#turnQueue.length + this.#reads.length > 0) this.#budget.shortenNext()
   }
@@ -202,7 +202,7 @@ export class Admission {
       }
     }
     const isModest = this.#callers + this.#reads.length <= MODEST_CALLERS
-    // A short turn reads next to nothing, so that new connections are accepted quickly.
+    // A shortened turn reads almost nothing, so that new connections are accepted quickly.
     this.#reads.turn(Math.max(1, this.#budget.left - STARTS_MIN), now.runningMs, isModest)
     return this.#turnQueue.length > 0 || this.#reads.isActive
   }
@@ -273,7 +273,7 @@ export class Admission {
     if (lane.usage.operations === 0) this.#lanes.delete(lane.name)
   }
 
-  /** A lane whose replicas do not answer does not move, so a timer ends its waits. One that is only slow moves. */
+  /** A timer expires the waiters of a stalled lane, whose replicas do not answer. A slow lane still advances. */
   #scheduleSweep(): void {
     if (this.#isSweepScheduled) return
     this.#isSweepScheduled = true
@@ -294,7 +294,7 @@ export class Admission {
     })
   }
 
-  /** A caller that has closed only its sending side may still wait for the answer, but has usually given up. */
+  /** A caller that has half-closed may still want the answer, so its work is dropped only under overload. */
   #dropIfGone(waiter: Waiter, isOverloaded: boolean): boolean {
     const presence = waiter.work.caller?.presence
     if (presence !== 'gone' && !(presence === 'half-closed' && isOverloaded)) return false

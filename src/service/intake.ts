@@ -17,7 +17,7 @@ import type { Caller, Rejected } from './requests.ts'
 
 export type IntakeNode = Pick<NodeApi, 'coordinator' | 'endOfTurn' | 'readiness' | 'nowMs' | 'getBucket' | 'place'>
 
-/** What is read here from the options of any operation. */
+/** The options that this file reads, from any kind of operation. */
 type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
   readonly key?: string
   readonly content?: Content
@@ -136,7 +136,7 @@ class Operation implements Work, Call {
     })
   }
 
-  /** Accounts for the time that the operation has waited. Returns false if that has ended it. */
+  /** Updates the retry age and timeout for the time spent waiting. Returns false if the deadline has passed. */
   catchUp(): boolean {
     const { node } = this.#intake
     const { options } = this

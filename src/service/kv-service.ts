@@ -1,6 +1,6 @@
-// The one way from a protocol front end to the coordinator. `run` authorizes and validates a request (`methods.ts`), and
-// hands it to admission control and the batch of its bucket (`intake.ts`). A front end only parses and formats, so no check
-// can be missing from one of them.
+// The one way from a protocol front end to the coordinator. `run` authorizes and validates a request (`methods.ts`),
+// and hands it to admission control and the batch of its bucket (`intake.ts`). A front end only parses and formats, so
+// no check can be missing from one of them.
 //
 // Expected outcomes are values. An operation is rejected with an error only if the coordinator throws.
 

@@ -20,7 +20,7 @@ export async function readAndWait(request: LeaseReadRequest, steps: LeaseReadSte
     const rejection = steps.checkReady()
     if (rejection !== null) return rejection
     const next = await steps.attempt({ ...request, timeoutMs, deadlineMs: undefined })
-    // The rest of the timeout may have been too short for a read, and the miss is still a true answer.
+    // The remaining time may have been too short for a read. The earlier miss is still a valid answer.
     if (next.type === 'quorum-not-met') break
     if (signal.aborted && 'lease' in next && next.lease.token !== undefined) {
       await steps.release(next.lease.token)

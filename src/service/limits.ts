@@ -30,7 +30,7 @@ export { LEASE_MS_MAX } from '../core/causality/lease-token.ts'
 export const IDEMPOTENCY_KEY_MAX = 64
 
 export { STEPS_MAX } from '../core/atomic/proposal.ts'
-/** The values in the steps of one atomic command, and those in its results. Each must fit into a frame between peers. */
+/** Limits the values in an atomic command's steps, and those in its results. Each side must fit into a frame. */
 export const STEP_BYTES_MAX: number = 16 * 1024 * 1024
 
 /** Keys in one page of a listing. */

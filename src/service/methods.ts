@@ -1,5 +1,5 @@
-// The rules of each operation that do not depend on the protocol: the permission that it needs, the checks that turn its
-// request into the coordinator's options, and the opening and sealing of context tokens.
+// The rules of each operation that do not depend on the protocol: the permission that it needs, the checks that turn
+// its request into the coordinator's options, and the opening and sealing of context tokens.
 
 import type { Method, OptionsOf, OutcomeOf } from '../coordinator/calls.ts'
 import type { Item } from '../core/receiver.ts'
@@ -304,7 +304,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
   },
 }
 
-/** Whether an item passes the checks that its request has passed, and is small enough to be admitted with the others. */
+/** Whether an item passes the same checks as its request's first item, and is small enough to be admitted with it. */
 export function isPlain({ key, content, ttlMs }: Item, first: KeyRequest & Item, deps: MethodDeps): boolean {
   if (checkKey(key) !== null) return false
   if (content === undefined) return first.content === undefined

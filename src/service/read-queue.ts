@@ -4,9 +4,9 @@
 // left to serve any. Instead, each turn has an allowance. Connections beyond it are paused and queue here, and their
 // requests wait in the kernel, where they cost nothing.
 //
-// A connection that has waited for `READ_WAIT_MS_MAX` is overdue. It leaves the line, so those behind it are still
-// served in time, and its request is read only to be refused. Refusals get a fixed share on top of the allowance, or
-// what the line leaves of it.
+// A connection that has waited for `READ_WAIT_MS_MAX` is overdue. It leaves the queue, so that those behind it are
+// still served in time, and its request is read only to be refused. Refusals get a fixed share in addition to the
+// allowance, or whatever part of the allowance the queue leaves unused.
 
 import { WaitQueue } from './wait-queue.ts'
 
@@ -14,7 +14,7 @@ export const READ_WAIT_MS_MAX = 750
 export const REFUSAL_SHARE = 0.125
 
 export interface Reader {
-  /** Set from `resume` until the next turn, in which time everything that waited in the socket is read. */
+  /** Set from `resume` until the next turn, by which time everything that waited in the socket has been read. */
   waited: 'briefly' | 'too-long' | null
   resume(): void
 }
@@ -29,7 +29,7 @@ export class ReadQueue {
   readonly #line = new WaitQueue<Paused>()
   readonly #overdue = new WaitQueue<Paused>()
   readonly #resumed: Reader[] = []
-  /** Negative after a connection that weighed more than what was left. Later turns pay for that. */
+  /** Negative after a connection used more than was left. The debt carries over to later turns. */
   #allowance = 1
   #refusalAllowance = 0
 
@@ -53,7 +53,7 @@ export class ReadQueue {
     this.#line.push(paused)
   }
 
-  /** Under a modest load no connection becomes overdue. Invariant: allowance is left only if the line is empty. */
+  /** Under a modest load no connection becomes overdue. Invariant: allowance is left only if the queue is empty. */
   turn(allowance: number, nowMs: number, isModest: boolean): void {
     const line = this.#line
     for (const reader of this.#resumed.splice(0)) reader.waited = null

@@ -37,9 +37,9 @@ export interface Principal {
 export interface Caller {
   /** `half-closed`: it has closed its sending side, and may or may not still read. */
   readonly presence: 'connected' | 'half-closed' | 'gone'
-  /** When its request began to arrive, by the node's monotonic clock. Absent if it sends several requests. */
+  /** When the caller's request began to arrive, in monotonic time. Absent if the caller sends several requests. */
   readonly arrivedAt?: number
-  /** Its running and waiting operations. It starts at 0, and only admission control changes it. */
+  /** The number of the caller's running and waiting operations. Only admission control changes it, starting from 0. */
   operations: number
 }
 
@@ -51,7 +51,8 @@ export interface BucketRequest {
   readonly caller?: Caller | undefined
   /**
    * When the client stops waiting, in milliseconds since the epoch on this node's clock. It shortens the timeout, and a
-   * request that would start later is rejected, because the client may have retried it elsewhere and written again since.
+   * request that would start later is rejected, because the client may have retried it elsewhere and written again
+   * since.
    */
   readonly deadlineMs?: number | undefined
   /** The request is refused unless the bucket has this mode. */
@@ -80,7 +81,7 @@ export interface KeyRequest extends BucketRequest {
   readonly ignoresContext?: boolean | undefined
   /** For `get` and `put` with `ignoresContext`: see `Call.items`. The request's own fields are those of any item. */
   readonly items?: readonly Item[] | undefined
-  /** For a read: how many equal reads of the client it stands for, so that all count towards the key's rate. */
+  /** For a read: how many identical client reads it represents, so that all count towards the key's request rate. */
   readonly times?: number | undefined
 }
 
@@ -98,8 +99,8 @@ export interface LeaseReadRequest extends KeyRequest {
   /** How long the caller would hold the lease. */
   readonly leaseMs: number
   /**
-   * Called once if the read has to wait for another holder. Returns a signal that aborts when the caller has gone. Without
-   * it, the read does not wait.
+   * Called once if the read has to wait for another holder. Returns a signal that aborts when the caller has gone.
+   * Without it, the read does not wait.
    */
   readonly beginWaiting?: (() => AbortSignal) | undefined
 }
@@ -172,7 +173,7 @@ export interface FeedRequest extends BucketRequest {
   /** The index counts from 0. */
   readonly shard?: { readonly index: number; readonly count: number } | undefined
   readonly limit?: number | undefined
-  /** For each step of reading a page, not for the wait. */
+  /** Applies to each step of reading a page, and not to the wait for changes. */
   readonly timeoutMs?: number | undefined
 }
 
@@ -221,7 +222,7 @@ export type DeletedResult = WithToken<Deleted, string | null>
 export type TouchedResult = WithToken<Touched, string | null>
 
 export type GetResult = FoundResult | NotFoundResult | Failure | Rejected
-/** A miss that still has `wait` gave up while another caller held the lease. */
+/** If a miss still has `wait`, the read gave up while another caller held the lease. */
 export type LeaseResult = Omit<LeaseState, 'granted'> & { readonly token?: string }
 export type LeaseReadResult = ((FoundResult | NotFoundResult) & { readonly lease: LeaseResult }) | Failure | Rejected
 export type RenewResult = RenewOutcome | Rejected

@@ -1,11 +1,11 @@
 // How many operations may start in one turn of the event loop. Many starts per turn share system calls and WAL commits,
-// but every heartbeat and every reply of a replica waits for whole turns. So the number follows the measured length of
-// busy turns, and a slow machine has about as short turns as a fast one.
+// but every heartbeat and every reply of a replica waits for whole turns. So the number adapts to the measured length
+// of busy turns, which keeps turns equally short on slow and fast machines.
 
 export const STARTS_MAX = 1024
-/** A process that has just started is slow. */
+/** Low at first, because a process that has just started is slow. */
 export const STARTS_INITIAL = 128
-/** Below this, the fixed cost of a turn would take over. */
+/** With fewer starts, the fixed cost of a turn would dominate. */
 export const STARTS_MIN = 8
 export const TURN_TARGET_MS = 40
 
@@ -32,10 +32,10 @@ export class TurnBudget {
     this.#isNextShort = true
   }
 
-  /** `startAll` starts waiting operations until the budget is spent, and says if the turn is busy. Returns that. */
+  /** Calls `startAll`, which starts operations until the budget is spent. Both return whether work is left. */
   turn(nowMs: number, startAll: () => boolean): boolean {
     if (this.#busySinceMs !== null) {
-      // One turn may be an outlier, such as a garbage collection.
+      // Limit each adjustment, because one turn may be an outlier, such as a garbage collection.
       const factor = Math.min(1.25, Math.max(0.5, TURN_TARGET_MS / (nowMs - this.#busySinceMs)))
       this.#perTurn = Math.min(STARTS_MAX, Math.max(STARTS_MIN, Math.round(this.#perTurn * factor)))
     }

@@ -18,7 +18,7 @@ export interface Times {
 export class WaitQueue<Item extends { readonly queuedAtMs: number }> {
   #items: (Item | undefined)[] = []
   #head = 0
-  /** In running time: since when the oldest item has always been above the target, and the length at that time. */
+  /** The running time since which the oldest item's delay has stayed above the target, and the length at that time. */
   #lateSinceMs: number | null = null
   #lengthWhenLate = 0
   /** In monotonic time, so that it also passes while the node is idle. */
@@ -59,7 +59,7 @@ export class WaitQueue<Item extends { readonly queuedAtMs: number }> {
     return monotonicMs < this.#overloadedUntilMs
   }
 
-  /** Call for every arrival that would have to wait. Under a modest load, no delay counts. */
+  /** Call for every arrival that would have to wait. Under a modest load, delay alone refuses nothing. */
   refuses(now: Times, isModest: boolean): boolean {
     const { oldest } = this
     if (isModest || oldest === undefined) {

@@ -1,7 +1,7 @@
-// Watches of keys and readers of change feeds: the requests that stay open. They hold no admission slot, so their number
-// has limits of its own. Each is authorized when it opens and again whenever the tokens change.
+// Watches of keys and readers of change feeds: the requests that stay open. They hold no admission slot, so their
+// number has limits of its own. Each is authorized when it opens and again whenever the tokens change.
 //
-// Invariant: a watcher is told nothing after it has ended, whether its owner, a revocation or the drain ended it.
+// Invariant: a watcher gets no callback after it has ended, whether by its owner, a revoked token or a drain.
 
 import type { GetOutcome, WrongBucketMode } from '../coordinator/operations.ts'
 import { asWritten } from '../core/causality/touch.ts'
@@ -34,7 +34,7 @@ type Kind = 'watch' | 'changes'
 
 export interface Watcher {
   readonly type: 'open'
-  /** The owner must call it in the end. It may do so more than once. */
+  /** The owner must eventually call this, and may call it more than once. */
   close(): void
 }
 

@@ -189,8 +189,8 @@ export class Arena {
   }
 
   /**
-   * Visits the marked items of these groups, oldest segment first, and unmarks them. It also visits other items that lie
-   * among them, live or dead. Stops and returns true once `visit` does, which must not change the arena.
+   * Visits the marked items of these groups, oldest segment first, and unmarks them. It also visits other items that
+   * lie among them, live or dead. Stops and returns true once `visit` returns true. `visit` must not change the arena.
    */
   visitMarked(groups: ReadonlySet<number>, visit: (ref: Ref) => boolean): boolean {
     for (const segment of groups.size > 0 ? this.#marked : []) {

@@ -21,8 +21,8 @@ import { type Coverage, FACTS, type Layer, NOTHING, type Unit, UNITS_END, unitOf
  */
 const WAL_SHARE = 0.4
 /**
- * With values on disk the WAL may be larger, or each value would be checkpointed several times on its way to a file.
- * Recovery reads the WAL, so the memory budget caps it.
+ * With values on disk the WAL may be larger; otherwise each value would be checkpointed several times before it moves
+ * to a file. Recovery reads the WAL, so the memory budget caps its size.
  */
 const WAL_WITH_VALUES = { shareOfValues: 1 / 4, shareOfMemory: 1 / 2 }
 /** The segment size as a fraction of the WAL's target size. WAL space is freed one segment at a time. */

@@ -8,7 +8,7 @@ import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 
 export const HEADER_BYTES = 72
-/** Format 6 adds references to value files. A directory gets it with the first one, so that a rollback is possible until then. */
+/** Format 6 adds references to value files. Until the first one, format 5 is written, so rollback works. */
 export const FORMAT_VERSION = 6
 export const FORMAT_WITHOUT_REFS = 5
 /** Format 4 differs only in that its record entries have no `seen` field. */

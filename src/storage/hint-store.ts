@@ -53,7 +53,7 @@ export interface HintStats {
 /** How the store's changes become durable; set by `Storage`. */
 export interface HintWal {
   readonly nextLsn: Lsn
-  /** The dots that this node has received as a primary replica. Its clock passes those on, so hints need not. */
+  /** The dots that this node has received as a primary replica. Anti-entropy passes them on, so hints omit them. */
   clockOf(partition: PartitionId): DotSet
   hint(hint: StoredHint): Lsn
   hintRemoved(target: string, address: HintAddress): Lsn
@@ -64,7 +64,7 @@ interface Adding {
   readonly mergedBytesMax: number
   readonly bytesMax: number
   readonly mergedAway?: DotSet
-  /** The key state is not merged with that of an existing hint. */
+  /** Replaces the key state of an existing hint instead of merging with it. */
   readonly replaces?: boolean
 }
 
@@ -103,7 +103,7 @@ function sizeOf({ keyState, mergedAway, bucket, key }: StoredHint): number {
 }
 
 export class HintStore {
-  /** A limit below `bytesMax` that applies for the time being. */
+  /** Returns a temporary limit below `bytesMax`. */
   cap: () => number = () => Infinity
   readonly bytesMax: number
   readonly #now: () => number
@@ -185,8 +185,8 @@ export class HintStore {
   }
 
   /**
-   * Gives a hint a key state that has seen all that the hint has. Returns false, and changes nothing, if the hint would
-   * grow, is gone or has changed since it was read.
+   * Replaces a hint's key state by one that has seen everything in it. Returns false, and changes nothing, if the hint
+   * would grow, is gone or has changed since it was read.
    */
   replace(hint: StoredHint, keyState: KeyState): boolean {
     if (this.#queues.get(hint.target)?.hints.get(addressKey(hint)) !== hint) return false

@@ -25,15 +25,15 @@ const FALL_MS = 30_000
  */
 const FLOOR = { bytes: 16 << 20, share: 1 / 8 }
 
-/** How far data that is being moved to disk may exceed its target, if that is more than `HYSTERESIS` of the budget. */
+/** How far data may exceed its target while it moves to disk. `HYSTERESIS` of the budget applies if it is larger. */
 const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
 
 /** The interval between forced garbage collections. It doubles while they do not help. */
 const COLLECT_MS = { min: 5000, max: 600_000 }
 
 /**
- * Buffers other than data, such as those of requests, are averaged with this weight per sample. Evicted data counts among
- * them until it is collected, so without the cap eviction could feed itself.
+ * Buffers other than data, such as those of requests, are averaged with this weight per sample. Evicted data counts
+ * among them until it is collected, so without the cap each eviction could cause further evictions.
  */
 const OTHER_BUFFERS = { weight: 0.2, shareMax: 1 / 8 }
 
@@ -146,7 +146,7 @@ export class MemoryBudget {
     else this.#isFull &&= !this.canSpill()
     this.#dataMax = this.#isFull ? Math.max(this.#dataMax, data) : 0
     const isBeyond = this.#sample.resident > this.#near
-    // Where the floor does not fit beside the overhead, a collection helps only for a moment, and discards compiled code.
+    // If the overhead leaves less than the floor, a collection helps only briefly, and it discards compiled code.
     const isCramped = this.#overhead + this.#floor > this.#limit && this.canSpill()
     if (!isBeyond && !isCramped) this.#wasWithin = true
     const isGiven = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
@@ -166,8 +166,8 @@ export class MemoryBudget {
     this.#wasWithin = false
     this.#collectedAt = now
     collectGarbage()
-    // After data has released much memory, earlier peaks are no guide, so restart the estimate. Otherwise they will
-    // recur.
+    // After data has released much memory, earlier peaks say nothing, so restart the estimate. Otherwise keep it,
+    // because the peaks will recur.
     this.#isCollected = isGiven
   }
 

@@ -72,13 +72,13 @@ export interface Memtable {
   peekByHash(partition: PartitionId, bucket: string, hash: number): MemtableEntry | undefined
   /** The tag of the first key with this hash, or −1 if there is none. A tag is undefined until it has been set. */
   tagOf(partition: PartitionId, bucket: string, hash: number): number
-  /** Tags every key with this hash. A tag is a byte for the eviction policy that survives overwrites but not restarts. */
+  /** Tags every key with this hash. A tag is a byte for the eviction policy. It survives overwrites, not restarts. */
   setTag(partition: PartitionId, bucket: string, hash: number, tag: number): void
 }
 
 /**
- * The record starts at offset `at` and is `bytes` long, not counting its tail. Its key extends from `keyAt` to `at`, and
- * `hash` is the upper half of the key's hash.
+ * The record starts at offset `at` and is `bytes` long, not counting its tail. Its key extends from `keyAt` to `at`,
+ * and `hash` is the upper half of the key's hash.
  */
 export type RecordTest = (
   buffer: Buffer,

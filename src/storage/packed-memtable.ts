@@ -73,7 +73,7 @@ export class PackedMemtable implements Memtable {
   #page: IndexPage | null = null
   #slot = 0
 
-  /** Up to `deadBytesMin` bytes of dead items never trigger compaction. `visitLarge` finds records from `largeBytes` on. */
+  /** Up to `deadBytesMin` dead bytes never trigger compaction. `visitLarge` finds records from `largeBytes` on. */
   constructor(deadBytesMin = 0, largeBytes: number = Infinity) {
     this.#largeBytes = largeBytes
     const compact = this.#compact.bind(this)
@@ -469,8 +469,8 @@ export class PackedMemtable implements Memtable {
   }
 
   /**
-   * Visits the large records of these buckets that were written since they were last visited, roughly oldest first. Stops
-   * and returns true once `visit` does, which must not change the memtable.
+   * Visits the large records of these buckets that were written since they were last visited, roughly oldest first.
+   * Stops and returns true once `visit` returns true. `visit` must not change the memtable.
    */
   visitLarge(buckets: ReadonlySet<string>, visit: (partition: PartitionId, entry: MemtableEntry) => boolean): boolean {
     const numbers = new Set(buckets.values().map((name) => this.#buckets.usage(name)?.number ?? -1))

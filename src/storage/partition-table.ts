@@ -8,7 +8,7 @@ export class PartitionTable {
   bytes = 0
   #count = 0
   #pages: IndexPage[] = [new IndexPage(0)]
-  /** The page of a table that has only one. A lookup then misses the processor's cache less often. */
+  /** The sole page, or null if there are several. It saves a lookup one CPU cache miss. */
   #only: IndexPage | null = this.#pages[0] as IndexPage
   #indexBytes = (this.#pages[0] as IndexPage).bytes
 

@@ -12,7 +12,7 @@ export function hasRefs(record: Uint8Array | Split): boolean {
   return (((record instanceof Split ? record.head : record)[0] ?? 0) & HAS_REFS) !== 0
 }
 
-/** Bytes that do not decode as a record have none. */
+/** The record's references to value files. Bytes that do not decode as a record have none. */
 export function refsOf(record: Uint8Array | Split): readonly ValueRef[] {
   if (!hasRefs(record)) return NO_REFS
   try {

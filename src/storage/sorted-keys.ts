@@ -1,5 +1,5 @@
-// A set of keys in byte order, outside the JavaScript heap. It is a list of pages, each of which holds consecutive keys back to
-// back, with a two-byte length before each.
+// A set of keys in byte order, outside the JavaScript heap. It is a list of pages, each of which holds consecutive keys
+// back to back, with a two-byte length before each.
 //
 // Invariant: every page but a sole one holds at least one key.
 
@@ -49,7 +49,7 @@ export class SortedKeys {
     this.#pages.splice(first + 1, 1)
   }
 
-  /** The keys from `from` up to, but not including, `to`. They alias the pages, and the set must not change meanwhile. */
+  /** The keys in [`from`, `to`). They alias the pages, so the set must not change during the iteration. */
   *range(from: Uint8Array, to: Uint8Array, isDescending: boolean): Generator<Buffer> {
     const [first, last] = [this.#pageOf(from), this.#pageOf(to)]
     for (let done = 0; done <= last - first; done++) {

@@ -56,7 +56,7 @@ export interface StorageOptions extends Partial<ValueLimits> {
    * due.
    */
   readonly checkpointBytesMin: number
-  /** Bytes of overwritten records that may stay in memory however little is live, up to `DEAD_SHARE_MAX`. Defaults to 0. */
+  /** Bytes of overwritten records that may always stay in memory, capped by `DEAD_SHARE_MAX`. Defaults to 0. */
   readonly deadBytesMin?: number
   readonly hintBytesMax: number
   /** The budget for the process's resident memory. Without `processMemory` it covers only keys, records and hints. */
@@ -95,15 +95,15 @@ const DEAD_SHARE_MAX = 1 / 32
 /** Caps `checkpointBytesMin` at this fraction of the disk, so that the WAL cannot fill a small one. */
 const WAL_SHARE_MAX = 1 / 16
 
-/** The memory that is allocated per byte of live items, with their share of dead ones. */
+/** The memory allocated per byte of live items, including their share of dead items. */
 const ALLOCATED_PER_BYTE = 1.1
 /** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
 const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
 
 const BACKLOG_BYTES = 8 << 20
 /**
- * Hints stay in memory, so a node with values on disk limits them to `beside` of its budget. Up to `sampled`, they count
- * among the process's other buffers.
+ * Hints stay in memory, so a node with values on disk limits them to the share `beside` of its budget. Up to the share
+ * `sampled`, they count among the process's other buffers.
  */
 const HINT_SHARE = { beside: 1 / 16, sampled: 1 / 8 }
 
@@ -440,8 +440,8 @@ export class Storage {
   }
 
   /**
-   * How much the data may grow before eviction has to make room; negative if it is too large already. It follows the live
-   * data, since allocated memory shrinks only some time after a removal.
+   * How much the data may grow before eviction has to make room; negative if it is too large already. It follows the
+   * live data, since allocated memory shrinks only some time after a removal.
    */
   get spareBytes(): number {
     return this.#targetBytes - this.#liveBytes
@@ -464,14 +464,14 @@ export class Storage {
   }
 
   /**
-   * Returns the versions of a stored record with their values in memory, or lost. Call it in the turn in which the record
-   * was read.
+   * Loads the values of a stored record's versions from disk; one that cannot be loaded is marked as lost. Call it in
+   * the same event loop turn in which the record was read.
    */
   load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<readonly Version[]> {
     return this.values?.reader.load(name, versions, recourse) ?? Promise.resolve(versions)
   }
 
-  /** Whether the WAL is so far behind that writes which need no fsync should wait for one, or they would fill its queue. */
+  /** Whether the WAL lags so far that even writes without an fsync must wait, or they would fill its queue. */
   get isBacklogged(): boolean {
     return this.#pendingBytes > BACKLOG_BYTES
   }

@@ -9,7 +9,7 @@ const AROUND_BYTES_MAX = 16 << 10
 export class Tails {
   readonly #tails: (Uint8Array | null)[] = []
   readonly #free: number[] = []
-  /** The number of tails whose length needs each number of bits. The last entry is never 0. */
+  /** Counts the tails by the bit length of their size. The last entry is never 0. */
   readonly #byBits: number[] = []
   #bytes = 0
   #memoryBytes = 0

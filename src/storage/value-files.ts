@@ -1,9 +1,9 @@
 // The files that hold values, back to back and with nothing else. Only a reference says what a file's bytes mean, so
 // recovery never reads them, and they cannot bring back a deleted key.
 //
-// Invariants: a reference is made only to bytes that are durable under their file's name. A file is removed only when the
-// WAL is durable past the loss of its last reference, and no read or append pins it. A file of an earlier run is never
-// appended to.
+// Invariants: a reference is made only to bytes that are durable under their file's name. A file is removed only when
+// the WAL is durable past the loss of its last reference, and no read or append pins it. A file of an earlier run is
+// never appended to.
 
 import { crc32 } from 'node:zlib'
 import { NO_FILE, type ValueRef } from '../core/causality/value-ref.ts'
@@ -20,15 +20,15 @@ const READS = { countMax: 32, bytesMax: 16 << 20, waitingMax: 16_384 }
 export interface ValueFile {
   readonly number: number
   bytes: number
-  /** It takes no further append. */
+  /** A sealed file takes no more appends. */
   isSealed: boolean
-  /** The reads, waiting ones included, and the append that need it. */
+  /** The number of reads, including queued ones, and appends that are using the file. */
   pins: number
-  /** The last LSN when it was found to have no references. */
+  /** The WAL's last LSN at the time when the file was found to have no references. */
   deadAt: Lsn | null
 }
 
-/** Appends to one file after another. */
+/** The state of a writer that fills one file after another. */
 export interface Appender {
   file: ValueFile | null
 }
@@ -82,7 +82,7 @@ export class ValueFiles {
     if (this.#waiting.length > 0 || !this.#mayRead)
       await new Promise<void>((resolve) => this.#waiting.push(() => resolve(this.#count(ref, 1))))
     else this.#count(ref, 1)
-    // A second attempt tells a passing error from a lasting one.
+    // Read twice, to tell a transient error from a permanent one.
     const bytes = (await this.#readOnce(file, ref)) ?? (await this.#readOnce(file, ref))
     file.pins--
     this.#count(ref, -1)

@@ -1,8 +1,8 @@
 // Moves values between memory and value files, for spilling, compaction and repair. A move changes where a version's
 // value is, and nothing else about its record.
 //
-// Invariant: a value is swapped only if its version is still held at the place from which it was read. Anything may have
-// happened to the key while the value was on its way.
+// Invariant: a record is updated only if its version's value is still at the location from which it was read, because
+// the key may have changed during the move.
 
 import { crc32 } from 'node:zlib'
 import type { Split } from '../core/bytes.ts'
@@ -23,7 +23,7 @@ export interface Move {
   readonly dot: Dot
   /** Null for a value in memory. */
   readonly from: ValueRef | null
-  /** They must not change until the move has ended. */
+  /** These bytes must not change until the move has ended. */
   readonly bytes: Uint8Array
 }
 
@@ -38,8 +38,8 @@ export interface MoverOptions {
 }
 
 /**
- * Files grow with the data, which keeps their number small. Compaction needs free space for one, so they stay a small part
- * of the disk.
+ * Files grow with the data, which keeps their number small. Compaction needs free space for one, so they stay a small
+ * part of the disk.
  */
 const FILE = { shareOfValues: 1 / 16, shareOfDisk: 1 / 64, bytesMax: 1 << 30 }
 /** One append and sync. It is small, so that a WAL sync never waits long behind it. */
@@ -67,7 +67,7 @@ export class ValueMover {
     return values >= BATCH.valuesMax || bytes >= this.batchBytes
   }
 
-  /** Resolves with the number of bytes that have moved. Rejects with the disk's error, and then none has. */
+  /** Resolves with the number of bytes moved. Rejects with the disk's error, in which case nothing has moved. */
   async toFile(appender: Appender, moves: readonly Move[]): Promise<number> {
     let moved = 0
     const chunks = moves.map(({ bytes }) => bytes)
@@ -96,13 +96,13 @@ export class ValueMover {
     if (held === undefined) return false
     const next = { ...record, versions: record.versions.map((one) => (one === held ? withValue(one, to) : one)) }
     const seen = contextFromClock(next, state.clockOf(name.partition))
-    // The old place stays intact until the swap is durable, so a read need not wait for it.
+    // After a move to a file, reads need not wait for this entry: the old location stays intact until it is durable.
     rewrite(name, splitRecord(next), seen, to instanceof Uint8Array ? undefined : entry.lsn)
     return true
   }
 }
 
-/** An expiry marker has the dot of the value that it replaced. */
+/** Whether the version's value is at `place` (null: in memory). An expiry marker has its dot, but not its value. */
 export function isAt(version: Version, place: ValueRef | null): boolean {
   const ref = refOf(version)
   if (ref !== null && place !== null) return ref.file === place.file && ref.offset === place.offset

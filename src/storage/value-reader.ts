@@ -1,5 +1,5 @@
-// Loads values from their files, and from another replica where a file is damaged. It remembers the damaged files, which
-// the sweeper then rewrites.
+// Loads values from their files, and from another replica where a file is damaged. It remembers the damaged files,
+// which the sweeper then rewrites.
 //
 // Invariant: only bytes that match a reference's checksum are returned for it. Damage never removes a version.
 
@@ -19,18 +19,18 @@ export interface Located {
   readonly ref: ValueRef
 }
 
-/** `lost`: no other replica has an intact copy. `unknown`: one has not answered, or holds a later version. */
+/** `lost`: no other replica has an intact copy. `unknown`: some replica did not answer, or holds a later version. */
 export type Fetched = Uint8Array | 'lost' | 'unknown'
 
 /**
  * What a load does about a damaged value. `none` returns it as lost. `best-effort` first asks the other replicas.
- * `conclusive` asks them too, and rejects with `storage-damaged` if they leave open whether it is lost.
+ * `conclusive` asks them too, and rejects with `storage-damaged` if their answers do not prove that it is lost.
  */
 export type Recourse = 'none' | 'best-effort' | 'conclusive'
 
 export class ValueReader {
   reads = 0
-  /** Reads that failed. */
+  /** The number of reads that failed. */
   corrupt = 0
   /** Rises whenever there is new damage to repair. */
   discoveries = 0
@@ -54,7 +54,7 @@ export class ValueReader {
     return file === NO_FILE || this.#damaged.has(file)
   }
 
-  /** Those that still have references, `NO_FILE` among them. */
+  /** The damaged files that still have references. This includes `NO_FILE` if any value is lost. */
   damagedFiles(): number[] {
     const { byFile } = this.#references
     for (const file of this.#damaged) if (!byFile.has(file)) this.#damaged.delete(file)
@@ -80,7 +80,7 @@ export class ValueReader {
     return null
   }
 
-  /** Returns the versions with their values in memory, or lost. Call it in the turn in which they were decoded. */
+  /** Loads the versions' values, or marks them as lost. Call it in the event loop turn in which they were decoded. */
   load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<Version[]> {
     return Promise.all(versions.map((version) => this.#load(name, version, recourse)))
   }

@@ -1,8 +1,8 @@
 // Moves values from memory to disk: those of `auto` buckets shortly before memory is full, and those of `disk` buckets
 // within a second. It takes the arena's oldest segments first, so that whole segments become free.
 //
-// While it is behind, writers wait for it instead of being refused. A replica that nobody waits for may still receive
-// writes faster than it spills, so the data may exceed its target only by an allowance.
+// While spilling lags, writers wait for it instead of being refused. A replica that no quorum waits for may still
+// receive writes faster than it spills, so an allowance limits how far the data may exceed its target.
 
 import { Split } from '../core/bytes.ts'
 import { decodeRecord } from '../core/causality/record.ts'
@@ -37,13 +37,13 @@ export class ValueSpiller {
   readonly #appender: Appender = { file: null }
   /** Values are copied here, because the arena may change while they are written. */
   #staging = Buffer.alloc(0)
-  /** The arena names a value only once, so a batch that found no disk space is kept for the next attempt. */
+  /** The arena reports each value only once, so a batch that found no disk space is kept for the next attempt. */
   #moves: Move[] = []
   /** Whether the last batch was full, so that more values are waiting. */
   #hasBacklog = false
   /** Whether the last search under memory pressure took every value that may move. */
   #isDrained = false
-  /** The target, or what the data has come down to since the target fell below it. */
+  /** The target size. If the target has fallen below the data's size, the lowest size that the data has had since. */
   #ceiling = Infinity
   #caughtUp: PromiseWithResolvers<void> | null = null
 
@@ -59,7 +59,7 @@ export class ValueSpiller {
     return Math.min(MARGIN.bytesMax, this.#target * MARGIN.share)
   }
 
-  /** How much the data may grow before values are spilled, or with `margins` of 2, before that comes near. */
+  /** How much the data may grow before spilling starts. With `margins` of 2, before it is within one margin of that. */
   roomBytes(margins: number = 1): number {
     return this.#target - margins * this.marginBytes - this.#options.liveBytes()
   }

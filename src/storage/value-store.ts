@@ -1,5 +1,6 @@
 // Values on disk: keys and causal metadata stay in memory, and values move to append-only files, as in Bitcask (Sheehy,
-// Smith, 2010) and WiscKey (Lu et al., FAST 2016). This file builds the parts and runs their loops. README.md has the rules.
+// Smith, 2010) and WiscKey (Lu et al., FAST 2016). This file builds the parts and runs their loops. README.md has the
+// rules.
 
 import { sameDot } from '../core/causality/dot.ts'
 import { decodeRecord } from '../core/causality/record.ts'
@@ -18,7 +19,7 @@ import { type SweeperOptions, ValueSweeper } from './value-sweeper.ts'
 export const DEFAULT_VALUE_LIMITS = {
   /** A smaller value stays in memory, since its reference would save little. */
   diskValueBytesMin: 64,
-  /** The size of a value file while there are few. */
+  /** The minimum size at which a value file is sealed. */
   valueFileBytesMin: 16 << 20,
   openValueFilesMax: 64,
   /** Values move to disk as if the data could take only this much memory. */
@@ -30,18 +31,18 @@ export interface ValueStats {
   /** The number and size of the live values in files. */
   readonly values: number
   readonly liveBytes: number
-  /** The rest of the files, which compaction has yet to free. */
+  /** The bytes of the files that are not live, which compaction has yet to free. */
   readonly deadBytes: number
   readonly files: number
   /** The values that can neither be read nor fetched from a peer at present. */
   readonly unreadable: number
-  // The others count from startup.
+  // The remaining fields count from startup.
   /** Values loaded for clients and peers. */
   readonly reads: number
   readonly spilledBytes: number
   readonly compactedBytes: number
   readonly scrubbedBytes: number
-  /** Reads, the scrub's among them, that failed or did not match their checksum. */
+  /** Reads, including the scrub's, that failed or did not match their checksum. */
   readonly corrupt: number
   /** Damaged values that were replaced by a peer's copy. */
   readonly repaired: number
@@ -79,7 +80,7 @@ export class ValueStore {
   readonly #sweeper: ValueSweeper
   readonly #abort = new AbortController()
   readonly #loops: Promise<void>[] = []
-  /** Each ends the pause of its loop. */
+  /** By loop name, a function that wakes the loop from its pause. */
   readonly #wakers = new Map<string, () => void>()
   #placeOf: ValueSources['placeOf'] = () => 'stay'
   #writtenBytes = 0
@@ -127,7 +128,7 @@ export class ValueStore {
         await this.#sweeper.scrub(signal)
         due.scrubAt = clock.monotonic() + EVERY_MS.scrub
       }
-      // A pass that was hurried midway read its first values before the request, so a whole one follows it.
+      // If a full-speed scrub was requested during this pass, keep the flag, so that a complete pass follows.
       if (isHurried) this.#sweeper.isHurried = false
     })
   }
@@ -160,7 +161,7 @@ export class ValueStore {
     this.#sweeper.isHurried ||= scrubs
   }
 
-  /** Takes the values that are damaged here from versions that have arrived. A hint may carry the last intact copy. */
+  /** Repairs damaged local values from arriving versions with the same dots. A hint may carry the last intact copy. */
   restore(name: KeyName, arriving: readonly Version[]): void {
     if (!this.reader.hasDamage) return
     const entry = this.#options.state.memtable.peek(name.partition, name.bucket, name.key)
@@ -174,7 +175,7 @@ export class ValueStore {
     }
   }
 
-  /** The size of the files that compaction needs free space for. */
+  /** The size of one value file, for which compaction needs free space; 0 while there are no files. */
   get fileBytes(): number {
     return this.#files.all.size === 0 ? 0 : this.#mover.fileBytes
   }

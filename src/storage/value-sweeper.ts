@@ -36,13 +36,13 @@ export interface SweeperOptions {
 }
 
 /**
- * Compaction is due when the dead bytes exceed `share` of the live ones. As the disk fills, it is due when they exceed the
- * space that is left, down to `shareMin`. A pass scans every key, so it must also be worth `perKey` bytes for each.
+ * Compaction is due when the dead bytes exceed `share` of the live ones. As the disk fills, the threshold drops to the
+ * remaining space, but not below `shareMin`. A pass scans every key, so it also needs `perKey` dead bytes per key.
  */
 const DEAD = { share: 0.5, shareMin: 0.03, perKey: 4, shareOfFile: 1 / 256 }
 /** A pass brings the dead bytes down to this share of their limit, and moves at most `liveShare` of the live ones. */
 const PASS = { deadShare: 0.75, liveShare: 1 / 8 }
-/** Reads that a job has in progress together. */
+/** Limits the reads that one job has in flight. */
 const GROUP = { valuesMax: 16, bytesMax: 1 << 20 }
 const WAL_WAIT_MS = 100
 const KEYS_PER_TURN = 4096
@@ -108,7 +108,7 @@ export class ValueSweeper {
     const flush = async (): Promise<void> => {
       if (moves.length > 0) this.compactedBytes += await mover.toFile(this.#appender, moves)
       ;[moves, bytes] = [[], 0]
-      // This waits in steps, because a full disk may stall the WAL beyond the shutdown.
+      // Wait in steps, because a full disk may stall the WAL and must not block a shutdown.
       for (const { lastLsn } = wal; wal.syncedLsn < lastLsn && !wal.failed && !signal.aborted;)
         await Promise.race([wal.synced(lastLsn), sleep(clock, WAL_WAIT_MS)])
     }
@@ -138,7 +138,7 @@ export class ValueSweeper {
     return moved > 0
   }
 
-  /** The files to empty, as many as the disk has room for: damaged ones if `repairs`, then those with the most dead bytes. */
+  /** The files to empty, as far as disk space allows: damaged ones if `repairs`, then those with most dead bytes. */
   #victims(damaged: readonly number[], repairs: boolean): Set<number> {
     const { state, files, mover, disk } = this.#options
     const { references, totalKeys } = state.memtable
@@ -158,7 +158,7 @@ export class ValueSweeper {
     for (const number of repairs ? damaged : []) {
       const file = files.all.get(number)
       if (file === undefined || number === NO_FILE) victims.add(number)
-      // A file with a lost value is never emptied, so it must not take the turn of the other damaged files.
+      // A file with a lost value is never emptied, so it must not keep the other damaged files from being repaired.
       else take(file, freeBytes / 2)
     }
     const limit = Math.max(
@@ -174,7 +174,7 @@ export class ValueSweeper {
     return victims
   }
 
-  /** Reads every value once. What is damaged is left to `run`. */
+  /** Reads every value once. `run` repairs whatever is found damaged. */
   async scrub(signal: AbortSignal): Promise<void> {
     for await (const group of this.#scan((ref) => ref.file !== NO_FILE, signal)) {
       const bytes = group.reduce((sum, { ref }) => sum + ref.length, 0)
@@ -184,7 +184,7 @@ export class ValueSweeper {
     }
   }
 
-  /** Reads the wanted values in groups. It starts at a random partition, so that restarts leave none out for ever. */
+  /** Reads the wanted values in groups. It starts at a random partition, so that frequent restarts starve none. */
   async *#scan(isWanted: (ref: ValueRef, bucket: string) => boolean, signal: AbortSignal): AsyncGenerator<Read[]> {
     const { clock, random, state, reader } = this.#options
     const partitions = state.memtable.partitions()

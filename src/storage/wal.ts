@@ -66,7 +66,7 @@ export class WriteAheadLog {
   readonly #options: WalOptions
   readonly #saltCrc: number
   readonly #segments: Segments
-  /** Those of the next files, and those of the active segment. They differ while a new format waits for its first segment. */
+  /** The header fields for new files, and for the active segment. They differ until a raised format has a segment. */
   #keys: StorageKeys
   #segmentKeys: StorageKeys
   #nextBatch: number
@@ -118,7 +118,7 @@ export class WriteAheadLog {
     return this.#keys
   }
 
-  /** Call with an entry that holds a reference. It is written only once the manifest keeps earlier releases out. */
+  /** Call for an entry that refers to a value file. It is written only after the manifest locks out older releases. */
   raiseFormat(): void {
     if (this.#keys.format !== FORMAT_VERSION) this.#keys = { ...this.#keys, format: FORMAT_VERSION }
   }

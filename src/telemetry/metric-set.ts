@@ -22,7 +22,7 @@ export class MetricSet {
 
   gauge(name: string, help: string, samples: Samples): void {
     const gauge = new Gauge(this.#options(name, help, samples))
-    // The client starts a metric without labels at 0, which would pass for a measurement.
+    // prom-client initializes a metric without labels to 0, which would look like a measurement.
     if (listOf(samples).length === 0) gauge.remove()
     for (const [labels, value] of listOf(samples)) gauge.set(labels, value)
   }

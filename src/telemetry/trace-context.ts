@@ -1,5 +1,5 @@
-// W3C Trace Context. A node passes it around as one string, the trace: the 55 characters of a `traceparent`, followed by
-// a space and the `tracestate` if there is one.
+// W3C Trace Context. A node passes it around as one string, the trace: the 55 characters of a `traceparent`, followed
+// by a space and the `tracestate` if there is one.
 
 const PARENT_CHARS = 55
 /** Only later versions may have more fields. A comma shows that the header was sent twice. */
@@ -7,7 +7,7 @@ const TRACEPARENT = /^(?!ff|00.{54})[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[
 /** A value is printable ASCII without `,` and `=`. */
 const MEMBER = /^[a-z0-9][a-z0-9_*/@-]{0,255}=[ -+\--<>-~]{1,256}$/
 const MEMBERS_MAX = 32
-/** The length that the specification asks vendors to propagate, and that of the members to remove first. */
+/** The `tracestate` length that vendors should propagate. Members longer than `LONG_MEMBER_CHARS` are removed first. */
 const STATE_CHARS_MAX = 512
 const LONG_MEMBER_CHARS = 128
 
@@ -33,7 +33,7 @@ function validState(header: string): string {
   // If two members have the same key, the first is the newer.
   const keys = members.map((member) => member.split('=')[0])
   const kept = members.filter((_, index) => keys.indexOf(keys[index]) === index)
-  // Without a long member the index is -1, which removes the last.
+  // If no member is long, the index is -1, which removes the last member.
   while (kept.join().length > STATE_CHARS_MAX)
     kept.splice(
       kept.findLastIndex((member) => member.length > LONG_MEMBER_CHARS),

@@ -1,5 +1,5 @@
 // The cursor of a change feed: for each partition, the dots whose changes the consumer has. Dots mean the same on every
-// replica, so any node can go on from it.
+// replica, so any node can continue from it.
 //
 // Invariant: a dot is added only after every key has been examined on some replica that had it.
 
@@ -9,11 +9,11 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { hashOfFields, hexOf } from '../core/hash64.ts'
 import { KEY_BYTES_MAX } from '../protocol/fields.ts'
 
-/** Where the consumer is in one partition. */
+/** The consumer's position in one partition. A pass is one scan over the partition's keys. */
 export interface Progress {
-  /** Null until its first pass has ended. */
+  /** The dots that the consumer has. Null until the first pass has ended. */
   seen: DotSet | null
-  /** A pass that a page has cut short: its last key, and the dots that every replica in it had. */
+  /** A pass that a full page interrupted: its last key, and the dots that all replicas used in it had. */
   pass: { readonly after: string; readonly clock: DotSet } | null
 }
 
@@ -24,7 +24,7 @@ export interface FeedCursor {
   next: number
 }
 
-/** A cursor belongs to its `question`, and has expired once its `source` is another. */
+/** A cursor is valid only for the same `question` (bucket, prefix, shard) and `source` (cluster, bucket generation). */
 export interface FeedIdentity {
   readonly question: readonly string[]
   readonly source: readonly string[]
@@ -39,14 +39,14 @@ export function newCursor({ partitions }: FeedIdentity): FeedCursor {
   return { partitions: Array.from({ length: partitions }, () => ({ seen: null, pass: null })), next: 0 }
 }
 
-/** Records a replica's part of a pass. `after` is its last key, or null if the pass has ended. */
+/** Records one replica's part of a pass. `after` is the last key examined, or null if the pass has ended. */
 export function advance(progress: Progress, clock: DotSet, after: string | null): void {
   const common = progress.pass ? progress.pass.clock.intersect(clock) : clock
   progress.pass = after === null ? null : { after, clock: common }
   if (after === null) progress.seen = progress.seen?.union(common) ?? common
 }
 
-/** The partitions repeat a few actors, which compression stores once. */
+/** The cursor is compressed, because the partitions' clocks repeat the same few actors. */
 export function encodeCursor({ partitions, next }: FeedCursor, { question, source }: FeedIdentity): string {
   const writer = new ByteWriter(64 * partitions.length + 64)
   writer.u8(FORMAT)

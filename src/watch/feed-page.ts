@@ -1,8 +1,9 @@
-// Fills one page of a change feed. A replica only names the keys that have changed. Each is then read strictly, in a way that
-// includes what that replica holds: its own copy could lack a version that the consumer already has from another.
+// Fills one page of a change feed. A replica only names the keys that have changed, because its own copy could lack a
+// version that the consumer already got from another replica. Each key is then fetched by a strict read that must
+// include what the replica holds.
 //
-// A page has one step for each replica of a read quorum, so a consumer that is told of nothing more has every strict write
-// that was acknowledged before it asked.
+// A page asks the replicas of a read quorum one after another. So once `more` is false, the consumer has every strict
+// write that was acknowledged before it asked.
 
 import type { Failure, Found, GetOptions, GetOutcome, NotFound } from '../coordinator/operations.ts'
 import { failWith, type Loss } from '../coordinator/replica-answers.ts'
@@ -37,10 +38,10 @@ export interface PageQuestion {
   readonly view: ClusterView
   readonly stored: string
   readonly prefix: string
-  /** 0 moves the cursor to the present. */
+  /** A limit of 0 moves the cursor to the present without returning changes. */
   readonly limit: number
   readonly timeoutMs: number
-  /** In the order of the cursor's. */
+  /** In the same order as the cursor's partitions. */
   readonly partitions: readonly PartitionId[]
 }
 
@@ -52,7 +53,7 @@ interface Place {
 }
 
 const PAGE_BYTES_MAX = 4 << 20
-/** The keys that are read together. */
+/** Limits on the keys that are read concurrently. */
 const GROUP = { keysMax: 256, bytesMax: 16 << 20 }
 
 export class FeedPage {
@@ -60,21 +61,21 @@ export class FeedPage {
   /** Whether the cursor is still behind. */
   more = false
   isExpired = false
-  /** Whether a key could not be read as it must be. */
+  /** Whether the strict read of some changed key failed, or did not include the change yet. */
   isStalled = false
-  /** Why a partition could not be finished, if that is more than a passing disagreement. */
+  /** Why a partition could not be finished. Null if the replicas merely disagreed for a moment. */
   failure: (Failure & { readonly key?: string }) | null = null
   readonly #deps: FeedPageDeps
   readonly #question: PageQuestion
   readonly #cursor: FeedCursor
   readonly #quorum: number
-  /** A read is strict only if W replicas hold its result, and it learns that only of those that it asks. */
+  /** A read is strict only if W replicas are known to hold its result, so it must ask at least W. */
   readonly #readQuorum: number
   /** The members that have failed to answer. */
   readonly #failed = new Set<string>()
   #bytes = 0
 
-  /** The page advances `cursor`. */
+  /** Filling the page advances `cursor` in place. */
   constructor(deps: FeedPageDeps, question: PageQuestion, cursor: FeedCursor) {
     const { ring, settingsOf } = question.view
     const { n, r, w, conflict } = settingsOf(question.stored).settings
@@ -103,7 +104,7 @@ export class FeedPage {
         asked: [],
       }
     })
-    // Partitions whose first pass has ended come first, or they would expire during a long pass over the others.
+    // Partitions that have finished their first pass go first, or their positions would expire during a long one.
     let places = turned.sort((a, b) => Number(a.progress.seen === null) - Number(b.progress.seen === null))
     for (let step = 0; step < this.#quorum && places.length > 0 && !this.#isFull; step++) {
       const found = await this.#find(places)
@@ -114,7 +115,7 @@ export class FeedPage {
     }
   }
 
-  /** Asks one further replica about each place. A place is missing from the result if none has examined it. */
+  /** Asks one more replica about each partition. The result omits partitions that no replica examined. */
   async #find(places: readonly Place[]): Promise<Map<Place, ChangedPartition | null>> {
     const found = new Map<Place, ChangedPartition | null>()
     for (let open = places; open.length > 0;) {
@@ -225,7 +226,7 @@ export class FeedPage {
         emitted.set(place, (emitted.get(place) ?? 0) + 1)
         this.#cursor.next = place.index + 1
       }
-      // Each further group could take as long to fail.
+      // If a whole group failed, stop: each further group could take as long to fail.
       if (outcomes.every((outcome) => outcome === null) && outcomes.length > 1) break
     }
     this.isStalled ||= stalled.size > 0
@@ -246,7 +247,7 @@ export class FeedPage {
     })
   }
 
-  /** Null if no strict read includes the change yet. */
+  /** Reads a changed key. Returns null if no strict read includes the change yet. */
   async #read({ key, dots, revision, isLive }: ChangedKey): Promise<Found | NotFound | null> {
     const { stored, timeoutMs } = this.#question
     const { bucket, generation } = parseStoredName(stored)
@@ -260,7 +261,7 @@ export class FeedPage {
         return null
       }
       const { guarantee } = outcome.receipt
-      // A proposal that only some acceptors have may still be chosen, and would then bring no further dot.
+      // Wait for the reported revision: a proposal on only some acceptors may still be chosen, without a new dot.
       if (guarantee === 'linearizable') {
         if (outcome.type === 'found' ? (outcome.revision ?? 0) >= revision : !isLive) return outcome
       } else if (guarantee === 'strict' && (context || (outcome.context && seen.isSubsetOf(outcome.context.seen))))
@@ -270,7 +271,7 @@ export class FeedPage {
   }
 }
 
-/** Keeps only the dots that every replica asked has, because a read may not show the others yet. */
+/** Moves the cursor to the present. It keeps only dots that all asked replicas have, as reads may miss the others. */
 function skip(places: readonly Place[], found: ReadonlyMap<Place, ChangedPartition | null>): Place[] {
   return places.filter((place) => {
     const changed = found.get(place)

@@ -1,5 +1,5 @@
-// The change feed of a bucket: the latest state of every key that has changed since a cursor, at least once. The consumer acts
-// as one more replica. README.md has the rules.
+// The change feed of a bucket: the latest state of every key that has changed since a cursor, at least once. The
+// consumer acts as one more replica. README.md has the rules.
 
 import type { Failure, Found, NotFound } from '../coordinator/operations.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -11,15 +11,15 @@ import type { Subscriptions } from './subscriptions.ts'
 
 export interface ChangesOptions {
   readonly bucket: string
-  /** Null starts with all keys, and `now` skips them. */
+  /** Null starts with all existing keys, and `now` skips them. */
   readonly cursor: string | null
   readonly prefix: string
-  /** Takes the partitions whose number leaves `index` when divided by `count`. */
+  /** Selects the partitions whose number modulo `count` is `index`. */
   readonly shard: { readonly index: number; readonly count: number } | null
   readonly limit: number
   /** How long to wait for a first change. */
   readonly waitMs: number
-  /** For each request to the replicas. */
+  /** The timeout for each request to the replicas. */
   readonly timeoutMs: number
   /** Ends the wait. */
   readonly signal?: AbortSignal | undefined
@@ -50,11 +50,11 @@ export interface FeedDeps extends FeedPageDeps {
   readonly subscriptions: Subscriptions
 }
 
-/** A waiting consumer looks at least this often, and several times in `changesSeconds`, to keep ahead of the purge floor. */
+/** A waiting consumer polls at least this often, and four times per `changesSeconds`, to keep its cursor valid. */
 const IDLE_MS_MAX = 10_000
-/** The pause after a page that brought nothing although something has changed, for example outside the prefix. */
+/** The pause after a notification that yielded no changes, for example because the key is outside the prefix. */
 const PAUSE_MS = 50
-/** How long a page that is stuck is tried again, however short the wait. */
+/** How long a page that makes no progress is retried, regardless of `waitMs`. */
 const STUCK_MS = 500
 
 export async function changes(deps: FeedDeps, options: ChangesOptions): Promise<ChangesOutcome> {

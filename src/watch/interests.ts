@@ -1,7 +1,8 @@
-// The replica's side of a watch: which members want to hear of which keys. A nudge says only that a key has changed, and the
-// member then reads it.
+// The replica's side of a watch: which members are to be notified of changes to which keys. A notification, called a
+// nudge, says only that a key has changed; the member then reads the key.
 //
-// Invariant: while a member's lease lasts, each change is followed by a nudge, which is repeated until it is acknowledged.
+// Invariant: while a member's lease lasts, each change is followed by a nudge, which is repeated until it is
+// acknowledged.
 
 import type { Replicas } from '../coordinator/replicas.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
@@ -26,7 +27,7 @@ interface Interest extends Subject {
 
 export const SUBJECTS_PER_MESSAGE = 512
 export const LEASE_MS = 60_000
-/** Beyond this a subject is reported as new each time, so that its watchers read it at every renewal. */
+/** Further keys are not registered but reported as new each time, so their watchers read them at every renewal. */
 const INTERESTS_MAX = 200_000
 const RETRY_MS = 250
 
@@ -34,7 +35,7 @@ export class Interests {
   readonly #deps: InterestsDeps
   /** By bucket and key. */
   readonly #interests = new Map<string, Map<string, Interest>>()
-  /** The nudges that are not sent yet. A member has an entry while some are on their way to it. */
+  /** The unsent nudges, by member. A member has an entry while a delivery loop is running for it. */
   readonly #unsent = new Map<string, Set<Interest>>()
   #count = 0
 

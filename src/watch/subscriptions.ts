@@ -1,8 +1,8 @@
-// The coordinator's side of a watch: it keeps leases with the primary replicas of each watched key, and tells the subscribers
-// whenever the key may have changed.
+// The coordinator's side of a watch: it keeps leases with the primary replicas of each watched key, and tells the
+// subscribers whenever the key may have changed.
 //
-// Invariant: the subscribers are called after any time during which a reachable primary had no lease. A member that refuses
-// one, or is too old, thus turns the watch into polling.
+// Invariant: the subscribers are called after every period in which a reachable primary had no lease. If a member
+// refuses the lease or runs an older version, the watch thus degrades to polling.
 
 import type { Replicas } from '../coordinator/replicas.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -23,7 +23,7 @@ export interface SubscriptionsDeps {
 }
 
 interface Subscription extends Subject {
-  /** One without any stays until the next renewal, since a long poll usually comes back. */
+  /** A subscription without listeners stays until the next renewal, since a long poll usually comes back. */
   readonly listeners: Set<() => void>
 }
 
@@ -32,7 +32,7 @@ const RETRY_MS = 1000
 export class Subscriptions {
   readonly #deps: SubscriptionsDeps
   readonly #all = new Map<string, Subscription>()
-  /** The subscriptions to register. A member has an entry while some are on their way to it. */
+  /** The subscriptions to register, by member. A member has an entry while a sending loop is running for it. */
   readonly #unsent = new Map<string, Set<Subscription>>()
 
   constructor(deps: SubscriptionsDeps) {
@@ -89,7 +89,7 @@ export class Subscriptions {
   async #send(member: string, unsent: Set<Subscription>): Promise<void> {
     const { clock, signal, replicas } = this.#deps
     this.#unsent.set(member, unsent)
-    // The caller may have more to add.
+    // Yield once, so that subscriptions that the caller adds in the same tick share the request.
     await Promise.resolve()
     while (unsent.size > 0 && !signal.aborted && replicas.reachable(member)) {
       const subjects = unsent.values().take(SUBJECTS_PER_MESSAGE).toArray()

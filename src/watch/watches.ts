@@ -1,7 +1,7 @@
-// Watches keys. All watchers of a key share one subscription, and one read after each nudge.
+// Watches keys. All watchers of a key share one subscription, and one read after each change notification.
 //
-// Invariants: one read at a time runs for a key, so its results are passed on in order. A watcher gets only the results of
-// reads that began after it did.
+// Invariants: one read at a time runs for a key, so its results are passed on in order. A watcher gets only the results
+// of reads that began after it was added.
 
 import type { GetOptions, GetOutcome } from '../coordinator/operations.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
@@ -20,7 +20,7 @@ export type WatchListener = (outcome: GetOutcome) => void
 
 interface Watcher {
   readonly listener: WatchListener
-  /** The ETag that it was last given, or the type of any other outcome. */
+  /** The ETag that the listener last received, or the type of the outcome if that had none. */
   last: string | null
 }
 
@@ -28,11 +28,11 @@ interface Watched extends Subject {
   readonly watchers: Set<Watcher>
   readonly unsubscribe: () => void
   state: 'idle' | 'queued' | 'reading' | 'outdated'
-  /** For the next expiry, or for another attempt. */
+  /** Triggers a read at the value's expiry, or after a failed read. */
   timer: Timer | null
 }
 
-/** A reconnect makes all keys due at once. */
+/** Limits concurrent reads, because a reconnect makes all keys due at once. */
 const READS_MAX = 128
 const RETRY_MS = 500
 /** A value that will expire is read at least this often, since the wall clock may step. */

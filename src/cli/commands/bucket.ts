@@ -1,4 +1,5 @@
-// `quorate bucket`: lists buckets, shows, clears or deletes one, or sets its properties (`quorate bucket carts conflict=lww`).
+// `quorate bucket`: lists buckets, shows, clears or deletes one, or sets its properties (`quorate bucket carts
+// conflict=lww`).
 
 import type { Command } from 'commander'
 import { bucketPath } from '../../client/http.ts'
@@ -19,7 +20,7 @@ import { quote } from '../terminal-text.ts'
 const PROPERTIES = [...Object.keys(DEFAULT_BUCKET), 'preset']
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
 const LISTED_IN_USE = ['values', 'ordered', 'changesSeconds'] as const
-/** Subcommands in other tools. Here they are bucket names. */
+/** These are subcommands in other tools, but would be taken for bucket names here. */
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
 const USAGE =
   '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, "quorate bucket <bucket> n=3" creates or changes one, "quorate bucket <bucket> --clear" drops its keys, and "quorate bucket <bucket> --delete" deletes one'
@@ -116,7 +117,7 @@ function showSettings(io: CommandIo, settings: JsonObject): Promise<void> {
   return printFacts(io, facts)
 }
 
-/** A node leaves out `values` while it is `auto`, also for a bucket whose values cannot move to disk. */
+/** Adds `values` where it is `auto`. A node omits it then, and also if the values cannot move to disk. */
 function withValues(settings: JsonObject): JsonObject {
   const all: BucketSettings = { ...DEFAULT_BUCKET, ...Object.fromEntries(settings) }
   return placeOfValues(all) === 'auto' ? new Map([...settings, ['values', 'auto']]) : settings

@@ -68,7 +68,7 @@ function waitMs(text: string): number {
 
 async function runLocked(job: Job, flags: NodeFlags, io: CommandIo): Promise<void> {
   const origins = originsOf(flags, io)
-  // The client would retry a wrong address until its timeout. One plain request says at once what is wrong with it.
+  // The client would retry a wrong address until its timeout, so send one plain request to report the problem now.
   if (origins.length === 1)
     await withNode({ ...flags, url: origins.join() }, io, (node) =>
       node.askJson('GET', bucketPath(job.bucket), 'conflict'),

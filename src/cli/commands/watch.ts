@@ -21,7 +21,7 @@ interface WatchFlags extends NodeFlags {
   readonly limit?: number
 }
 
-/** It has no siblings if the key has no value. */
+/** `siblings` is absent if the key has no value. */
 type State = Pick<ListedEntry<Uint8Array>, 'key'> & Partial<Pick<ListedEntry<Uint8Array>, 'siblings' | 'context'>>
 
 export function register(command: Command, io: CommandIo): void {
@@ -39,7 +39,7 @@ async function watch(bucket: string, key: string | undefined, flags: WatchFlags,
   if (key !== undefined && (flags.prefix ?? flags.cursor ?? flags.shard) !== undefined)
     throw new UsageError('--prefix, --cursor and --shard apply to a whole bucket; leave them out, or the key')
   const origins = originsOf(flags, io)
-  // The client would retry a wrong address for ever. One plain request says at once what is wrong with it.
+  // The client would retry a wrong address forever, so send one plain request to report the problem now.
   if (origins.length === 1)
     await withNode({ ...flags, url: origins.join() }, io, (node) => node.askJson('GET', bucketPath(bucket), 'conflict'))
   await using client = createClient(origins, credentialsOf(flags, io))
@@ -72,7 +72,7 @@ async function* states(
   else yield* bucket.watch(key, options)
 }
 
-/** Values are always quoted, so none can pass for a deletion or start a line. */
+/** Values are always quoted, so that none can be mistaken for a deletion or start a new line. */
 function lineOf({ key, siblings = [] }: State): string {
   const values = siblings.map(({ value }) =>
     isUtf8(value) ? quote(Buffer.from(value).toString()) : `(binary, ${formatSize(value.length)})`,

@@ -24,7 +24,7 @@ import { quoted } from '../wording.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 
-/** What the headers and query parameters of the batch say. */
+/** The defaults for each operation, from the batch's headers and query parameters. */
 export interface Defaults {
   readonly request: Omit<KeyRequest, 'bucket' | 'key'>
   readonly ttlMs: number | null | undefined
@@ -78,7 +78,7 @@ function option<T>(
   return parsed
 }
 
-/** An operation adds its own fields to this object instead of copying it. */
+/** Mutable, so that an operation can add its own fields without copying the request. */
 export type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
 
 export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedRequest {
@@ -116,7 +116,7 @@ export function readConditions(fields: Fields, defaults: Defaults): IncomingHttp
   return { 'if-match': match, 'if-none-match': noneMatch }
 }
 
-/** The tags are parsed for each operation, also those of a header. */
+/** Limits the entity tags, which are parsed again for each operation even if they come from a header. */
 const TAGS_CHARS_MAX = 1024
 
 export function readDefaultConditions(headers: IncomingHttpHeaders): IncomingHttpHeaders {

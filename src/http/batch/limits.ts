@@ -8,11 +8,11 @@ export const BATCH_DEPTH_MAX = 32
 /** Array elements and object members in a whole batch. Each costs far more memory decoded than its bytes. */
 export const BATCH_ITEMS_MAX = 100_000
 
-/** The encoded results that hold values. Twice a request, so that what one batch wrote, one batch can usually read. */
+/** Limits the results that hold values. It is twice the request limit, so one batch can usually read what one wrote. */
 export const BATCH_VALUE_BYTES_MAX: number = 16 * 1024 * 1024
 /** After reading this many bytes of values that did not fit, a batch stops reading. */
 export const BATCH_DISCARDED_BYTES_MAX: number = 32 * 1024 * 1024
-/** What an operation takes from the body budget for its decoded form and a result without a value. */
+/** Charged to the body budget per operation, for its decoded form and a result without a value. */
 export const BATCH_OPERATION_BYTES = 512
 
 /** An operation that has not started after this time is not carried out. */

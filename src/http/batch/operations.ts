@@ -63,13 +63,13 @@ export const OPERATIONS: readonly OperationKind[] = [
     isWrite: false,
     parse: (fields, defaults) => {
       const request = readKeyRequest(fields, defaults)
-      // As a default, `latest` is meant for the writes.
+      // An inherited `latest` applies only to the batch's writes.
       if (request.context === 'latest' && fields['context'] !== 'latest') request.context = undefined
       const asked = { request, conditions: readConditions(fields, defaults) }
       const resolves = readResolve(fields, defaults) !== undefined
       const leaseMs = readLease(fields, defaults)
       if (leaseMs !== undefined) {
-        // It does not wait for another holder, because that would hold up the whole batch.
+        // A lease read in a batch does not wait for another holder, because that would delay the whole batch.
         const leased = { ...request, leaseMs }
         return {
           request: leased,

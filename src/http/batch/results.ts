@@ -32,7 +32,7 @@ export interface Result {
   [field: string]: unknown
 }
 
-/** What the operations of one batch share. */
+/** State shared by the operations of one batch. */
 export interface BatchScope {
   readonly node: NodeApi
   readonly space: ResponseSpace
@@ -155,7 +155,7 @@ export function incrementResult(scope: BatchScope, asked: Asked, outcome: Increm
   return withReceipt(result, scope, asked, outcome)
 }
 
-/** The update has been applied even if its value does not fit, so the value is left out instead of failing the result. */
+/** The update is already applied, so a value that does not fit is left out instead of failing the result. */
 export function updateResult(scope: BatchScope, asked: Asked, outcome: UpdateResult): Result {
   if (outcome.type !== 'updated') return failureResult(scope, asked, outcome)
   const { body, created, context, etag, expiresAtMs } = outcome

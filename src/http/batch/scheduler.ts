@@ -12,7 +12,7 @@ const WINDOW_MIN = 4
 const WINDOW_MAX = 128
 const LARGE_BYTES = 64 * 1024
 
-/** The pool has as many slots as this holds values of the largest size, up to `SLOTS_MAX`. */
+/** The pool has one slot per value of the largest size that fits in this many bytes, up to `SLOTS_MAX`. */
 const RUNNING_BYTES = 256 * 1024 * 1024
 const SLOTS_MAX = 256
 

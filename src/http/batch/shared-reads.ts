@@ -1,5 +1,6 @@
-// Operations on one key run in order, so a batch that reads a hot key a thousand times would take a thousand round trips.
-// Equal reads with no other operation on the key between them therefore share one. It starts after all of them arrived.
+// Operations on one key run in order, so a batch that reads a hot key a thousand times would take a thousand round
+// trips. Equal reads with no other operation on the key between them therefore share one. It starts after all of them
+// arrived.
 
 import type { KvService } from '../../service/kv-service.ts'
 import type { GetResult, KeyRequest } from '../../service/requests.ts'

@@ -14,7 +14,7 @@ import { Refusal } from '../problems.ts'
 import { quoted } from '../wording.ts'
 import type { BuiltFiles } from './built-files.ts'
 
-/** Each page, with the sources of its images. Swagger UI has its icons in its style sheet. */
+/** The `img-src` policy of each page. Swagger UI embeds its icons in its style sheet as data URLs. */
 const PAGES = { console: "'self'", docs: "'self' data:" }
 const FILE_NAME = /^[\w-]+\.[0-9a-f]{12}\.[a-z]+$/
 const TYPES: Readonly<Record<string, string>> = {

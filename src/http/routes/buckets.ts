@@ -119,7 +119,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const { principal, params, headers, body } = request
       normalizeSpellings(body)
       if (service.access.allows(principal, 'admin')) return done()
-      // Any other token is answered here, so it never reaches the handler that makes changes.
+      // A request without admin rights is answered here, so it never reaches the handler that makes changes.
       throwIfRejected(service.admit(params.bucket))
       const current = node.getBucket(params.bucket)
       const precondition = readPrecondition(headers)
@@ -199,7 +199,7 @@ function entityTag({ settings, configured }: BucketState): string {
   return hexOf(hash64(`${configured} ${JSON.stringify(externalSettings(settings), Object.keys(settings).sort())}`))
 }
 
-/** For `*`, a bucket exists once it is configured. */
+/** Evaluates a precondition. For `*`, a bucket counts as existing once it is configured. */
 function holds(precondition: Precondition, state: BucketState): boolean {
   if (precondition.type === 'none') return !state.configured
   return precondition.etags === '*' ? state.configured : precondition.etags.includes(entityTag(state))
@@ -231,7 +231,7 @@ function requireConsistent({ settings, configured }: BucketState, changes: Parti
   const next = { ...settings, ...changes }
   requireLevel('r', next.r, next.n)
   requireLevel('w', next.w, next.n)
-  // The node refuses a change to a fixed setting, and that is the more useful error.
+  // Let the node refuse a change to a fixed setting, because that error is more useful than a contradiction.
   if (configured && FIXED_SETTINGS.some((name) => next[name] !== settings[name])) return
   const contradiction = whyContradictory(next)
   if (contradiction !== null) throw new Refusal('bad-body', contradiction)

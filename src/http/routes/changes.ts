@@ -1,5 +1,5 @@
-// /v1/changes/{bucket}: a bucket's change feed, one page at a time or as a stream. POST and GET differ only in that a body
-// holds a cursor of any size.
+// /v1/changes/{bucket}: a bucket's change feed, one page at a time or as a stream. POST and GET differ only in that a
+// body holds a cursor of any size.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
@@ -118,20 +118,21 @@ async function serve(
   }
   try {
     if (!wantsEvents(request)) {
-      // A client that has only closed its sending side looks gone, and should still get a page that needs no wait.
+      // Only a waiting request is cancelled on disconnect, because a client that has half-closed also looks gone.
       if (waitMs > 0) whenGone(raw, reply.raw, () => feed.close())
       const json = pageJson(bucket, pageOf(await feed.next(cursor, waitMs)))
       if (!responses.openFor(reply.raw)(json.length) && !reply.raw.destroyed) throw NO_ROOM
       return void reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(json)
     }
-    // The stream begins after the first page, so that a failure has its status.
+    // Read the first page before starting the stream, so that a failure can still set the HTTP status.
     let page = pageOf(await feed.next(cursor, 0))
     const open = (stream = new EventStream(streams, reply, () => feed.close()))
     onSent(request, 200)
     whenGone(raw, reply.raw, () => open.end())
     while (open.isOpen) {
       await open.send(pageEvents(bucket, page))
-      // The reader's last id must stay much younger than `changesSeconds`.
+      // Send a fresh cursor at least four times per `changesSeconds`, so that the reader's last event id does not
+      // expire.
       const idleMs = Math.min(streams.limits.streamCommentMs, node.getBucket(bucket).settings.changesSeconds * 250)
       if (open.isOpen) page = pageOf(await feed.next(page.cursor, Math.max(IDLE_MS_MIN, Math.ceil(idleMs))))
     }

@@ -72,8 +72,8 @@ const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
   416: headerDocs('Accept-Ranges', 'Content-Range'),
 }
 
-// Generators need a concrete media type, with `format: binary`, to send bytes. Those that map that format to a string
-// get their byte type from the wildcard, which has no `type`, as OpenAPI 3.1 writes raw content.
+// Client generators need a concrete media type with `format: binary` to send bytes. Generators that map that format to
+// a string take their byte type from the wildcard instead, which has no `type`: that is OpenAPI 3.1 for raw content.
 const bytes = {
   'application/octet-stream': { schema: { type: 'string', format: 'binary' } },
   '*/*': { schema: { description: 'Any bytes, of any media type.' } },

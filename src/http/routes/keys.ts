@@ -1,5 +1,5 @@
-// GET, HEAD, PUT and DELETE of /v1/kv/{bucket}/{key}, and the actions below it: each parses the request, calls `KvService` and sends the
-// formatted outcome.
+// GET, HEAD, PUT and DELETE of /v1/kv/{bucket}/{key}, and the actions below it: each parses the request, calls
+// `KvService` and sends the formatted outcome.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
@@ -126,7 +126,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
         throw error
       }
       const fail = (error: unknown): void => void reply.send(error instanceof Error ? error : new Error(String(error)))
-      // An async handler would cost a frame, and fastify another promise.
+      // An async handler would cost a suspended function and an extra promise in fastify for every request.
       call(parsed).then((outcome) => {
         try {
           if (isRejected(outcome))
@@ -145,7 +145,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     getResponse,
   )
   const put = handler(parsePut, (parsed) => service.call('put', parsed), putResponse)
-  // Other buckets ignore the Idempotency-Key of a DELETE, even a malformed one.
+  // Buckets that are not atomic ignore the Idempotency-Key of a DELETE, even a malformed one.
   const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
     service.checkReady(arrivedBeforeDrain(raw)) === null && node.getBucket(params.bucket).settings.conflict === 'atomic'
   const parseDelete = (request: HttpKeyRequest): DeleteRequest =>

@@ -141,7 +141,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     params: MemberPath,
     body: orNull(only({})),
     handler: ({ params: { member } }, reply) => {
-      // The change would wait for the member, and hold up every later change.
+      // The leave would wait for the unreachable member, and block every later membership change.
       if (node.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))
         throw new Refusal(
           'members-unreachable',

@@ -1,4 +1,4 @@
-// The routes by which a backup and a restore keep the revisions of atomic buckets from falling in another cluster.
+// The routes that backup and restore use, so that revisions in atomic buckets do not go backwards in a new cluster.
 
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { Type } from 'typebox'

@@ -23,7 +23,7 @@ export interface WatchRouteDeps {
   readonly onSent: (request: FastifyRequest, status: number) => void
 }
 
-/** One request's way to answer. */
+/** How results reach one client: as the response to a long poll, or as a stream. */
 interface Responder {
   readonly onResult: (result: WatchResult) => void
   readonly onEnd: (why: Rejected) => void
@@ -74,9 +74,9 @@ function isKnown(state: KeyState, id: string | undefined): boolean {
   return id === idOf(state) || (id !== undefined && state.type === 'found' && state.aliases?.get(id) === state.etag)
 }
 
-/** A 304 always follows a read, so the end of the wait only takes effect once there has been one. */
+/** Answers a long poll. A 304 must rest on a read, so the timeout takes effect only after the first read. */
 function polling({ node, request, reply, after, close, onSent }: Exchange, waitMs: number): Responder {
-  /** The answer at the end of the wait. It holds no value, which may be large. */
+  /** The 304 to send when the wait ends. It is prepared early, so that the value, which may be large, is not kept. */
   let unchanged: KeyResponse | null = null
   let isOver = waitMs === 0
   let isAnswered = false
@@ -116,7 +116,7 @@ function polling({ node, request, reply, after, close, onSent }: Exchange, waitM
 /** The watchers of a key share each state, and so its event. */
 const events = new WeakMap<KeyState, Buffer>()
 
-/** The stream begins after the first read, so that a failure has its status. A slow reader skips to the latest state. */
+/** The stream starts after the first read, so that a failure can set the HTTP status. A slow reader skips states. */
 function streaming({ streams, request, reply, after, close, onSent }: Exchange): Responder {
   const { bucket, key } = request.params
   let stream: EventStream | null = null

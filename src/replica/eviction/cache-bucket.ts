@@ -1,7 +1,7 @@
 // One eviction bucket on one replica: its size, its eviction policy and marks, and the rule for merging into it.
 //
-// Invariant: a record of the bucket is removed only through `drop`, which covers it with the partition's mark first. The
-// exceptions are partitions that leave the node and buckets that are deleted.
+// Invariant: a record of the bucket is removed only through `drop`, which covers it with the partition's mark first.
+// The exceptions are partitions that leave the node and buckets that are deleted.
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { isPlaceholder } from '../../core/causality/lease-write.ts'
@@ -20,7 +20,7 @@ import { S3Fifo } from './s3-fifo.ts'
 /** What a key takes besides its item: its index entry, and about 8 bytes in the eviction policy. */
 export const KEY_OVERHEAD_BYTES: number = INDEX_BYTES_PER_KEY + 8
 
-/** How much of the expiry sweep an eviction pays for, and how much may be saved up; see `ExpirySweep.step`. */
+/** The sweep work that each eviction or found record earns, and the most that can accumulate (`ExpirySweep.step`). */
 const SWEEP_CREDIT = { perEviction: 128, perFind: 1024, max: 8192 }
 
 export interface CacheBucketDeps {
@@ -96,9 +96,9 @@ export class CacheBucket {
   }
 
   /**
-   * Merges by timestamp alone. A version of an absent key that is not above the mark may be older than one that was
-   * evicted, so it is evicted on arrival. That doubt does not arise if it comes from a complete replica whose clock,
-   * `peerClock`, has everything that was evicted here.
+   * Merges by timestamp alone. If the key is absent, a version that is not above the eviction mark may be older than an
+   * evicted one, so it is evicted on arrival. It is kept, however, if it comes from a complete replica whose clock,
+   * `peerClock`, covers everything that was evicted here.
    */
   merge(partition: PartitionId, before: KeyRecord | undefined, keyState: KeyState, peerClock?: DotSet): Merged {
     const [version] = keyState.versions

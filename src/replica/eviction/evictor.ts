@@ -1,6 +1,6 @@
 // Keeps a node's eviction buckets within their budgets: each within its `maxBytes`, and all together within the memory
-// that the other buckets leave. Every write makes room for itself first. A background task reclaims expired records, and
-// catches up when a budget has shrunk.
+// that the other buckets leave. Every write makes room for itself first. A background task reclaims expired records,
+// and catches up when a budget has shrunk.
 //
 // Invariant: only records of buckets with `eviction` are ever removed.
 
@@ -22,7 +22,7 @@ export interface EvictorDeps extends CacheBucketDeps {
 
 /** The share of a bucket's budget, and of the node's hint budget, that the bucket's hints may take. */
 const HINT_SHARE = { ofBucket: 0.05, ofHints: 0.25 }
-/** One write frees at most twice its own size and this much, so that no request pays for a budget that has shrunk. */
+/** A write evicts at most twice its own size plus this, so that no single request absorbs a budget reduction. */
 const CATCH_UP_BYTES = 4096
 
 /** What an item typically adds to its key and value. */
@@ -98,7 +98,7 @@ export class Evictor {
   /** Makes room for a write to any bucket. `target` is that bucket, if it has eviction. */
   makeRoom(target: CacheBucket | undefined, key: string, keyState: KeyState): void {
     if (this.#buckets.size === 0) return
-    // Values move to disk before a cache gives way to them.
+    // While values are still moving to disk, do not evict from caches to make room for other buckets.
     if (target === undefined && this.#deps.storage.spillLag !== null) return
     const bytes = sizeOf(key, keyState)
     for (let left = 2 * bytes + CATCH_UP_BYTES; left > 0;) {

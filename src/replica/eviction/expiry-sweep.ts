@@ -1,5 +1,5 @@
-// Finds the removable records of one eviction bucket: expired values and old tombstones. It keeps the earliest such time per
-// partition instead of any state per key, and scans the partitions that are due, a bounded step at a time.
+// Finds the removable records of one eviction bucket: expired values and old tombstones. It keeps the earliest such
+// time per partition instead of any state per key, and scans the partitions that are due, a bounded step at a time.
 //
 // Invariant: a partition that is not being scanned is due no later than any of its records.
 
@@ -53,8 +53,8 @@ export class ExpirySweep {
   }
 
   /**
-   * Looks for records that are removable by `removableByMs`, and removes at most one. Returns the work done, counted in records
-   * passed over, or 0 if nothing is due.
+   * Looks for records that are removable by `removableByMs`, and removes at most one. Returns the work done, counted in
+   * records passed over, or 0 if nothing is due.
    */
   step(removableByMs: number): number {
     this.#removableByMs = removableByMs

@@ -1,5 +1,5 @@
-// Remembers roughly the last `capacity` hashes that were added, at two bytes each. A hash overwrites whatever was in its
-// slot, so no order has to be kept.
+// Remembers roughly the last `capacity` hashes that were added, at two bytes each. A hash overwrites whatever was in
+// its slot, so no order has to be kept.
 
 /** The table is replaced, and its contents forgotten, when the wanted capacity is off by this factor. */
 const DRIFT_MAX = 1.5

@@ -3,12 +3,12 @@
 // Simply dropping a record is unsafe. Another replica may still hold an older version of the key, or a hint may deliver
 // one, and nothing would show that it is outdated. A mark stands in for all the evicted records at once.
 //
-// Invariant: for every write of the bucket that the partition clock covers, the replica either holds a version of its key
-// that is at least as late, or lacks the key and has a mark with a timestamp at least as late. In the second case the
+// Invariant: for every write of the bucket that the partition clock covers, the replica either holds a version of its
+// key with an equal or greater timestamp, or lacks the key and has a mark with such a timestamp. In the second case the
 // mark's dots include that of the last version of the key that the replica received.
 //
-// On disk a bucket has a single timestamp, which bounds those of all its marks and is logged before the removals that it
-// covers. After a restart it is the timestamp of every mark, and any dot may have been evicted.
+// On disk a bucket has a single timestamp, which bounds those of all its marks and is logged before the removals that
+// it covers. After a restart it is the timestamp of every mark, and any dot may have been evicted.
 
 import type { Actor, Dot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
@@ -34,7 +34,7 @@ interface Mark {
 
 /** Followed by the bucket's name. */
 const CATALOG_PREFIX = 'evicted/'
-/** The stored timestamp is this far ahead, so that it costs at most one WAL entry per such span of timestamps. */
+/** The stored timestamp runs this far ahead of the marks, so that it needs at most one WAL entry per step. */
 const STEP = hybridFromMs(250)
 
 export class EvictionMarks {

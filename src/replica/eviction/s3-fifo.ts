@@ -1,8 +1,8 @@
 // Chooses which key of a bucket to evict: S3-FIFO (Yang, Zhang, Qiu, Yue, Vinayak, "FIFO queues are all you need for
-// cache eviction", SOSP 2023). A new key waits in a small queue, and moves to the main queue only if it is used there, so
-// a scan cannot flush the keys that are in demand. The main queue gives a key one more round for each of its recent uses.
-// A ghost table remembers evicted keys, which go straight to the main queue when they return. As in ARC (Megiddo and
-// Modha, FAST 2003), those returns also shift space towards the queue that evicted them.
+// cache eviction", SOSP 2023). A new key waits in a small queue, and moves to the main queue only if it is used there,
+// so a scan cannot flush the keys that are in demand. The main queue gives a key one more round for each of its recent
+// uses. A ghost table remembers evicted keys, which go straight to the main queue when they return. As in ARC (Megiddo
+// and Modha, FAST 2003), those returns also shift space towards the queue that evicted them.
 //
 // A hit only raises a counter in the key's tag, a byte that the memtable keeps with the record. Keys are named by the
 // upper half of their hash, so the few keys that share it are treated as one.
@@ -28,13 +28,13 @@ const TICKETS = 1 << (8 - USE_BITS)
 
 /** The small queue's share of the keys. */
 const SMALL_SHARE = { first: 0.1, min: 0.05, max: 0.9 }
-/** A key that returns within about this share of a queue's evictions shows that the queue is too short. */
+/** If a key returns within about this share of a queue's evictions, that queue is too short. */
 const NEAR_MISS_SHARE = 0.1
-/** How many keys one choice may spare. It bounds the work when nearly all keys are in use. */
+/** The most keys that one `nextVictim` call may spare. It bounds the work when nearly all keys are in use. */
 const SPARED_MAX = 256
-/** How many entries one choice may visit, counting those whose key has left. */
+/** The most entries that one `nextVictim` call may visit, including those of removed keys. */
 const VISITED_MAX = 4096
-/** Entries that were left behind are weeded out while the queues are this much longer than the number of keys. */
+/** Stale entries are removed while the queues are this much longer than the number of keys. */
 const SLACK = { share: 1.25, entries: 64 }
 const WEEDED_PER_STEP = 8
 
@@ -107,8 +107,8 @@ export class S3Fifo {
   }
 
   /**
-   * Drops a few entries whose key has left, given the number of `keys` that exist. A round of weeding rotates each queue
-   * once, which restores its order. Returns false if there is nothing to do.
+   * Drops a few entries whose key has left, given the number of `keys` that exist. A round of weeding rotates each
+   * queue once, which restores its order. Returns false if there is nothing to do.
    */
   weed(keys: number): boolean {
     const toWeed = this.#toWeed

@@ -91,7 +91,7 @@ export function expiryOf(amount: bigint, unit: TimeUnit, words: Words, { node }:
   const ttlMs = Number(isRelative ? ms : ms - nowMs)
   if (ttlMs > TTL_SECONDS_MAX * 1000)
     return { fields: { ttlMs: TTL_SECONDS_MAX * 1000, expiresAtMs: null }, isPast: false }
-  // For a condition, every time in the past is before the expiry of a live value.
+  // Conditions compare this expiry with that of a live value, so any time in the past gives the same result.
   if (ttlMs <= 0) return { fields: { ttlMs: null, expiresAtMs: 1 }, isPast: true }
   return { fields: isRelative ? { ttlMs, expiresAtMs: null } : { ttlMs: null, expiresAtMs: Number(ms) }, isPast: false }
 }

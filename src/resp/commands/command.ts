@@ -1,5 +1,5 @@
-// What a command is. A key command only plans: it turns its words into steps, and their results into a reply, so the
-// same definition serves alone, in a transaction and in either kind of bucket.
+// The types of commands. A key command only plans: it turns its words into steps, and their results into a reply. So
+// one definition serves a single command, a transaction, and either kind of bucket.
 
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
@@ -13,13 +13,13 @@ import type { Words } from '../parser.ts'
 import type { RedisPrograms } from '../programs.ts'
 import type { Protocol, Reply } from '../reply.ts'
 
-/** What a command on keys may depend on, since it may run on another node. */
+/** All that a key command may depend on. It is minimal, because the command may run on another node. */
 export interface Context {
   readonly node: Pick<NodeApi, 'nowMs'>
   readonly limits: Pick<RespLimits, 'valueBytesMax'>
 }
 
-/** What all connections of a node share. */
+/** State shared by all connections of a node. */
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
@@ -34,7 +34,7 @@ export interface Shared extends Context {
   readonly port: number
 }
 
-/** What commands change about their connection. */
+/** The state of a connection that commands can change. */
 export interface ClientState {
   readonly id: number
   target: Target
@@ -43,7 +43,7 @@ export interface ClientState {
   name: Buffer | null
 }
 
-/** What a command runs with. */
+/** The environment in which a command runs. */
 export interface Execution {
   readonly shared: Shared
   readonly target: Target
@@ -59,17 +59,17 @@ export interface Plan {
 }
 
 interface Described {
-  /** The number of words with the name, or the negated minimum. */
+  /** The number of words including the command's name. As in Redis, −n means at least n. */
   readonly arity: number
 }
 
 export interface KeyCommand extends Described {
   readonly kind: 'key'
   readonly access: 'readonly' | 'write'
-  /** If it takes several keys: the distance between them. The first key is always the first argument. */
+  /** For a command with several keys: the distance in words between them. The first argument is always a key. */
   readonly keyStep?: 1 | 2
   readonly plan: (words: Words, context: Context) => Plan
-  /** If its change depends on the value: runs it on a copy of the key. Its plan sends it there as a program. */
+  /** For a command whose change depends on the value: runs it on a copy of the key, at a primary (`programs.ts`). */
   readonly change?: (words: Words, draft: Draft) => Reply
 }
 
@@ -86,12 +86,12 @@ export interface ScanCommand extends Described {
   readonly run: (words: Words, execution: Execution) => Promise<Reply>
 }
 
-/** Answers at once. */
+/** A command that this node answers immediately. */
 export interface LocalCommand extends Described {
   readonly kind: 'local'
-  /** Whether it works without a valid token. */
+  /** Whether the command works without a valid token. */
   readonly isOpen?: true
-  /** Whether it changes how later commands run, which a transaction cannot contain. */
+  /** Whether the command changes the principal or database. A transaction cannot contain such a command. */
   readonly changesTarget?: true
   readonly run: (words: Words, client: ClientState, shared: Shared) => Reply
 }

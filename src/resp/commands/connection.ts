@@ -68,8 +68,8 @@ function select(words: Words, client: ClientState, { databases, service }: Share
   const database = Number(integerOf(words[1]))
   const bucket = databases.buckets.get(database)
   if (bucket === undefined) throw new ReplyError('ERR DB index is out of range')
-  // The database changes even if it is refused. Clients send further commands without waiting, and some ignore the
-  // error; those commands must fail too, and not change the previous database.
+  // Switch even if the database is then refused. Clients pipeline further commands, and some ignore the error; those
+  // commands must fail too instead of changing the previous database.
   client.database = database
   client.target = { ...client.target, bucket }
   if (service.access.allows(client.target.principal, 'read', bucket)) databases.modeOf(bucket)

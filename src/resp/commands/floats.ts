@@ -1,5 +1,5 @@
-// The arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints 17 decimals, so 0.1 + 0.2 is 0.3 there, and not with
-// JavaScript's numbers.
+// The arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints 17 decimals, so 0.1 + 0.2 is 0.3 there, and not
+// with JavaScript's numbers.
 
 import { ReplyError } from '../reply.ts'
 

@@ -60,7 +60,8 @@ export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: nu
 async function scan(words: Words, execution: Execution): Promise<Reply> {
   const fromOffset = Math.min(cursorOf(words[1]), LIST_OFFSETS - 1)
   const { glob, count, type } = scanOptionsOf(words.slice(2))
-  // A page ends before its last key, which gives the next cursor. If all its keys share one offset, a larger page follows.
+  // A page ends before its last key, which gives the next cursor. If all its keys share one offset, a larger page
+  // follows.
   for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
     const { keys, next } = await pageOf(execution, glob, { fromOffset, limit })
     if (type !== null && type !== 'string' && type !== 'hash') return ['0', []]
@@ -88,7 +89,7 @@ async function dbsize(_words: Words, execution: Execution): Promise<Reply> {
   return count
 }
 
-/** Deletes the keys one by one. Of several buckets, it leaves out those that are not in use as databases. */
+/** Deletes the keys one by one. Given several buckets, it skips those that are not in use as databases. */
 async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
   if (words.length > 2 || (words.length === 2 && !['sync', 'async'].includes(wordOf(words[1])))) throw SYNTAX
   const { shared, target } = execution

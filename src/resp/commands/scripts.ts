@@ -1,5 +1,5 @@
-// EVAL and SCRIPT. A script that may write, and that declares its one key, runs at a primary replica of that key. Any other
-// starts on this node, where it shows which key it uses, if any.
+// EVAL and SCRIPT. A script that may write and declares exactly one key runs at a primary replica of that key. Any
+// other script first runs on this node, which reveals the key that it uses, if any.
 
 import { type Cell, GET } from '../../core/atomic/steps.ts'
 import { exclusiveJob, type Job, jobOf, runOperations } from '../execution.ts'

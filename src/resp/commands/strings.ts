@@ -49,7 +49,7 @@ function positiveExpiryOf(word: Buffer | undefined, unit: TimeUnit, words: Words
 interface Options {
   /** The options that are not about the expiry. */
   readonly flags: ReadonlySet<string>
-  /** The one option that is: a time unit, `keepttl` or `persist`. It may be repeated. */
+  /** The expiry option: a time unit, `keepttl` or `persist`. Only one is allowed, but it may be repeated. */
   readonly lifetime: string
   readonly time: Buffer | undefined
 }
@@ -103,7 +103,7 @@ function getex(words: Words, context: Context): Plan {
     const { fields, isPast } = positiveExpiryOf(time, lifetime, words, context)
     return afterGet(words, isPast ? DELETE : { ...GET, op: 'touch', ...fields })
   } catch (error) {
-    // Redis looks at the time only if the key exists.
+    // Redis reports an invalid time only if the key exists.
     const reply = asReply(error)
     return onKey(words, [STRLEN], ({ existed }) => (existed ? reply : null))
   }

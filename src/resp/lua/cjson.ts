@@ -44,7 +44,7 @@ function encodeTable(table: LuaTable): string {
 }
 
 export function decodeJson(text: string): LuaValue {
-  // An escaped character becomes the bytes of its UTF-8, escaped again.
+  // Strings hold bytes, so replace each `\u` escape with escapes for the bytes of its UTF-8 encoding.
   const bytes = text.replaceAll(/\\\\|(?:\\u[0-9a-fA-F]{4})+/g, (escape) =>
     escape === '\\\\'
       ? escape

@@ -1,11 +1,14 @@
-// The Lua side of the sandbox. It gives a script only the globals listed here, in an environment that is new for each run.
+// The Lua side of the sandbox. It gives a script only the globals listed here, in an environment that is new for each
+// run.
 //
-// Invariant: nothing that two runs share can be changed. Libraries are userdata, on which not even `rawset` works, and every
-// shared metatable is hidden. No script can load code, since crafted bytecode could reach all of the interpreter's memory.
+// Invariant: nothing that two runs share can be changed. Libraries are userdata, on which not even `rawset` works, and
+// every shared metatable is hidden. No script can load code, since crafted bytecode could reach all of the
+// interpreter's memory.
 
 /**
- * Returns a function of the script's SHA-1, its source, KEYS and ARGV. Without KEYS it only compiles. Its result is a table
- * with `value`, or with `error` and perhaps `line`, or with `invalid`, or with `uncompiled` if it needs the source.
+ * This Lua source returns a function that takes a script's SHA-1, its source, KEYS and ARGV. Without KEYS it only
+ * compiles. Its result is a table with one of `value`, `error` (and perhaps `line`), `invalid`, or `uncompiled` if it
+ * needs the source.
  */
 export const SANDBOX: string = String.raw`
 local host = { call = host_call, pcall = host_pcall, sha1hex = host_sha1hex, encode = host_encode, decode = host_decode }

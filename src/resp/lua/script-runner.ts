@@ -1,6 +1,7 @@
 // Runs a script on a copy of one key, with Redis's conversions between replies and Lua values.
 //
-// Invariant: as in Redis, a script keeps what it wrote before an error. One that is refused or reaches a limit writes nothing.
+// Invariant: as in Redis, a script keeps what it wrote before an error. One that is refused or reaches a limit writes
+// nothing.
 
 import { hash } from 'node:crypto'
 import { isInt64 } from '../../core/atomic/steps.ts'
@@ -25,7 +26,7 @@ const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 interface Run {
   readonly key: Buffer | null
   readonly draft: Draft
-  /** The reply to a command that writes, if none may. */
+  /** The error for any command that writes, or null if the script may write. */
   readonly readOnly: ReplyError | null
   /** Replaces the script's result, even if the script has caught the error. */
   refusal: Reply | undefined
@@ -62,7 +63,7 @@ export class ScriptRunner {
     return !this.#vm.isOutOfMemory
   }
 
-  /** Runs EVAL, one of its variants, or SCRIPT LOAD. Without a key, the reply may be `{ wanted }`: the key that it needs. */
+  /** Runs EVAL, a variant of it, or SCRIPT LOAD. Without a key, the reply may be `{ wanted }`, the key to use. */
   run(program: Program, draft: Draft): Reply {
     const { cell } = draft
     try {
@@ -167,7 +168,7 @@ function replyOf(value: LuaValue): Reply {
   if (typeof value === 'string') return Buffer.from(value, 'latin1')
   if (typeof value === 'number') {
     const integer = Number.isFinite(value) ? BigInt(Math.trunc(value)) : null
-    // That is what Redis's cast gives on x86.
+    // Out of range, return what the integer cast in Redis gives on x86.
     return integer !== null && isInt64(integer) ? integer : -(2n ** 63n)
   }
   if (!(value instanceof Map)) return value === true ? 1 : null

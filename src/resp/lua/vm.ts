@@ -9,7 +9,7 @@ import { ReplyError } from '../reply.ts'
 /** `cjson.null`. */
 export const JSON_NULL: unique symbol = Symbol('null')
 
-/** Null is `nil`, and each character of a string stands for one byte. An array only goes in, and an `Opaque` only comes out. */
+/** Null is `nil`, and strings hold one byte per character. Arrays only go into Lua, and `Opaque` only comes out. */
 export type LuaValue = null | boolean | number | string | LuaTable | readonly LuaValue[] | typeof JSON_NULL | Opaque
 export type LuaTable = Map<LuaValue, LuaValue>
 export interface Opaque {
