@@ -25,7 +25,7 @@ const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
 
 const BYTES_TARGET = 150_000
 const PERCENT_TARGET = 2
-/** Covers the page's first requests. A node that has just started is given longer, because it still compiles. */
+/** The wait for the page's first requests. A node that has just started gets longer, because V8 is still compiling. */
 const SETTLE_MS = 3000
 
 await using cluster = await startCluster({ nodes })

@@ -21,7 +21,7 @@ npm run bench -- eviction --expire KEYS
 Redis is measured if redis-server is on the PATH.`
 
 const STALL_MS_MAX = 50
-/** How far the hit ratio at n=3 may fall short. */
+/** How far the hit ratio at n=3 may fall short of the best of Redis and exact LRU. */
 const REPLICATED_LOSS_MAX = 0.02
 
 const { values: flags, positionals: files } = readArguments(

@@ -1,6 +1,6 @@
-// The requests benchmark: what one operation costs the servers in CPU time and heap allocation, on each way into Quorate,
-// beside a released commit and beside etcd and Redis. Scenarios share their nodes where they can, because V8 needs
-// tens of thousands of requests to optimize a fresh one.
+// The requests benchmark: the servers' CPU time and heap allocation per operation for each Quorate interface, compared
+// with a release, etcd and Redis. Scenarios share their nodes where they can, because V8 needs tens of thousands of
+// requests to optimize a new process.
 
 import { resolve } from 'node:path'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'

@@ -230,7 +230,7 @@ export async function fuzz(options: EngineOptions): Promise<Tally> {
     Array.from({ length: Math.round(harness.weight * 4) }, () => harness),
   )
   while (!isOver()) {
-    // The first harness never falls behind its share, so the total guarantees its number of executions.
+    // The first harness always gets its share, so a total number of executions guarantees a minimum for it.
     const isBehind = atFirst < (tally.executions + ROUND) * FIRST_SHARE
     const drawn = rng.pick(weights)
     const harness = isBehind ? (first ?? drawn) : drawn

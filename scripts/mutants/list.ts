@@ -422,7 +422,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    // Shows in seeds without anti-entropy, where only reads repair.
+    // This bug shows only in seeds without anti-entropy, where read repair is the only repair.
     name: 'read-repair-off',
     guarantee: 'G5',
     edits: [edit('node/data-plane.ts', 'readRepair: options.repairOptions.readRepair,', 'readRepair: false,')],
@@ -606,7 +606,7 @@ export const MUTANTS: readonly Mutant[] = [
         "effect: 'not-idempotent',",
         "effect: options.idempotencyKey === undefined ? 'not-idempotent' : 'idempotent',",
       ),
-      // The second primary would otherwise refuse the increment as one that was held up.
+      // Without this edit, the second primary would refuse the increment as delayed by a pause.
       edit(
         'data-types/increments.ts',
         'askedAt >= PAUSE_MS_MIN',

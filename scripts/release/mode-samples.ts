@@ -6,7 +6,7 @@ import { RawClient } from '../../test/resp/raw-client.ts'
 import { type Answer, type CallOptions, kvPath } from '../torture/http-client.ts'
 import type { NodeProcess } from '../torture/node-process.ts'
 
-/** A POST to `path/operation` that has taken effect, and must not do so again. */
+/** A POST to `path/operation` that has taken effect. Repeating it must have no further effect. */
 export interface Retry {
   readonly path: string
   readonly operation: string
@@ -53,7 +53,7 @@ export async function writeModeSamples(
     await put(at(bucket, 'deleted'), 'gone')
     await send('DELETE', at(bucket, 'deleted'))
     await put(at(bucket, 'expired'), 'gone', { 'quorate-ttl': '0.5' })
-    // The first expiry has passed when the directory is opened again.
+    // The original TTL has passed by the time the directory is reopened, so only the touch keeps this key alive.
     await put(at(bucket, 'touched-expires-in-a-week'), 'longer', { 'quorate-ttl': '30m' })
     await touch(at(bucket, 'touched-expires-in-a-week'), '7d')
     await put(at(bucket, 'touched-for-good'), 'stays', { 'quorate-ttl': '30m' })

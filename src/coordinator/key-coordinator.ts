@@ -115,7 +115,7 @@ export class KeyCoordinator {
       head,
     )
     if (effective.found.type === 'context-not-reached' && effective.plan.settings.eviction) {
-      // The versions in the context may have been evicted, so report a miss, unless the answer relies on a fallback.
+      // The context's versions may have been evicted. A miss is never stale, so report one, unless a fallback answered.
       if (effective.found.receipt.hinted === 0)
         return { ...effective.found, type: 'not-found', context: options.context ?? null }
     }

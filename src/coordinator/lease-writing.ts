@@ -103,7 +103,7 @@ export async function writeWithLease(
   return { ...written, attempt, context: EMPTY_CONTEXT, isUnproven }
 }
 
-/** Whether the key was written since the grant, or may have been because an eviction mark has reached the lease. */
+/** Whether the key was written since the grant, or may have been: an eviction mark reached the lease's timestamp. */
 function isVoid({ leaseTimestamp, writeTimestamp }: Lease, { keyState, evictedUpTo }: PrimariesRead): boolean {
   const isExpiry = (version: Version): boolean =>
     version.content === null && !isLeaseWrite(version) && version.timestamp === expiryTimestampOf(leaseTimestamp)

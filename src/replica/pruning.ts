@@ -15,7 +15,7 @@ import { withExpiryMarkers } from '../core/data-types/expiry.ts'
 export interface PruneCriteria {
   /** The dots that every primary has reported. */
   readonly stable: DotSet
-  /** In a bucket with a change feed, a dot must also be below this floor to be pruned (`purge-floors.ts`). */
+  /** In a bucket with a change feed, a dot is pruned only if this floor also covers it (`purge-floors.ts`). */
   readonly floor?: DotSet | undefined
   /** A version may be purged if its `purgeTimeMs` is before this. */
   readonly purgeBeforeMs: number

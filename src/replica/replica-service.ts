@@ -143,7 +143,7 @@ export class ReplicaService {
 
   /**
    * Applies clients' writes to one bucket, and waits for one fsync. A result is null where a write was refused. A full
-   * storage refuses the whole batch: its fsync may stall, which would delay the refusals.
+   * storage applies none of them: its fsync may stall, which would delay the refusals.
    */
   writeAll(
     asker: string,

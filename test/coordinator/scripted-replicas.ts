@@ -1,6 +1,6 @@
-// A coordinator with real replicas, batches and frames, whose members hold, answer and fail as a script says. A member
-// answers at its `readyMs` and then at fixed intervals, so asking it again after a batch takes no time and keeps the order of
-// the members' answers.
+// A coordinator with real replicas, batches and frames, whose members hold data, answer and fail as scripted. A member
+// answers at its `readyMs` and then at fixed intervals, so asking it again after a batch takes no time and keeps the
+// order of the members' answers.
 
 import { Batch } from '../../src/coordinator/batch.ts'
 import { type Call, optionsAt } from '../../src/coordinator/calls.ts'
@@ -29,7 +29,7 @@ import { keyIn, memoryPrimaries, NOW_MS } from '../replica/memory-primary.ts'
 export const MEMBERS = ['w', 'x', 'y', 'z']
 
 export interface MemberScript {
-  /** The writes to the key `k0` that it has received, if it is a primary. */
+  /** The writes to the key `k0` that the member has received, if it is a primary. */
   readonly holds: readonly KeyState[]
   /** `loses-replies` applies each request. The coordinator's own replica answers at once, without a link. */
   readonly behaviour: 'answers' | 'unreachable' | 'refuses' | 'fails' | 'loses-replies' | 'bootstrapping' | 'resyncing'
@@ -46,7 +46,7 @@ export interface Script {
 }
 
 export interface Played {
-  /** That of the key `k0`, which must be the first of the call. */
+  /** The outcome for the key `k0`, which must be the first of the call. */
   readonly outcome: GetOutcome | PutOutcome
   readonly hasOpened: boolean
   /** What each member holds of `k0` once all background work has ended. */
@@ -60,7 +60,7 @@ type Request =
 const HYBRID_NOW = hybridFromMs(NOW_MS)
 const INTERVAL_MS = 10
 
-/** Requests to a replica travel alone if they are fewer than `keysMin`. */
+/** Fewer than `keysMin` requests to a replica are sent one by one instead of in a batch. */
 export async function play(script: Script, request: Request, keysMin: number): Promise<Played> {
   const { settings, self, readAllRate } = script
   const time = new VirtualTime()
@@ -143,7 +143,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
   return { outcome: await ended, hasOpened, stored: { held: await Promise.all(held), keptHints: keptHints.sort() } }
 }
 
-/** Starts each operation as `node/dispatch.ts` does. Returns whether the first began with an opening. */
+/** Starts each operation as `node/dispatch.ts` does. Returns whether the first one took the fast path. */
 function start(deps: KeyCoordinatorDeps, call: Call<'get'> | Call<'put'>): boolean {
   const coordinator = new KeyCoordinator(deps)
   const batch = new Batch(deps)

@@ -57,7 +57,7 @@ registerHooks({ load: (url, context, next) => (url.startsWith('file:') && consol
 for (const name of process.argv.slice(2)) await import(name)
 `
 
-/** A required adapter and client beside an imported client, which a bundle holds as two copies. */
+/** Loads an adapter and a client with `require`, and a client with `import`, so that a bundle holds two clients. */
 export const MIXED_FORMATS = {
   'required.cjs': `module.exports = { ...require('quorate/client'), ...require('quorate/keyv') }`,
   'mixed.mjs': `

@@ -14,7 +14,7 @@ export function keyUrl(origin: string, bucket: string, key: string): string {
   return `${origin}/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }
 
-/** Sorted by their bytes. */
+/** The values of the key, sorted by their bytes. */
 export async function storedValues(
   origin: string,
   bucket: string,

@@ -8,13 +8,13 @@ import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 export interface Trace {
   readonly name: string
   readonly requests: Uint32Array
-  /** The number of keys that cache sizes are a share of. */
+  /** Cache sizes are given as fractions of this number of keys. */
   readonly keys: number
 }
 
 export interface Replayed {
   readonly hitRatio: number
-  /** The mean number of keys in the cache, from when it was full. */
+  /** The mean number of keys in the cache after it first became full. */
   readonly keys: number
 }
 

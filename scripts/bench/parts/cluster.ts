@@ -9,7 +9,7 @@ const CONFIGURED_WITHIN_MS = 60_000
 /** A busy machine must not cause failovers. */
 const ARGS = ['--failure-timeout-ms', '60000']
 
-/** With `opensResp`, the nodes serve the Redis protocol too. */
+/** With `opensResp`, the nodes also serve the Redis protocol. */
 export async function startCluster(session: Session, options: ClusterOptions, opensResp = false): Promise<Cluster> {
   const cluster = await Cluster.prepare({ nodes: 3, ...options, args: [...ARGS, ...(options.args ?? [])] })
   session.onEnd(() => cluster.stop())
@@ -19,7 +19,7 @@ export async function startCluster(session: Session, options: ClusterOptions, op
   return cluster
 }
 
-/** Each node is told, so that none gets a request before it knows the bucket. */
+/** Sends the settings to every node, so that none gets a request before it knows the bucket. */
 export async function configure(
   cluster: Cluster,
   settings: object,

@@ -11,7 +11,7 @@ export interface Caller {
   readonly depth: number
   /** Resolves with an entry for each task: null if its response was right, and otherwise the response. */
   call(tasks: readonly Task[]): Promise<readonly (string | null)[]>
-  /** The bytes that it has sent and received, if it can tell. */
+  /** The bytes sent and received, if the caller can count them. */
   readonly bytes?: number
 }
 

@@ -18,7 +18,7 @@ import { socketCallers } from './socket-caller.ts'
 export interface Server {
   readonly name: string
   readonly pid: number
-  /** New callers, at the pace that gives the highest throughput. */
+  /** Creates callers with the connection count and pipeline depth that give the highest throughput. */
   callers(): Caller[]
   /** The number of keys that the server reports, including deleted and expired ones that it has not purged yet. */
   keys(): Promise<number>
@@ -139,7 +139,7 @@ export class RedisServer implements Server {
     return status === 0 ? stdout.trim() : null
   }
 
-  /** Starts Redis with its default settings and `args`, which turn persistence off unless they are given. */
+  /** Starts Redis with its default settings and `args`. The default `args` turn persistence off. */
   static async start(
     session: Session,
     args: readonly string[] = ['--save', '', '--appendonly', 'no'],
@@ -190,7 +190,7 @@ export class RedisServer implements Server {
   }
 }
 
-/** An installed Redis comes first, and then the one that `.ci/run` has unpacked. */
+/** Prefers an installed Redis to the one that `.ci/run` has unpacked. */
 function redisEnvironment(): NodeJS.ProcessEnv {
   return spawnSync('redis-server', ['--version']).status === 0 ? process.env : TOOLS_ENV
 }

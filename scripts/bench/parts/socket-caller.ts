@@ -25,7 +25,7 @@ class SocketCaller implements Caller {
   bytes = 0
   readonly #port: number
   readonly #dialect: Dialect
-  /** Reused by every call, since the server has read all of it by the time that it has answered. */
+  /** Reused by every call, because the server has read all of it before it answers. */
   readonly #request: Buffer
   #socket: Socket | null = null
   #tasks: readonly Task[] = []

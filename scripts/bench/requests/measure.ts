@@ -1,8 +1,9 @@
 // Measures one operation on several stores, which take turns, so that a slow period of the machine affects them alike.
 //
 // A cost is the median over the rounds, which leaves out work that comes in bursts: checkpoints, and the passes of
-// anti-entropy and tombstone GC. A second figure has all CPU time from the first round until the store is quiet after the
-// last, including its pauses. It shows work that was merely put off, if that time covers a whole period of those passes.
+// anti-entropy and tombstone GC. A second figure counts all CPU time from the first round until the store is idle after
+// the last, including the time between its rounds. It reveals deferred work, provided that the run spans a whole period
+// of those passes.
 
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'

@@ -19,16 +19,16 @@ import type { Scenario } from './rows.ts'
 import { loadedStore, type Store } from './store.ts'
 
 const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
-/** An import cannot be stopped on time, so a run has this many records for each of its seconds. */
+/** An import cannot be stopped after a given time, so it gets this many records per second of the round. */
 const IMPORTED_PER_SECOND = 10_000
-/** More than there are scenarios. Each of them gets the next bucket, which is also the Redis database of that number. */
+/** Each scenario takes the next bucket, which is also the Redis database of that number. There are enough for all. */
 const BUCKETS = Array.from({ length: 64 }, (_, database) => `bench-${database}`)
 const DATABASES = ['--resp-databases', BUCKETS.map((name, database) => `${database}=${name}`).join()]
 
 /** Adds a scenario's bucket to running nodes, and loads it. The session is that of the scenario's clients. */
 export type OpenStore = (session: Session, scenario: Scenario) => Promise<Store>
 
-/** A scenario's bucket and the way to it. */
+/** A scenario's bucket, and the cluster and token to reach it with. */
 interface Target {
   readonly cluster: Cluster
   readonly bucket: string

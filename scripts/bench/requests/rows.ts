@@ -10,7 +10,7 @@ export interface Scenario {
   readonly title: string
   /** Reads come first, so that they are not charged for work that writes cause later. */
   readonly operations: readonly Operation[]
-  /** The way into Quorate, or another store. */
+  /** The Quorate interface to use, or another store. */
   readonly via: 'resp' | 'http' | 'client' | 'etcd' | 'redis'
   /** The bucket's settings. The defaults are N=3, R=W=2 and durable writes. */
   readonly bucket: { readonly conflict?: string; readonly [setting: string]: unknown }
@@ -28,7 +28,7 @@ export interface Scenario {
   readonly hasToken?: boolean
   /** Whether it needs nodes that hold no other keys. */
   readonly isAlone?: boolean
-  /** Further arguments for the servers. Like a token, they apply to Quorate only in a scenario with a control. */
+  /** Further server arguments. For Quorate they apply only in a scenario with a `control`, and so does a token. */
   readonly args?: readonly string[]
   /** What the scenario is compared with, in place of a release: the working tree without the feature under test. */
   readonly control?: Scenario

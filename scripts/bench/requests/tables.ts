@@ -51,7 +51,7 @@ export function tablesOf(results: readonly Result[]): string[] {
   })
 }
 
-/** The rows that have a baseline. A ratio is that of operations per CPU-second, so above 1 the row is the faster. */
+/** Compares rows with their baselines. The ratio is of operations per CPU-second, so above 1 the row is faster. */
 export function comparisonOf(results: readonly Result[], release: string): string[] {
   const rows = results.flatMap(({ scenario, operation, figures, baseline }) => {
     if (baseline === undefined) return []

@@ -27,7 +27,7 @@ export interface Records {
 export interface Rebuild {
   /** The rebuild's CPU seconds for each value size. */
   readonly totals: readonly Total[]
-  /** The size of all records, which were rebuilt in `seconds` under `writesPerSecond`. */
+  /** The size of all records. The rebuild took `seconds` under a load of `writesPerSecond`. */
   readonly bytes: number
   readonly seconds: number
   readonly writesPerSecond: number

@@ -8,10 +8,7 @@ import type { Facts } from './facts.ts'
 import { observePackage } from './package.ts'
 import { probeCommand, runCommand } from './probe.ts'
 
-/**
- * A value other than the default for each setting, as it is written in a flag. They are only shown, never used by a
- * node.
- */
+/** A non-default value for each setting, as written in a flag. The values are only printed, never used by a node. */
 const SAMPLES: Readonly<Record<string, string | true>> = {
   name: 'sample.1',
   host: '::1',
@@ -66,7 +63,7 @@ const COMMANDS = [
   'plan-capacity --items 900M --nodes 3 --json',
   'plan-capacity --items 1M --n 1 --lose-nodes 2 --json',
 ]
-/** For builds that have `quorate token`. */
+/** Commands to probe only in builds that have `quorate token`. */
 const LATER_COMMANDS = [
   'plan-capacity --use-case cache --max-bytes 1GiB --hot-reads 10% --hot-writes 1% --json',
   'token create --auth-file $FILE --name app --scope write:* --json',
@@ -131,7 +128,7 @@ async function observeSettings(facts: Facts, main: string, folder: string): Prom
   }
   const defaults = await show(() => '', [])
   const known = Object.entries(SAMPLES).filter(([name]) => name in defaults)
-  // `memory` excludes `data`.
+  // `memory` is probed separately, because it cannot be combined with `data`.
   for (const samples of [known, [['memory', true] as const]]) {
     const flags = samples.flatMap(([name, value]) => (value === true ? [flagOf(name)] : [flagOf(name), value]))
     const shown = await show(flagOf, flags)

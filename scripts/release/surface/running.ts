@@ -32,7 +32,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
     }
   }
 
-  // Alone, the first node waits for the other initial members.
+  // The first node starts alone, and waits for the other initial members.
   first.start(...(hasModes ? ['--resp-port', String(first.respPort), '--resp-databases', '1=cache'] : []))
   const listens = async () => (await cluster.http.tryCall(first.url, 'GET', '/healthz')) !== null
   await until(() => `${first.name} listens; its log ends:\n${first.logTail()}`, listens, WITHIN_MS)

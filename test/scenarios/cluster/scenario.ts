@@ -220,7 +220,7 @@ export function hears(a: Host, b: Host): boolean {
   return a.node?.components?.links.reachable(b.name) ?? false
 }
 
-/** Runs one call with items. `times` gets the virtual time at which each has ended. */
+/** Runs one call with items. `times` receives the virtual time at which each item ended. */
 export function runItems<M extends 'get' | 'put'>(
   { cluster }: Scenario,
   host: Host,
