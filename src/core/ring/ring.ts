@@ -4,6 +4,7 @@
 
 import { invariant } from '../../errors.ts'
 import { compareHash64, hash64 } from '../hash64.ts'
+import { nodeNameOf } from './hosts.ts'
 import { isPartitionCount, keyHash, partitionOfHash } from './key-hash.ts'
 import { partitionId, partitionOf, replicationOf, REPLICAS_MAX } from './partition.ts'
 import type { PartitionId } from './partition.ts'
@@ -125,18 +126,23 @@ export class Ring {
   /**
    * The other members, in the order in which they act as fallbacks. The order differs per partition (Thaler,
    * Ravishankar: A Name-Based Mapping Scheme for Rendezvous, 1996), which spreads the load of a failed replica.
+   * Members in a zone without a primary come first. No fallback shares a host with a primary or another fallback,
+   * because two acknowledgements from one host would meet a quorum that one failure can undo.
    */
   fallbacks(id: PartitionId): readonly string[] {
     const primaries = this.primaries(id)
     const known = primaries.length === this.members.length ? NOBODY : this.#fallbacks.get(id)
     if (known) return known
     // Skip leaving members, which would have to hand off their hints as well.
-    const staying = this.pending === null ? this.members : this.pending.layout.ringMembers.map(({ name }) => name)
-    const ranked = staying
-      .filter((member) => !primaries.includes(member))
-      .map((member) => ({ member, rank: hash64(member, BigInt(partitionOf(id))) }))
-      .sort((a, b) => compareHash64(a.rank, b.rank))
-    const fallbacks = ranked.map(({ member }) => member)
+    const current = this.#history.at(-1)?.ringMembers ?? []
+    const staying = this.pending?.layout.ringMembers ?? current
+    const zones = new Set([...current, ...staying].flatMap(({ name, zone }) => (primaries.includes(name) ? zone : [])))
+    const hosts = new Set(primaries.map(nodeNameOf))
+    const fallbacks = staying
+      .map(({ name, zone }) => ({ name, isNear: zones.has(zone), rank: hash64(name, BigInt(partitionOf(id))) }))
+      .sort((a, b) => Number(a.isNear) - Number(b.isNear) || compareHash64(a.rank, b.rank))
+      .map(({ name }) => name)
+      .filter((name) => !hosts.has(nodeNameOf(name)) && hosts.add(nodeNameOf(name)))
     this.#fallbacks.set(id, fallbacks)
     return fallbacks
   }
