@@ -1,7 +1,6 @@
 // The composition root. Builds a running node from its settings, in dependency order: logger, disk, operating system
 // ports, node, servers. Everything that was opened is closed in reverse order, also after a failure.
 
-import type { Configuration } from '../config/resolve.ts'
 import type { Settings } from '../config/settings.ts'
 import { NODE_EVENT_LOOP } from '../http/overload.ts'
 import { createHttpServer } from '../http/server.ts'
@@ -17,13 +16,13 @@ import { DEFAULT_LIMITS, DEFAULT_REPAIR_OPTIONS, DEFAULT_TIMINGS, type NodeOptio
 import { RedisPrograms } from '../resp/programs.ts'
 import type { RespServer } from '../resp/server.ts'
 import { Admission } from '../service/admission.ts'
-import { createLogger } from '../telemetry/logger.ts'
 import { openTelemetryTracer } from '../telemetry/open-telemetry.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 import { TrafficMeter } from '../telemetry/traffic.ts'
 import { collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
-import { readableLog } from './readable-log.ts'
+import type { SharedPorts } from './processes/member-process.ts'
+import { openLog } from './readable-log.ts'
 import { connectionBudgets, listenForRedis, reservedModeOf } from './redis-port.ts'
 import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import {
@@ -62,21 +61,17 @@ const CLOSING_MS = 1000
 const LAST_ANSWERS_MS = 500
 
 /**
- * `log` receives the node's log lines. Rejects with `config` if the data directory, the client address, the auth
- * file or the certificate cannot be used.
+ * `log` receives the node's log lines. `shared` is null unless this is one of a node's several processes. Rejects with
+ * `config` if the data directory, the client address, the auth file or the certificate cannot be used.
  */
 export async function composeNode(
-  { settings }: Configuration,
+  settings: Settings,
   version: string,
   log: LineWriter,
+  shared: SharedPorts | null,
 ): Promise<ComposedNode> {
-  const isText = settings.logFormat === 'text' || (settings.logFormat === 'auto' && process.stderr.isTTY)
-  const format = isText ? await readableLog(process.stderr) : null
-  const destination = format === null ? log : { write: (line: string) => log.write(format(line)) }
-  const logger = createLogger({ node: settings.name, level: settings.logLevel, destination })
+  const { logger } = await openLog(settings, log)
   const tracer = openTelemetryTracer(version)
-  log.onDropped = (lines, cause) =>
-    logger.warn({ lines, cause }, 'log lines were dropped while the log could not be written')
   const descriptors = processDescriptors()
   const { budget, respConnectionsMax } = connectionBudgets(descriptors, settings)
   const { clients, peers } = await nodeAddresses(settings)
@@ -92,7 +87,7 @@ export async function composeNode(
   const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)
   if (disk !== null) reportPermissions(logger, disk.permissions)
   let security: NodeSecurity | undefined
-  let resp: RespServer | null = null
+  let resp = null as RespServer | null
   try {
     security = await loadSecurity(settings, logger)
     const { access, certificate } = security
@@ -138,21 +133,35 @@ export async function composeNode(
     const tls = certificate && { certificate, allowsPlainHttp: settings.allowPlainHttp }
     const admission = new Admission(NODE_EVENT_LOOP)
     const respLimits = { ...limits, connectionsMax: respConnectionsMax }
-    resp = await listenForRedis(
-      settings,
-      { node, logger, limits: respLimits, access, admission, traffic, programs },
-      tls,
-    )
+    const openRedis = async (): Promise<void> => {
+      const deps = { node, logger, limits: respLimits, access, admission, traffic, programs }
+      resp = await listenForRedis(settings, deps, tls, shared !== null)
+    }
+    if (shared === null) await openRedis()
     const http = await explainingListen(
       clients,
       createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls }),
     )
+    const share = async ({ httpPort }: SharedPorts): Promise<void> => {
+      await openRedis()
+      await explainingListen({ ...clients, port: httpPort }, http.share(httpPort))
+    }
     let closed: Promise<unknown> | null = null
     const closeServers = (withinMs: number): Promise<unknown> =>
       (closed ??= Promise.all([http.close(withinMs), resp?.close(withinMs)]))
     return {
       clientUrl: http.address,
-      start: () => explainingListen(peers, node.lifecycle.start()),
+      async start() {
+        if (shared?.listensAtOnce) await share(shared)
+        await explainingListen(peers, node.lifecycle.start())
+        if (shared === null) return
+        if (!shared.listensAtOnce) await share(shared)
+        // A leaving member refuses requests while it hands over its data, so the other processes take its clients.
+        node.lifecycle.onLeaving(() => {
+          http.unshare()
+          void resp?.finish(0)
+        })
+      },
       async drain(deadlineMs, why) {
         logger.info({ why, withinMs: deadlineMs }, 'draining')
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)

@@ -1,15 +1,32 @@
-// Formats the JSON lines of a node's log for a person at a terminal. Text in a field can come from a client or a peer,
-// so it is escaped before pino-pretty lays it out.
+// Opens a node's log, and formats its JSON lines for a person at a terminal. Text in a field can come from a client or a
+// peer, so it is escaped before pino-pretty lays it out.
 
 import type { Writable } from 'node:stream'
 import { styleText } from 'node:util'
+import type { Settings } from '../config/settings.ts'
+import type { LineWriter } from '../io/line-writer.ts'
+import { createLogger } from '../telemetry/logger.ts'
 import { escapeText } from './terminal-text.ts'
 
 /** Takes one line of the log and returns its text, with a line end. */
 export type LogFormatter = (line: string) => string
 
+/** `destination` takes the JSON lines of other processes. */
+export async function openLog(
+  { name, logFormat, logLevel, processes }: Settings,
+  log: LineWriter,
+): Promise<{ logger: ReturnType<typeof createLogger>; destination: Pick<LineWriter, 'write'> }> {
+  const isText = logFormat === 'text' || (logFormat === 'auto' && process.stderr.isTTY)
+  const format = isText ? await readableLog(process.stderr, processes !== 1) : null
+  const destination = format === null ? log : { write: (line: string) => log.write(format(line)) }
+  const logger = createLogger({ node: name, level: logLevel, destination })
+  log.onDropped = (lines, cause) =>
+    logger.warn({ lines, cause }, 'log lines were dropped while the log could not be written')
+  return { logger, destination }
+}
+
 /** Uses colours if `stream` shows them. */
-export async function readableLog(stream: Writable): Promise<LogFormatter> {
+export async function readableLog(stream: Writable, showsMember = false): Promise<LogFormatter> {
   // Loaded here, because a node that logs JSON does not need it.
   const { prettyFactory } = await import('pino-pretty')
   const format = prettyFactory({
@@ -17,6 +34,7 @@ export async function readableLog(stream: Writable): Promise<LogFormatter> {
     singleLine: true,
     translateTime: 'SYS:HH:MM:ss.l',
     ignore: 'node',
+    ...(showsMember && { messageFormat: '[{node}] {msg}' }),
   })
   return (line) => {
     const entry = parseEntry(line)

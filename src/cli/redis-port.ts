@@ -43,6 +43,7 @@ export async function listenForRedis(
   settings: Settings,
   deps: Deps,
   tls: TlsOptions | null,
+  reusePort: boolean,
 ): Promise<RespServer | null> {
   const { host, respPort: port, respDatabases: databases } = settings
   if (port === null) return null
@@ -61,6 +62,7 @@ export async function listenForRedis(
       ...deps,
       hosts: [first, ...others],
       port,
+      reusePort,
       databases,
       onServed: (isFailed, ms) => latency.observe(isFailed ? 500 : 200, ms),
       counters,

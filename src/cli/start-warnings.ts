@@ -55,7 +55,9 @@ export function warnOfTokensInPlainText(
   logger.warn({ listening }, `serving plain HTTP beyond loopback: anyone on the network can read the tokens. ${advice}`)
 }
 
-export function warnOfMemoryShortage(logger: Logger, { memoryBytesMax }: Settings): void {
+export function warnOfMemoryShortage(logger: Logger, settings: Settings): void {
+  // The settings of a supervised member hold its share of the budget.
+  const memoryBytesMax = settings.memoryBytesMax * (settings.processes === 'auto' ? 1 : settings.processes)
   const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
   if (memoryBytesMax <= memoryBytes) return
   logger.warn(

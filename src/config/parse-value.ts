@@ -34,7 +34,7 @@ function parseText(setting: Setting, given: string): unknown {
     case 'enum':
       return text.toLowerCase()
     case 'integer':
-      return /^[+-]?\d+$/.test(text) ? Number(text) : undefined
+      return /^[+-]?\d+$/.test(text) ? Number(text) : text.toLowerCase()
     case 'number':
       return /^[+-]?(\d+(\.\d+)?|\.\d+)$/.test(text) ? Number(text) : undefined
     case 'bytes':

@@ -51,6 +51,11 @@ export function resolveConfig(input: ConfigInput): ConfigOutcome {
     provenance.set(setting.name, { source: 'default', from })
   }
   violations.push(...chooseStorage(values, provenance))
+  // The ring keeps replicas apart by zone. This applies to one process too, so that lowering the number keeps the zone.
+  if (values.get('zone') === null && provenance.get('processes')?.source !== 'default') {
+    values.set('zone', values.get('name'))
+    provenance.set('zone', { source: 'default', from: 'default (the name, since processes is set)' })
+  }
 
   const settings: unknown = Object.fromEntries(values)
   if (!Value.Check(SettingsSchema, settings)) {

@@ -72,7 +72,10 @@ function choice<Name extends string>(description: string, names: readonly Name[]
   return Type.Unsafe<Name>(Type.Enum([...names], { kind: 'enum', default: value, description, expected }))
 }
 
-const NAME = '^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$'
+export const NAME_LENGTH_MAX = 63
+export const PROCESSES_MAX = 64
+
+const NAME = `^[A-Za-z0-9][A-Za-z0-9._-]{0,${NAME_LENGTH_MAX - 1}}$`
 const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", a letter or digit first'
 const ADDRESS_RULE = 'an address such as host, host:port, ::1 or [::1]:port'
 
@@ -120,6 +123,12 @@ export const SettingsSchema = Type.Object({
     verbatim: true,
   }),
   memory: switched('keep nothing on disk'),
+  processes: Type.Union([Type.Integer({ minimum: 1, maximum: PROCESSES_MAX }), Type.Literal('auto')], {
+    kind: 'integer',
+    default: 1,
+    description: 'processes to run, each a member with its share of the budgets and the weight; auto is one per core',
+    expected: `a number from 1 to ${PROCESSES_MAX}, or auto`,
+  }),
   join: Type.Array(Type.String(), {
     kind: 'list',
     address: 'peer',

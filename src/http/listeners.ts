@@ -4,7 +4,7 @@
 
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
-import { BlockList, createServer, isIPv6, type Server } from 'node:net'
+import { BlockList, createServer, isIPv6, type ListenOptions, type Server } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { codeOf } from '../errors.ts'
 
@@ -53,25 +53,55 @@ export async function listen(
   app.server.on('error', onError)
   const bound = app.server.address()
   const port = typeof bound === 'object' && bound !== null ? bound.port : wantedPort
-  const further: Server[] = []
-  for (const host of others) {
-    // The socket options are those of Node's HTTP server.
-    const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-      app.server.emit('connection', socket)
-    })
+  return { port, close: await forward(app, others, { port }, onError) }
+}
+
+/**
+ * Listens on a port that other processes listen on too, among which the kernel spreads the connections. Resolves with a
+ * function that stops listening.
+ */
+export async function listenShared(
+  app: FastifyInstance,
+  { first, others }: ListenAddresses,
+  port: number,
+  onError: (error: unknown) => void,
+): Promise<() => void> {
+  const listener = await forwardOne(app, { host: first, port, reusePort: true }, onError)
+  const closeOthers = await forward(app, others, { port, reusePort: true }, onError)
+  return () => {
+    listener.close()
+    closeOthers()
+  }
+}
+
+async function forward(
+  app: FastifyInstance,
+  hosts: readonly string[],
+  options: ListenOptions,
+  onError: (error: unknown) => void,
+): Promise<() => void> {
+  const listeners: Server[] = []
+  for (const host of hosts) {
     try {
-      await once(listener.listen({ host, port, backlog: BACKLOG }), 'listening')
-      further.push(listener.on('error', onError))
+      listeners.push(await forwardOne(app, { ...options, host }, onError))
     } catch (error) {
       if (!isUnavailable(error)) onError(error)
     }
   }
-  return {
-    port,
-    close: () => {
-      for (const listener of further) listener.close()
-    },
-  }
+  return () => listeners.forEach((listener) => listener.close())
+}
+
+async function forwardOne(
+  app: FastifyInstance,
+  options: ListenOptions,
+  onError: (error: unknown) => void,
+): Promise<Server> {
+  // The socket options are those of Node's HTTP server.
+  const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
+    app.server.emit('connection', socket)
+  })
+  await once(listener.listen({ ...options, backlog: BACKLOG }), 'listening')
+  return listener.on('error', onError)
 }
 
 /** Hosts files list `::1` even where IPv6 is turned off. */

@@ -16,7 +16,7 @@ import { tlsRequired, tooManyConnections } from './failures.ts'
 import { IncomingRequest } from './incoming-request.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
 import { CHANGES_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits } from './limits.ts'
-import { listen, resolveListenAddresses } from './listeners.ts'
+import { listen, listenShared, resolveListenAddresses } from './listeners.ts'
 import { NODE_EVENT_LOOP } from './overload.ts'
 import { Refusal } from './problems.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
@@ -46,6 +46,10 @@ export interface HttpServer {
   /** `http://host:port` or `https://host:port`. */
   readonly address: string
   readonly port: number
+  /** Also accepts clients on a port that the node's other processes listen on. */
+  share(port: number): Promise<void>
+  /** Leaves the shared port to the other processes. Its connections are closed after their next response. */
+  unshare(): void
   /**
    * Starts to drain: every further response closes its connection. Resolves with true when the connections that were
    * open have closed, or with false after `withinMs`. New connections are still accepted, so that clients learn that
@@ -75,6 +79,8 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     warnOfSurplus({ connectionsMax: limits.connectionsMax }),
   )
   let isDraining = false
+  let shared: { readonly port: number; readonly close: () => void } | null = null
+  let abandonedPort: number | null = null
   const accept =
     (serve: Serve) =>
     (request: IncomingMessage, response: ServerResponse): void => {
@@ -88,6 +94,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
         closeAfter(response)
         request.refusal = tlsRequired()
       }
+      if (abandonedPort !== null && request.socket.localPort === abandonedPort) closeAfter(response)
       // A pipelined request is late only if it arrives during the drain, not if it arrived earlier and is served then.
       if (isDraining) {
         closeAfter(response)
@@ -128,15 +135,27 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     return ended
   }
   const warnOfListener = rateLimitedWarning(logger, 'the client port could not accept connections')
-  const listeners = await listen(app, addresses, port, (err) => warnOfListener({ err }))
+  const onListenerError = (err: unknown): void => warnOfListener({ err })
+  const listeners = await listen(app, addresses, port, onListenerError)
+  const unshare = (): void => {
+    if (shared === null) return
+    shared.close()
+    abandonedPort = shared.port
+    shared = null
+  }
 
   return {
     address: `${tls === null ? 'http' : 'https'}://${formatAddress(host, listeners.port)}`,
     port: listeners.port,
+    share: async (sharedPort) => {
+      shared = { port: sharedPort, close: await listenShared(app, addresses, sharedPort, onListenerError) }
+    },
+    unshare,
     finish,
     close: async (withinMs = limits.requestTimeoutMs) => {
       await finish(withinMs)
       listeners.close()
+      unshare()
       const closed = app.close()
       connections.cut()
       cutTls?.()

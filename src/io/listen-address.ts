@@ -44,12 +44,20 @@ function contains(list: BlockList, host: string): boolean {
 }
 
 /** The given port or, for port 0, one that is free now. */
-export async function choosePort({ host, port }: ListenAddress): Promise<number> {
-  if (port !== 0) return port
+export async function choosePort(address: ListenAddress): Promise<number> {
+  return address.port === 0 ? bindBriefly(address) : address.port
+}
+
+/** Rejects with `config` if the port cannot be bound now. */
+export async function requireFreePort(address: ListenAddress): Promise<void> {
+  await explainingListen(address, bindBriefly(address))
+}
+
+function bindBriefly({ host, port }: ListenAddress): Promise<number> {
   return new Promise((resolve, reject) => {
-    const server = createServer()
+    const server = createServer((socket) => socket.destroy())
     server.once('error', reject)
-    server.listen({ host, port: 0 }, () => {
+    server.listen({ host, port }, () => {
       const bound = server.address()
       server.close(() => resolve(bound !== null && typeof bound === 'object' ? bound.port : 0))
     })

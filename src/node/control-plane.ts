@@ -24,6 +24,7 @@ import { frameBounds } from '../link/settings.ts'
 import { PeerRequests } from '../protocol/peer-requests.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
+import { type SharedHosts, watchSharedHosts } from './shared-hosts.ts'
 import { tracedHandler } from './spans.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -32,6 +33,8 @@ export interface ControlPlane extends ClusterParts {
   readonly membershipChanges: MembershipChanges
   /** Later layers register their handlers here. */
   readonly requests: PeerRequests
+  /** Also logs a warning that is new. */
+  readonly sharedHosts: () => SharedHosts
 }
 
 export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleState, below: StorageLayer): ControlPlane {
@@ -168,5 +171,10 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   }
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
   attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, storage, handler, serving })
-  return { ...built, membershipChanges, requests }
+  const sharedHosts = watchSharedHosts(
+    () =>
+      membership.table && membership.ring && [membership.ring, membership.table.members, buckets.replicationFactors],
+    (warning) => logger.warn({}, warning),
+  )
+  return { ...built, membershipChanges, requests, sharedHosts }
 }

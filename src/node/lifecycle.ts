@@ -59,6 +59,19 @@ export class NodeLifecycle implements LifecycleState {
     if (this.#failure) listener(this.#failure)
   }
 
+  /** Calls `listener`, possibly several times, once this node is leaving the cluster. The node must have started. */
+  onLeaving(listener: () => void): void {
+    const check = (): void => {
+      if (this.#isLeaving) listener()
+    }
+    this.#components?.membership.onChange(check)
+    check()
+  }
+
+  get #isLeaving(): boolean {
+    return this.#components?.membership.table?.transitions.isLeaving(this.#options.name) === true
+  }
+
   /** Resolves once the node is serving. Rejects with a `QuorateError` if it never can. */
   async start(): Promise<void> {
     const { clock, timings, logger } = this.#options
@@ -113,6 +126,7 @@ export class NodeLifecycle implements LifecycleState {
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
+      components.sharedHosts()
       components.reachability.tick()
       components.gossip.tick()
       components.buckets.reservation.withdrawBroken()
@@ -252,8 +266,7 @@ export class NodeLifecycle implements LifecycleState {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
     if (this.#components?.lostCluster.reason) return this.#components.lostCluster.reason
-    if (this.#components?.membership.table?.transitions.isLeaving(this.#options.name))
-      return 'this node is leaving the cluster'
+    if (this.#isLeaving) return 'this node is leaving the cluster'
     if (this.#isRemoved) return 'another node runs under this name'
     if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
     if (this.clockWatch.isOff)

@@ -28,6 +28,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
     hotKeys: pick(hotKeys, 'keys', 'hottestPerSecond', 'coalescedReads', 'localCacheHits', 'localCacheBytes'),
     leases: pick(leases, 'granted', 'early', 'lost', 'staleReads', 'negativeReads', 'waits', 'waitsRefused', 'waiters'),
     clock: { offsetMs: lifecycle.clockWatch.offsetMs },
+    partitionsSharingHost: components.sharedHosts().partitions,
     requestsInFlight: lifecycle.inFlight,
   }
 }

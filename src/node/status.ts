@@ -9,6 +9,7 @@ import { QuorateError } from '../errors.ts'
 import type { ClusterStatus, KeyPlacement, MemberStatus, RingStatus } from '../schemas/status.ts'
 import type { Components } from './components.ts'
 import type { NodeOptions } from './options.ts'
+import { hostsOf } from './shared-hosts.ts'
 
 export function clusterStatus(components: Components, self: NodeOptions): ClusterStatus {
   const { membership, featureLevels, links, reachability, bootstrap } = components
@@ -26,12 +27,14 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     if (name !== self.name) return 'alive'
     return bootstrap.isOfStorage ? 'filling' : 'self'
   }
+  const hosts = hostsOf(table.members)
   const members = table.members.map((member): MemberStatus => {
     const isSelf = member.name === self.name
     const heardAt = links.lastHeardAt(member.name)
     const { weight, zone } = attributes.findLast(({ name }) => name === member.name) ?? member
     return {
       name: member.name,
+      host: hosts.get(member.name) ?? member.name,
       storage: member.storage,
       peerAddress: member.peerAddress,
       clientAddress: member.clientAddress,
@@ -63,6 +66,7 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     partitions: table.params.partitions,
     featureLevel: featureLevels.cluster,
     members,
+    warnings: components.sharedHosts().warnings,
     change,
     replacements: [...transitions.awaitedReplacements].map(([member, replacement]) => ({ member, with: replacement })),
   }

@@ -25,6 +25,8 @@ export interface RespServerOptions {
   readonly hosts: readonly string[]
   /** 0 picks a free port. */
   readonly port: number
+  /** Whether other processes listen on the port too. */
+  readonly reusePort?: boolean
   readonly logger: Pick<Logger, 'warn' | 'error'>
   readonly access: AccessControl
   readonly admission: Admission
@@ -143,7 +145,10 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     server.maxConnections = limits.connectionsMax + SURPLUS_CONNECTIONS_MAX
     const cut = tls?.terminate(server)
     try {
-      await once(server.listen({ host, port: shared.port, backlog: BACKLOG }), 'listening')
+      await once(
+        server.listen({ host, port: shared.port, reusePort: options.reusePort, backlog: BACKLOG }),
+        'listening',
+      )
     } catch (error) {
       if (listeners.length === 0) throw error
       // Hosts files list `::1` even where IPv6 is turned off.

@@ -31,6 +31,7 @@ export const ClusterJson = Type.Object({
   featureLevel: count('The lowest feature level of all members.'),
   members: rows({
     name: text(),
+    host: text('The machine that the member runs on, named after its first member.'),
     storage: text('The UUID of the member’s data directory.'),
     peerAddress: text('host:port'),
     clientAddress: text('host:port'),
@@ -58,6 +59,7 @@ export const ClusterJson = Type.Object({
       'The feature level that the member last advertised; 0 if it advertises none or this node has had no contact with it.',
     ),
   }),
+  warnings: texts('Risks that an operator should remove, such as replicas that share a host, and how.'),
   ...changeJson,
 })
 

@@ -60,9 +60,9 @@ test('replace --wait polls until the replacement has joined', async () => {
 })
 
 test('leave --wait succeeds when the leaving node exits', async () => {
-  const leaver = await fakeNode(({ method }) => {
-    if (method === 'GET') setImmediate(() => void leaver.close())
-    return { status: 200, body: method === 'GET' ? { ...settled, change } : plan }
+  const leaver = await fakeNode(({ method, url }) => {
+    if (url === '/v1/transfers') setImmediate(() => void leaver.close())
+    return { status: 200, body: method === 'GET' ? { ...settled, change, members: [] } : plan }
   })
   const { status, stderr } = await runCli(['cluster', 'leave', '--wait', '--url', leaver.url])
   expect([status, stderr]).toEqual([0, expect.stringContaining('the node has exited')])

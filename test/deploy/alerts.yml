@@ -277,6 +277,20 @@ tests:
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations: { summary: host-3 has used 95% of its disk, do: *capacity }
 
+  - name: replicas share a host briefly during a conversion, and later for good
+    interval: 1m
+    input_series:
+      - { series: 'quorate_partitions_sharing_host{instance="a"}', values: 40x10 0x10 12x40 }
+    alert_rule_test:
+      - { alertname: QuorateReplicasShareHost, eval_time: 35m, exp_alerts: [] }
+      - alertname: QuorateReplicasShareHost
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: 12 partitions have several replicas on one host
+              do: Run quorate cluster. Its warning says whether hosts or zones are missing.
+
   - name: one clock is 300 ms off and another 200 ms
     interval: 1m
     input_series:

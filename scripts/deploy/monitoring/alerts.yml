@@ -267,6 +267,14 @@ groups:
         annotations:
           summary: '{{ $labels.node }} is bootstrapping and makes no progress'
           do: 'Run quorate cluster. An unreachable member is the usual cause.'
+      - alert: QuorateReplicasShareHost
+        expr: >-
+          max(quorate_partitions_sharing_host) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $value }} partitions have several replicas on one host'
+          do: 'Run quorate cluster. Its warning says whether hosts or zones are missing.'
       - alert: QuorateClockOff
         expr: >-
           (quorate_clock_offset_seconds > 0.25) * on (instance) group_left (node) quorate_build_info

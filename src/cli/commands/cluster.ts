@@ -2,9 +2,10 @@
 
 import type { Command } from 'commander'
 import { unquote } from '../../config/units.ts'
+import { nodeNameOf } from '../../core/ring/hosts.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
-import { formatAge, printTable, type Cell } from '../display.ts'
+import { counted, formatAge, printTable, type Cell } from '../display.ts'
 import { CommandError, NoAnswerError, UsageError } from '../exit-status.ts'
 import { followChange } from '../follow-change.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../json-object.ts'
@@ -61,18 +62,21 @@ export function register(command: Command, io: CommandIo): void {
           warn(io, `--join ${name} has no effect: it is a member already`)
       }
     })
-  subcommand('leave', 'make a member (default: the node at --url) hand over its data and exit')
-    .argument('[member]')
+  subcommand('leave', 'make members (default: all processes of the node at --url) hand over their data and exit')
+    .argument('[member...]')
     .option('--wait', WAIT)
-    .action(async (member: string | undefined, _flags: unknown, leave: Command) => {
+    .action(async (named: readonly string[], _flags: unknown, leave: Command) => {
       const flags = nodeFlags(leave)
-      // The leave request must go to the leaving node itself, so its address is looked up first.
-      if (member === undefined) return void (await change(leave, io, 'POST', LEAVE, undefined))
-      const { url, tlsName, isAsked, isDown } = await locateMember(flags, io, member)
-      await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url, tlsName }).catch((error: unknown) => {
-        throw error instanceof NoAnswerError ? cannotLeave(member, isDown, error) : error
-      })
+      const members = await locateMembers(flags, io, named)
+      if (members.length === 0) return void (await change(leave, io, 'POST', LEAVE, undefined))
+      // The leave request must go to the leaving member itself.
+      for (const { name, url, tlsName, isDown } of members) {
+        await change(leave, io, 'POST', LEAVE, { name }, { ...flags, url, tlsName }).catch((error: unknown) => {
+          throw error instanceof NoAnswerError ? cannotLeave(name, isDown, error) : error
+        })
+      }
       // Progress is polled from the node at --url. Silence from the leaving node would not prove that it has left.
+      const isAsked = members.some((member) => member.isAsked)
       if (isAwaited(leave)) await withNode(flags, io, (node) => followChange(node, io, isAsked))
     })
   subcommand('remove', 'drop a dead member, without a handover')
@@ -142,9 +146,12 @@ function readCluster(node: NodeClient): Promise<JsonObject> {
 }
 
 async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
-  const members = objectsAt(cluster, 'members')
+  const hosts = Map.groupBy(objectsAt(cluster, 'members'), (member) => textAt(member, 'host') ?? textAt(member, 'name'))
+  const members = [...hosts.values()].flat()
+  const showsHosts = hosts.size < members.length
   const showsLinks = members.some((member) => member.get('linkEncrypted') === true)
   const rows = members.map((member) => [
+    ...(showsHosts ? [textAt(member, 'host')] : []),
     textAt(member, 'name'),
     coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
     textAt(member, 'clientUrl')?.startsWith('https:') ? textAt(member, 'clientUrl') : textAt(member, 'clientAddress'),
@@ -157,12 +164,13 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
     textAt(member, 'version'),
     ...(showsLinks ? [linkOf(member)] : []),
   ])
-  await printTable(io, showsLinks ? [...HEAD, 'link'] : HEAD, rows)
+  await printTable(io, [...(showsHosts ? ['host'] : []), ...HEAD, ...(showsLinks ? ['link'] : [])], rows)
   const id = textAt(cluster, 'id') ?? '?'
   printStatus(
     io,
-    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${members.length} members, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
+    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${members.length} members${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
   )
+  for (const warning of textsAt(cluster, 'warnings')) warn(io, warning)
   const pending = cluster.get('change')
   if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
   for (const replacement of objectsAt(cluster, 'replacements'))
@@ -186,21 +194,33 @@ function changing(change: JsonObject): string {
   return `${what}; waiting for ${textsAt(change, 'waitingFor').join(', ') || 'no member'}`
 }
 
-/** Looks up a member's client URL. `isAsked` is true if the member is the node at `--url`. */
-async function locateMember(
-  flags: NodeFlags,
-  io: CommandIo,
-  name: string,
-): Promise<{ readonly url: string; readonly tlsName: string; readonly isAsked: boolean; readonly isDown: boolean }> {
+interface Located {
+  readonly name: string
+  readonly url: string
+  readonly tlsName: string
+  /** Whether the member is the one that answered at `--url`. */
+  readonly isAsked: boolean
+  readonly isDown: boolean
+}
+
+/** Looks up the members' client URLs. Without names, those of the node at `--url` if it has several processes. */
+async function locateMembers(flags: NodeFlags, io: CommandIo, named: readonly string[]): Promise<Located[]> {
   const [origin, cluster] = await withNode(flags, io, async (node) => [node.origin, await readCluster(node)] as const)
-  const member = findMember(cluster, name)
-  if (member === undefined) throw unknownMember(cluster, name)
   // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
-  const isAsked = textAt(member, 'status') === 'self' || numberAt(member, 'lastHeartbeatMs') === 0
-  const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
-  // Members advertise IP addresses, which a certificate for the cluster's name does not list.
-  const tlsName = flags.tlsName ?? new URL(origin).hostname
-  return { url, tlsName, isAsked, isDown: !isReachable(member) }
+  const isAsked = (one: JsonObject): boolean =>
+    textAt(one, 'status') === 'self' || numberAt(one, 'lastHeartbeatMs') === 0
+  const nameOf = (member: JsonObject | undefined): string => (member && textAt(member, 'name')) ?? ''
+  const all = objectsAt(cluster, 'members')
+  const asked = nodeNameOf(nameOf(all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isAsked)))
+  const processes = all.map(nameOf).filter((name) => nodeNameOf(name) === asked)
+  return (named.length > 0 || processes.length < 2 ? named : processes).map((name) => {
+    const member = findMember(cluster, name)
+    if (member === undefined) throw unknownMember(cluster, name)
+    const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
+    // Members advertise IP addresses, which a certificate for the cluster's name does not list.
+    const tlsName = flags.tlsName ?? new URL(origin).hostname
+    return { name, url, tlsName, isAsked: isAsked(member), isDown: !isReachable(member) }
+  })
 }
 
 function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {

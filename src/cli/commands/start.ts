@@ -1,18 +1,21 @@
 // `quorate start`: runs one node until it is stopped or fails. It prints one `ready` line when the node serves
 // requests. On a signal it drains the requests in progress, within the drain deadline, and exits with status 0.
+// With `--processes` it becomes a supervisor, and each member runs this command again.
 
 import { once } from 'node:events'
 import { flushCompileCache } from 'node:module'
-import type { Command } from 'commander'
-import type { Configuration } from '../../config/resolve.ts'
+import { type Command, Option } from 'commander'
+import type { Settings } from '../../config/settings.ts'
 import { QuorateError } from '../../errors.ts'
 import { standardOutputs, type StandardOutputs } from '../../io/line-writer.ts'
 import { systemCode } from '../../io/system-error.ts'
 import { styled, type CommandIo } from '../command-io.ts'
 import type { ComposedNode } from '../compose-node.ts'
 import { tuneEngine } from '../engine-flags.ts'
-import { CommandError } from '../exit-status.ts'
+import { CommandError, UsageError } from '../exit-status.ts'
 import { onNpmGone } from '../npm-parent.ts'
+import { receiveOrders, report } from '../processes/member-process.ts'
+import { processCount } from '../processes/plan.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
 import { packageVersion } from '../version.ts'
 
@@ -26,24 +29,39 @@ const STOP_MS = 2000
 const DISK_FULL =
   'the disk is full, so changes that were not yet durable are dropped. Free disk space before the next start'
 
+interface StartFlags {
+  readonly withParent?: boolean
+  readonly member?: string
+}
+
 export function register(command: Command, io: CommandIo): void {
   addSettingFlags(command)
     .option('--with-parent', 'stop when the parent process exits (requires an IPC channel to it)')
-    .action(async (flags: { readonly withParent?: boolean }) => {
-      const configuration = configurationOf(command, io)
-      tuneEngine()
-      const { composeNode } = await import('../compose-node.ts')
-      // Flushing blocks, so it runs before anything listens. Node would flush only at exit, too late for nodes that
-      // start meanwhile.
-      flushCompileCache()
+    .addOption(new Option('--member <name>', 'run as a member that a supervisor has started').hideHelp())
+    .action(async ({ withParent = false, member }: StartFlags) => {
+      const orders = member === undefined ? null : await receiveOrders()
+      if (member !== undefined && orders === null) throw new UsageError('--member needs a supervisor; use --processes')
+      const settings = orders?.settings ?? configurationOf(command, io).settings
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
-      const { stdout, stderr } = standardOutputs()
+      const outputs = standardOutputs()
       io.stderr.on('error', () => {})
       try {
-        const node = await explained(composeNode(configuration, packageVersion(), stderr))
-        await runNode(node, configuration, io, { stdout, stderr }, flags.withParent ?? false)
+        const count = orders === null ? await explained(Promise.try(processCount, settings)) : 1
+        if (count > 1) {
+          const { supervise } = await import('../processes/supervisor.ts')
+          using stop = stopRequests(io, withParent)
+          return await explained(supervise(settings, count, io.env, outputs, stop.promise))
+        }
+        tuneEngine()
+        const { composeNode } = await import('../compose-node.ts')
+        // Flushing blocks, so it runs before anything listens. Node would flush only at exit, too late for nodes that
+        // start meanwhile.
+        flushCompileCache()
+        const own = orders?.settings ?? { ...settings, processes: 1 }
+        const node = await explained(composeNode(own, packageVersion(), outputs.stderr, orders?.shared ?? null))
+        await runNode(node, own, io, outputs, stopRequests(io, withParent || orders !== null), orders ? report : null)
       } finally {
-        await Promise.all([stdout.flush(FLUSH_MS), stderr.flush(FLUSH_MS)])
+        await Promise.all([outputs.stdout.flush(FLUSH_MS), outputs.stderr.flush(FLUSH_MS)])
         // A hung operation, such as a write to an unresponsive disk, must not keep the process alive.
         if (process.connected) process.disconnect()
         setTimeout(() => process.exit(), EXIT_MS / 2).unref()
@@ -51,32 +69,45 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-async function runNode(
-  node: ComposedNode,
-  { settings }: Configuration,
-  io: CommandIo,
-  { stdout, stderr }: StandardOutputs,
-  withParent: boolean,
-): Promise<void> {
-  // Both settle at most once; whichever comes first decides how the process ends.
-  const stopAsked = Promise.withResolvers<string>()
-  const broken = Promise.withResolvers<never>()
-  broken.promise.catch(() => {})
-  const onSignal = (signal: NodeJS.Signals): void => stopAsked.resolve(signal)
+/** Resolves with the reason to stop. Disposing restores the default handling of signals. */
+type StopRequests = Pick<PromiseWithResolvers<string>, 'promise' | 'resolve'> & Disposable
+
+function stopRequests(io: CommandIo, withParent: boolean): StopRequests {
+  const { promise, resolve } = Promise.withResolvers<string>()
+  const onSignal = (signal: NodeJS.Signals): void => resolve(signal)
   process.on('SIGTERM', onSignal).on('SIGINT', onSignal)
-  const unwatch = onNpmGone(io.env, () => stopAsked.resolve('npm is gone'))
-  const onParentGone = (): void => stopAsked.resolve('its parent is gone')
+  const unwatch = onNpmGone(io.env, () => resolve('npm is gone'))
+  const onParentGone = (): void => resolve('its parent is gone')
   if (withParent) process.once('disconnect', onParentGone)
   // The parent may have exited while this process was still loading.
   if (withParent && process.connected === false) onParentGone()
+  const dispose = (): void => {
+    unwatch()
+    process.off('SIGTERM', onSignal).off('SIGINT', onSignal)
+  }
+  return { promise, resolve, [Symbol.dispose]: dispose }
+}
+
+async function runNode(
+  node: ComposedNode,
+  settings: Settings,
+  io: CommandIo,
+  { stdout, stderr }: StandardOutputs,
+  stopAsked: StopRequests,
+  tellSupervisor: typeof report | null,
+): Promise<void> {
+  // Whichever of `stopAsked` and `broken` comes first decides how the process ends.
+  const broken = Promise.withResolvers<never>()
+  broken.promise.catch(() => {})
   node.onFatal((error) => {
-    if (error instanceof QuorateError && error.code === 'left') stopAsked.resolve('it has left the cluster')
-    else broken.reject(error)
+    if (!(error instanceof QuorateError && error.code === 'left')) return broken.reject(error)
+    tellSupervisor?.('left')
+    stopAsked.resolve('it has left the cluster')
   })
   let stopBy: number | null = null
   const stop = async (): Promise<void> => {
-    unwatch()
-    process.off('SIGTERM', onSignal).off('SIGINT', onSignal)
+    // A member may get a signal both from its process group and from its supervisor. The second must not kill it.
+    if (tellSupervisor === null) stopAsked[Symbol.dispose]()
     const stopMs = stopBy === null ? STOP_MS : Math.max(0, Math.ceil(stopBy - performance.now()))
     await Promise.race([node.stop(), deadline(stopMs)])
   }
@@ -85,6 +116,7 @@ async function runNode(
     let why = await explained(Promise.race([serving, stopAsked.promise, broken.promise]))
     if (why === undefined) {
       stdout.write(`ready ${settings.name} ${node.clientUrl} pid=${process.pid}\n`)
+      tellSupervisor?.('ready')
       why = await explained(Promise.race([stopAsked.promise, broken.promise]))
     } else serving.catch(() => {})
     const drainMs = Math.max(settings.drainMs - EXIT_MS, CLOSE_MS_MIN)
