@@ -1,10 +1,10 @@
 // `node scripts/walk/run.ts [file] [--write]` runs the console blocks of a Markdown page (docs/guides/tutorial.md by default)
-// and compares their output with the page. With `--write` it records the output in the page instead.
+// and compares their output with the page. With `--write` it updates the page instead, keeping the `…` of output that matches.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { readArguments } from '../command-line.ts'
-import { ELLIPSIS, rewritten } from './transcript.ts'
+import { rewritten } from './transcript.ts'
 import { play } from './walk.ts'
 
 const { values, positionals } = readArguments(
@@ -15,11 +15,7 @@ const file = resolve(positionals[0] ?? resolve(import.meta.dirname, '../../docs/
 const markdown = readFileSync(file, 'utf8')
 const played = await play(markdown, values.write ?? false)
 if (values.write) {
-  const steps = played.map(({ step, command, printed }) => ({
-    command,
-    // Keep a leading ellipsis, which stands for output that this script does not produce.
-    expected: step.expected[0] === ELLIPSIS ? [ELLIPSIS, ...printed] : printed,
-  }))
+  const steps = played.map(({ command, recorded }) => ({ command, expected: recorded }))
   writeFileSync(file, rewritten(markdown, steps))
 } else {
   for (const { step, difference } of played) {

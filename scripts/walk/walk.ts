@@ -12,7 +12,8 @@ export interface Played {
   readonly step: Step
   /** The command with the values of this run substituted. */
   readonly command: string
-  readonly printed: readonly string[]
+  /** What to write into the page: its own lines with the values of this run if they match, or else the whole output. */
+  readonly recorded: readonly string[]
   /** Null if the output matches the page. */
   readonly difference: string | null
 }
@@ -37,7 +38,7 @@ export async function play(markdown: string, isRecording = false): Promise<reado
       // When recording there is no expected output to wait for, so really sleep.
       if (sleep && isRecording) await pause(Number(sleep[1]) * 1000 + 500)
       const outcome = sleep
-        ? { step, command: step.command, printed: [], difference: null }
+        ? { step, command: step.command, recorded: [], difference: null }
         : await once(stage, matcher, step, mayRetry && !WRITES.test(step.command), isRecording)
       played.push(outcome)
       if (outcome.difference !== null && !isRecording) break
@@ -65,7 +66,8 @@ async function once(
     const difference = matcher.difference(step.expected, printed)
     if (learn && difference !== null) matcher.adopt(step.expected, printed)
     if (difference === null || learn || !mayRetry || performance.now() > giveUpAt) {
-      return { step, command, printed, difference }
+      const recorded = difference === null ? step.expected.map((line) => matcher.inThisRun(line)) : printed
+      return { step, command, recorded, difference }
     }
     await pause(100)
   }
