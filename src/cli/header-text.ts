@@ -10,11 +10,7 @@ export function isHeaderText(text: string): boolean {
 
 /** Decodes a header value as UTF-8. Returns null if it is not valid UTF-8. */
 export function textOfHeader(value: string): string | null {
-  if (isAscii(value)) return value
+  if (!/[\x80-\uffff]/.test(value)) return value
   const bytes = Buffer.from(value, 'latin1')
   return isUtf8(bytes) ? bytes.toString() : null
-}
-
-export function isAscii(text: string): boolean {
-  return !/[\x80-\uffff]/.test(text)
 }

@@ -2,22 +2,24 @@
 
 import { Packr } from 'msgpackr'
 import { integerOf } from './data-types.ts'
-import type { Endpoint } from './endpoint.ts'
-import { failureOfResponse } from './http.ts'
+import type { Channel } from './endpoint.ts'
+import { decodeHeader, failureOfResponse } from './http.ts'
 import {
   failureOf,
   type Fields,
   isRecord,
   type LeaseResult,
   malformed,
+  mapValues,
+  NO_META,
   NO_VALUES,
   type Operation,
   type Result,
 } from './operations.ts'
-import { bytesOf, nodeTimeoutMs, parseReceipt, siblingOf, unquoted } from './single-request.ts'
+import { nodeTimeoutMs, parseReceipt, siblingsIn, unquoted } from './single-request.ts'
 
 const MESSAGE_PACK = 'application/msgpack'
-/** A node refuses an expiry that has passed, so one that is about to, by the caller's clock or the node's, is sent as a TTL. */
+/** A node refuses an expiry in the past, so one that is nearer than this, by either clock, is sent as a TTL. */
 const EXPIRY_AHEAD_MS_MIN = 2000
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, int64AsType: 'number' })
@@ -27,11 +29,16 @@ export type Alone = 'alone'
 
 /** Returns one result for each operation, in order. The node works on each for at most `operationTimeoutMs`. */
 export async function sendBatch(
-  endpoint: Endpoint,
+  endpoint: Channel,
   operations: readonly Operation[],
   operationTimeoutMs: number,
   timeoutMs: number,
 ): Promise<readonly (Result | Alone)[] | 'unsupported'> {
+  if (operations.some(mayLoseMark)) {
+    const others = operations.filter((operation) => !mayLoseMark(operation))
+    const results = others.length > 0 ? await sendBatch(endpoint, others, operationTimeoutMs, timeoutMs) : []
+    return results === 'unsupported' ? results : operations.map((one) => results[others.indexOf(one)] ?? 'alone')
+  }
   const headers = {
     'content-type': MESSAGE_PACK,
     'quorate-timeout': String(nodeTimeoutMs(operationTimeoutMs)),
@@ -58,7 +65,14 @@ export async function sendBatch(
   }
 }
 
-function fieldsOf(operation: Operation, { clock }: Endpoint): Record<string, unknown> {
+/** Without its optional native addon, msgpackr drops a leading U+FEFF from a string of more than 64 bytes. */
+function mayLoseMark({ bucket, key, content, isCopy }: Operation): boolean {
+  const isLongAndMarked = (text: string): boolean => text.startsWith('\ufeff') && Buffer.byteLength(text) > 64
+  const meta = Object.values(content?.meta ?? NO_META)
+  return [bucket, key, ...(isCopy ? meta.map(decodeHeader) : meta)].some(isLongAndMarked)
+}
+
+function fieldsOf(operation: Operation, { clock }: Channel): Record<string, unknown> {
   const { op, bucket, key, context, r, w, sloppy, content, ttlMs, expiresAtMs } = operation
   const fields: Record<string, unknown> = { op, bucket, key }
   if (context !== undefined) fields['context'] = context
@@ -69,7 +83,7 @@ function fieldsOf(operation: Operation, { clock }: Endpoint): Record<string, unk
   if (ttlMs !== undefined) fields['ttl'] = ttlMs === null ? 'none' : `${ttlMs}ms`
   if (expiresAtMs !== undefined) {
     const aheadMs = expiresAtMs - Date.now()
-    if (aheadMs >= EXPIRY_AHEAD_MS_MIN && expiresAtMs >= clock.after(EXPIRY_AHEAD_MS_MIN))
+    if (operation.isCopy || (aheadMs >= EXPIRY_AHEAD_MS_MIN && expiresAtMs >= clock.after(EXPIRY_AHEAD_MS_MIN)))
       fields['expiresAt'] = expiresAtMs
     else fields['ttl'] = `${Math.max(1, aheadMs)}ms`
   }
@@ -84,29 +98,21 @@ function fieldsOf(operation: Operation, { clock }: Endpoint): Record<string, unk
   fields['bytes'] = content.bytes
   fields['contentType'] = content.contentType
   if (content.contentEncoding !== undefined) fields['contentEncoding'] = content.contentEncoding
-  if (content.meta !== undefined) fields['meta'] = content.meta
+  if (content.meta !== undefined)
+    fields['meta'] = operation.isCopy ? mapValues(content.meta, decodeHeader) : content.meta
   return fields
 }
 
 function resultOf(fields: Fields, operation: Operation | undefined): Result | Alone {
-  const { code, context, version, siblings, retryAfter } = fields
+  const { code, context, version, retryAfter } = fields
   const status = Number(fields['status'])
   if (code === 'result-too-large') return 'alone'
   if (!(status <= 300) && code !== 'not-found')
     return failureOf(status, fields, typeof retryAfter === 'number' ? String(retryAfter) : undefined)
   const receipt = typeof fields['receipt'] === 'string' ? parseReceipt(fields['receipt']) : null
   if (receipt === null) return malformed('a result has no receipt')
-  let values = NO_VALUES
-  if (operation?.op === 'get' && status !== 404) {
-    const items = Array.isArray(siblings) ? siblings.filter(isRecord) : [fields]
-    values = items.flatMap((item) => {
-      const bytes = bytesOf(item)
-      // msgpackr renames the key `__proto__`, which is a valid metadata name.
-      const isRenamed = isRecord(item['meta']) && Object.hasOwn(item['meta'], '__proto_')
-      return bytes === null || isRenamed ? [] : [siblingOf(item, bytes)]
-    })
-    if (values.length < items.length) return 'alone'
-  }
+  const values = operation?.op === 'get' && status !== 404 ? siblingsIn(fields, operation.isCopy) : NO_VALUES
+  if (values === null) return 'alone'
   return {
     ok: true,
     status,

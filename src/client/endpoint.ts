@@ -19,6 +19,9 @@ const OPEN_MS_MAX_UNREACHED = 30_000
 /** How long a probe's result outlives the last connection. Some proxies close the connection after every response. */
 const PROBE_GRACE_MS = 100
 
+/** The part of an endpoint that carries an operation to a node. */
+export type Channel = Pick<Endpoint, 'send' | 'clock'>
+
 export class Endpoint {
   readonly url: string
   /** Whether the user gave this address. Otherwise a member advertised it. */

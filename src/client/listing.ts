@@ -5,7 +5,7 @@ import { ConflictError } from './errors.ts'
 import { queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
-import { bytesOf, nodeTimeoutMs, siblingOf } from './single-request.ts'
+import { nodeTimeoutMs, siblingsIn } from './single-request.ts'
 import type { ListOptions } from './types.ts'
 
 const PAGE_SIZE_DEFAULT = 1000
@@ -74,13 +74,10 @@ export function orderCheck({
 
 export function itemsOf(listed: unknown): Map<string, ListedItem> {
   const items = new Map<string, ListedItem>()
-  for (const { key, context, siblings } of Array.isArray(listed) ? listed.filter(isRecord) : []) {
-    if (typeof key !== 'string' || !Array.isArray(siblings) || siblings.length === 0) continue
-    const values = siblings.filter(isRecord).flatMap((sibling) => {
-      const bytes = bytesOf(sibling)
-      return bytes === null ? [] : [siblingOf(sibling, bytes)]
-    })
-    if (values.length === siblings.length)
+  for (const item of Array.isArray(listed) ? listed.filter(isRecord) : []) {
+    const { key, context } = item
+    const values = siblingsIn(item)
+    if (typeof key === 'string' && values?.length)
       items.set(key, { context: typeof context === 'string' ? context : null, values })
   }
   return items

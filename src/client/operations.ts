@@ -7,11 +7,13 @@ export type Fields = Readonly<Record<string, unknown>>
 
 export type Mode = BucketSettings['conflict']
 
+export type Meta = Readonly<Record<string, string>>
+
 export interface Content {
   readonly bytes: Uint8Array
   readonly contentType: string
   readonly contentEncoding?: string | undefined
-  readonly meta?: Readonly<Record<string, string>> | undefined
+  readonly meta?: Meta | undefined
 }
 
 export interface Operation {
@@ -35,6 +37,11 @@ export interface Operation {
   retryAgeMs?: number | undefined
   /** A write that may take effect twice, and so needs no idempotency key. */
   readonly isRepeatable?: boolean | undefined
+  /**
+   * The operation copies a value exactly. Its content type and metadata, and those of its result, are header values with one
+   * byte in each character, and a batch sends its expiry unchanged. A batch can only carry metadata that is valid UTF-8.
+   */
+  readonly isCopy?: boolean
   /** The digits of an increment's amount. */
   readonly by?: string
   readonly ifMatch?: string | undefined
@@ -96,10 +103,14 @@ export interface Failure {
 export type Result = Success | Failure
 
 export const NO_VALUES: readonly StoredSibling[] = []
-export const NO_META: Readonly<Record<string, string>> = Object.freeze({})
+export const NO_META: Meta = Object.freeze({})
 
 export function isRecord(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+export function mapValues(meta: Meta, map: (value: string) => string): Meta {
+  return Object.fromEntries(Object.entries(meta).map(([name, value]) => [name, map(value)]))
 }
 
 const NODE_FAULTS = ['not-ready', 'too-many-connections', 'slow-request', 'tls-required']

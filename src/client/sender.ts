@@ -17,7 +17,7 @@ import { clearTimeout, clock, setImmediate, setTimeout } from './time.ts'
 
 const BATCH_OPERATIONS_MAX = 1000
 /** Half of a node's limit, because sizes are estimated. */
-const BATCH_BYTES_MAX = 4 << 20
+export const BATCH_BYTES_MAX = 4 << 20
 /** A larger value gains nothing from a batch, and would delay the operations beside it. */
 const BATCHED_BYTES_MAX = 256 << 10
 /** While a batch of `BUSY_BATCH` operations is in flight, fewer than `FULL_BATCH` wait for a round trip, up to `HOLD_MS_MAX`. */
@@ -187,7 +187,7 @@ function isModeUnknown(result: Result): boolean {
   return code === 'bad-header' && problem['header'] === 'quorate-expect-conflict' && 'nearest' in problem
 }
 
-function estimatedBytes({ bucket, key, context, content }: Operation): number {
+export function estimatedBytes({ bucket, key, context, content }: Operation): number {
   let bytes = 200 + 3 * (bucket.length + key.length) + (context?.length ?? 0)
   if (content === undefined) return bytes
   for (const [name, value] of Object.entries(content.meta ?? NO_META)) bytes += name.length + 3 * value.length

@@ -2,7 +2,7 @@
 
 import { isUint8Array } from 'node:util/types'
 import { integerOf } from './data-types.ts'
-import type { Endpoint } from './endpoint.ts'
+import type { Channel } from './endpoint.ts'
 import {
   decodeHeader,
   encodeHeader,
@@ -19,6 +19,8 @@ import {
   isRecord,
   type LeaseResult,
   malformed,
+  mapValues,
+  type Meta,
   NO_META,
   NO_VALUES,
   type Operation,
@@ -58,12 +60,12 @@ export function nodeTimeoutMs(timeoutMs: number): number {
 }
 
 export async function sendSingle(
-  endpoint: Endpoint,
+  endpoint: Channel,
   operation: Operation,
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<Result> {
-  const { op, bucket, key, content, watch } = operation
+  const { op, bucket, key, content, watch, isCopy = false } = operation
   const limitMs = timeoutMs + (watch?.waitMs ?? 0)
   const deadline = clock.now() + limitMs
   const [method, suffix] = ROUTES[op]
@@ -85,9 +87,9 @@ export async function sendSingle(
   const json = op === 'increment' ? jsonOf(response) : null
   const sum = isRecord(json) ? integerOf(json['value']) : undefined
   if (op === 'increment' && sum === undefined) return malformed('it has no sum')
-  let values = op === 'get' && status === 200 ? [valueOf(response)] : NO_VALUES
+  let values = op === 'get' && status === 200 ? [valueOf(response, isCopy)] : NO_VALUES
   if (status === 300) {
-    const fetched = await siblingsOf(response, (version) => {
+    const fetched = await siblingsOf(response, isCopy, (version) => {
       const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
       return endpoint.send(
         { method: 'GET', path: `${path}?sibling=${encodeURIComponent(version)}`, headers },
@@ -142,9 +144,10 @@ function headersOf(operation: Operation, timeoutMs: number): Record<string, stri
     headers['quorate-timeout'] = String(Math.min(LEASE_WAIT_MS, Math.ceil(timeoutMs / 2)))
   }
   if (content === undefined) return headers
-  headers['content-type'] = encodeHeader(content.contentType)
-  if (content.contentEncoding !== undefined) headers['content-encoding'] = encodeHeader(content.contentEncoding)
-  for (const [name, value] of Object.entries(content.meta ?? NO_META)) headers[META_PREFIX + name] = encodeHeader(value)
+  const encode = operation.isCopy ? String : encodeHeader
+  headers['content-type'] = encode(content.contentType)
+  if (content.contentEncoding !== undefined) headers['content-encoding'] = encode(content.contentEncoding)
+  for (const [name, value] of Object.entries(content.meta ?? NO_META)) headers[META_PREFIX + name] = encode(value)
   return headers
 }
 
@@ -152,16 +155,17 @@ export function unquoted(etag: unknown): string | null {
   return typeof etag === 'string' ? etag.replace(/^(?:W\/)?"(.*)"$/, '$1') : null
 }
 
-function valueOf(response: HttpResponse): StoredSibling {
+function valueOf(response: HttpResponse, isCopy: boolean): StoredSibling {
+  const decode = isCopy ? String : decodeHeader
   const meta = Object.keys(response.headers)
     .filter((name) => name.startsWith(META_PREFIX))
-    .map((name) => [name.slice(META_PREFIX.length), decodeHeader(headerOf(response, name) ?? '')] as const)
+    .map((name) => [name.slice(META_PREFIX.length), decode(headerOf(response, name) ?? '')] as const)
   const expires = headerOf(response, 'quorate-expires')
   return {
     value: response.body,
     version: headerOf(response, 'quorate-version') ?? '',
     timestamp: new Date(headerOf(response, 'last-modified') ?? 0),
-    contentType: decodeHeader(headerOf(response, 'content-type') ?? ''),
+    contentType: decode(headerOf(response, 'content-type') ?? ''),
     contentEncoding: headerOf(response, 'content-encoding') ?? null,
     meta: meta.length === 0 ? NO_META : Object.fromEntries(meta),
     expiresAt: expires === undefined ? null : new Date(expires),
@@ -179,6 +183,7 @@ const SIBLING_GONE: Failure = {
 /** Reads the body of a 300, and fetches the values that were too large for it. */
 async function siblingsOf(
   response: HttpResponse,
+  isCopy: boolean,
   fetchSibling: (version: string) => Promise<HttpResponse | Failure>,
 ): Promise<readonly StoredSibling[] | Failure> {
   const json = jsonOf(response)
@@ -186,34 +191,52 @@ async function siblingsOf(
   if (!Array.isArray(listed) || !listed.every(isRecord)) return malformed('it lists no siblings')
   const values: StoredSibling[] = []
   for (const item of listed) {
-    let bytes = bytesOf(item)
-    if (bytes === null) {
+    let sibling = siblingIn(item, isCopy)
+    if (sibling === null) {
       const fetched = await fetchSibling(String(item['version']))
       if (!fetched.ok) return fetched
       if (fetched.status !== 200) return fetched.status === 404 ? SIBLING_GONE : failureOfResponse(fetched)
-      bytes = fetched.body
+      sibling = siblingOf(item, fetched.body, valueOf(fetched, isCopy).meta)
     }
-    values.push(siblingOf(item, bytes))
+    values.push(sibling)
   }
   return values
 }
 
-/** The value of a sibling in a 300, a batch or a listing. Null if it was left out. */
-export function bytesOf({ bytes, text, base64 }: Fields): Uint8Array | null {
+/** The values of a key in a batch, a listing or a feed. Null if the key must be read with a request of its own. */
+export function siblingsIn(item: Fields, isCopy = false): StoredSibling[] | null {
+  const listed = Array.isArray(item['siblings']) ? item['siblings'].filter(isRecord) : [item]
+  const values = listed.map((sibling) => siblingIn(sibling, isCopy))
+  return values.every((value) => value !== null) ? values : null
+}
+
+/** Null if the node left the value out, or if the fields do not determine its metadata. */
+function siblingIn(item: Fields, isCopy: boolean): StoredSibling | null {
+  const bytes = bytesOf(item)
+  const meta = isRecord(item['meta']) ? (item['meta'] as Meta) : NO_META
+  // msgpackr renames the key `__proto__`, which is a valid metadata name.
+  if (bytes === null || Object.hasOwn(meta, '__proto_')) return null
+  if (!isCopy) return siblingOf(item, bytes, meta)
+  // A node shows both the UTF-8 and the Latin-1 bytes of "é" as "é".
+  const isAmbiguous = Object.values(meta).some((text) => /[\x80-\xff]/.test(text) && !/[\u0100-\uffff]/.test(text))
+  return isAmbiguous ? null : siblingOf(item, bytes, mapValues(meta, encodeHeader))
+}
+
+function bytesOf({ bytes, text, base64 }: Fields): Uint8Array | null {
   if (isUint8Array(bytes)) return bytes
   if (typeof text === 'string') return Buffer.from(text)
   return typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
 }
 
-export function siblingOf(item: Fields, value: Uint8Array): StoredSibling {
-  const { version, lastModified, contentType, contentEncoding, meta, expires } = item
+function siblingOf(item: Fields, value: Uint8Array, meta: Meta): StoredSibling {
+  const { version, lastModified, contentType, contentEncoding, expires } = item
   return {
     value,
     version: String(version),
     timestamp: dateOf(lastModified) ?? new Date(0),
     contentType: String(contentType),
     contentEncoding: typeof contentEncoding === 'string' ? contentEncoding : null,
-    meta: isRecord(meta) ? (meta as Record<string, string>) : NO_META,
+    meta,
     expiresAt: dateOf(expires),
   }
 }

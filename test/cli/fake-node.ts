@@ -29,7 +29,9 @@ export function fakeNode(answer: (request: Seen, count: number) => Reply): Promi
   return httpServer((request, count) => {
     const reply = answer(request, count)
     const hasReceipt = reply.status < 400 && /^\/v1\/kv\/[^/]+\//.test(request.url)
-    return hasReceipt ? { ...reply, headers: { 'quorate-receipt': 'n=3', ...reply.headers } } : reply
+    return hasReceipt
+      ? { ...reply, headers: { 'quorate-receipt': 'guarantee="strict", ring=1', ...reply.headers } }
+      : reply
   })
 }
 

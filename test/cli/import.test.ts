@@ -1,6 +1,7 @@
 // `quorate import` against a fake node: retrying, counting and stopping. `transfer/input.test.ts` covers the readers,
 // and `test/integration/transfer.test.ts` what ends up in a real cluster.
 
+import { Packr } from 'msgpackr'
 import { expect, onTestFinished, test } from 'vitest'
 import {
   fakeCluster,
@@ -77,15 +78,20 @@ test('an ambiguous file is a usage error, and nothing is written', async () => {
 })
 
 test('a value that expires on its way to the node counts as expired, and its siblings are still written', async () => {
-  const ops: { text: string; ifNoneMatch?: string }[] = []
+  const packr = new Packr({ useRecords: false })
+  const ops: { bytes: Buffer; ifNoneMatch?: string }[] = []
   const node = await fakeNode(({ url, body }) => {
     const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
     if (url !== '/v1/batch')
       return { status: 200, body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], ...settings } }
-    const batch = (JSON.parse(body.toString()) as { ops: typeof ops }).ops
+    const batch = (packr.unpack(body) as { ops: typeof ops }).ops
     ops.push(...batch)
     const refusal = { status: 400, code: 'bad-request', detail: 'the expiry must be in the future' }
-    return { status: 200, body: { results: batch.map(({ text }) => (text === 'lasting' ? { status: 201 } : refusal)) } }
+    const stored = { status: 201, receipt: 'guarantee="strict", ring=1' }
+    return {
+      status: 200,
+      body: packr.pack({ results: batch.map(({ bytes }) => (String(bytes) === 'lasting' ? stored : refusal)) }),
+    }
   })
   onTestFinished(() => node.close())
   const expiring = (ms: number) => ({ text: 'refused', expiresAt: new Date(Date.now() + ms).toISOString() })
@@ -100,5 +106,8 @@ test('a value that expires on its way to the node counts as expired, and its sib
   expect(JSON.parse(stdout)).toMatchObject({ stored: 2, created: 2, expired: 1, failed: 1 })
   expect(stderr).toContain('key "far"')
   // The first value of a key to be stored is conditional, even if it takes the place of an expired one.
-  expect(ops.filter(({ text }) => text === 'lasting').map(({ ifNoneMatch }) => ifNoneMatch)).toEqual(['*', '*'])
+  expect(ops.filter(({ bytes }) => String(bytes) === 'lasting').map(({ ifNoneMatch }) => ifNoneMatch)).toEqual([
+    '*',
+    '*',
+  ])
 })

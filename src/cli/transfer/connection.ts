@@ -2,7 +2,14 @@
 // is up; this file adds the CLI's diagnosis of wrong addresses, and retries that last as long as `--retry-for`.
 
 import { decodeHeader } from '../../client/http.ts'
-import { type Client, createClient, type Method, QuorateError, UnavailableError } from '../../client/index.ts'
+import {
+  type Client,
+  createClient,
+  type Method,
+  type NodeResponse,
+  QuorateError,
+  UnavailableError,
+} from '../../client/index.ts'
 import { type Answer, expectJson, failure } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
 import { type Credentials, credentialsOf } from '../credentials.ts'
@@ -20,14 +27,14 @@ export interface Request {
   readonly path: string
   /** Each character of a value is one byte. */
   readonly headers?: Readonly<Record<string, string | undefined>>
-  readonly body?: Uint8Array | string
+  readonly body?: Uint8Array | string | undefined
   /** The origin of the node to ask; by default any. */
   readonly node?: string
 }
 
 export interface RawAnswer extends Answer {
   /** Each character of a value is one byte. */
-  readonly rawHeaders: ReadonlyMap<string, string>
+  readonly rawHeaders: NodeResponse['headers']
 }
 
 /** A request waits this long for a node that is up, and for its answer. */
@@ -83,8 +90,8 @@ export class Connection implements AsyncDisposable {
         signal,
         headerEncoding: 'latin1',
       })
-      const rawHeaders = new Map(Object.entries(response.headers).map(([name, value = '']) => [name, value]))
-      const headers = new Map([...rawHeaders].map(([name, value]) => [name, decodeHeader(value)]))
+      const rawHeaders = response.headers
+      const headers = new Map(Object.entries(rawHeaders).map(([name, value = '']) => [name, decodeHeader(value)]))
       const body = Buffer.from(response.body.buffer, response.body.byteOffset, response.body.byteLength)
       return { origin: response.url, status: response.status, headers, rawHeaders, body }
     } catch (error) {

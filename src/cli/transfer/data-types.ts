@@ -3,18 +3,15 @@
 // export of a counter, set or map becomes a plain value.
 
 import { isUtf8 } from 'node:buffer'
+import type { Operation } from '../../client/operations.ts'
 import { isInt64 } from '../../core/atomic/steps.ts'
 import { parseKeepingDigits } from '../json-object.ts'
 import type { Value } from './record.ts'
 
 export type DataType = 'counter' | 'set' | 'map'
 
-/** The request that takes the place of a PUT. */
-export interface Change {
-  readonly op: 'increment' | 'update'
-  /** The JSON of a request of its own. */
-  readonly body: string
-}
+/** The increment or update that takes the place of a put. */
+export type Change = Pick<Operation, 'op' | 'by' | 'content'>
 
 const SHAPES = { counter: 'a whole number of 64 bits', set: 'an array of strings', map: 'an object' } as const
 const TYPE_PARAMETER = 'application/json; quorate-type='
@@ -69,16 +66,10 @@ export function areEqual(type: DataType, a: Value, b: Value): boolean {
 export function changeOf(type: DataType, wanted: Value, stored: Value | undefined): Change {
   const next: Entries = entriesOf(type, wanted) ?? new Map()
   const held: Entries = (stored && entriesOf(type, stored)) ?? new Map()
-  if (type === 'counter')
-    return {
-      op: 'increment',
-      body: JSON.stringify({ by: String(BigInt(next.get('') ?? 0) - BigInt(held.get('') ?? 0)) }),
-    }
+  if (type === 'counter') return { op: 'increment', by: String(BigInt(next.get('') ?? 0) - BigInt(held.get('') ?? 0)) }
   const remove = JSON.stringify([...held.keys()].filter((name) => !next.has(name)))
-  return {
-    op: 'update',
-    body: `{"${type === 'set' ? 'add' : 'set'}":${collectionJson(type, next)},"remove":${remove}}`,
-  }
+  const body = `{"${type === 'set' ? 'add' : 'set'}":${collectionJson(type, next)},"remove":${remove}}`
+  return { op: 'update', content: { bytes: Buffer.from(body), contentType: 'application/json' } }
 }
 
 function entriesOf(type: DataType, { bytes, contentType, contentEncoding }: Value): Entries | null {

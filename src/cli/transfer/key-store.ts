@@ -1,15 +1,21 @@
-// Reads and writes many keys of one bucket, with one attempt each. It uses `POST /v1/batch`, and single requests for
-// nodes without that route and for values that a batch cannot carry.
+// Reads and writes many keys of one bucket, with one attempt each. The client's `sendBatch` carries the operations, and
+// its `sendSingle` those that a batch cannot carry or whose node has no batches.
 
-import { encodeHeader, kvPath } from '../../client/http.ts'
-import { type Answer, jsonBody } from '../answers.ts'
+import { sendBatch } from '../../client/batch-request.ts'
+import type { Channel } from '../../client/endpoint.ts'
+import type { HttpRequest, HttpResponse } from '../../client/http.ts'
+import { NodeClock } from '../../client/node-clock.ts'
+import type { Failure, Operation, Result, StoredSibling, Success } from '../../client/operations.ts'
+import { BATCH_BYTES_MAX, estimatedBytes } from '../../client/sender.ts'
+import { sendSingle, siblingsIn } from '../../client/single-request.ts'
+import type { Answer } from '../answers.ts'
 import { NoAnswerError } from '../exit-status.ts'
-import { isAscii, textOfHeader } from '../header-text.ts'
-import { jsonObject, type JsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
+import { textOfHeader } from '../header-text.ts'
+import { jsonObject, type JsonObject, textAt } from '../json-object.ts'
 import { foreignAnswer, isFromNode } from '../wrong-endpoint.ts'
-import type { Connection, RawAnswer, Request } from './connection.ts'
+import type { Connection } from './connection.ts'
 import type { Change } from './data-types.ts'
-import { textOrBase64, type Value } from './record.ts'
+import type { Value } from './record.ts'
 
 export interface Failed {
   readonly type: 'failed'
@@ -60,14 +66,11 @@ export interface Stored {
 /** Request headers, such as `quorate-r`. */
 type Options = Readonly<Record<string, string | undefined>>
 
-/** Half of a batch's limit. Larger batches are no faster. */
-const BATCH_BYTES = 4 * 1024 * 1024
-/** A value that fits in a batch of its own, in base64. */
+/** A value that fits in a batch of its own. */
 const BATCHED_VALUE_BYTES_MAX = 5.5 * 1024 * 1024
-/** A batch may have 100,000 JSON elements. Counting each as this many bytes keeps it below that. */
+/** A batch may have 100,000 elements. Counting each as this many bytes keeps it below that. */
 const ELEMENT_BYTES = 48
 const SINGLE_REQUESTS_MAX = 16
-const META_PREFIX = 'quorate-meta-'
 
 export class KeyStore {
   readonly #connection: Connection
@@ -87,15 +90,13 @@ export class KeyStore {
 
   /** Yields the results for at most 1000 keys in order, in groups that are bounded in bytes. */
   async *read(keys: readonly string[], options: Options): AsyncGenerator<(readonly [string, Found | Failed])[], void> {
-    const ops = keys.map((key) => JSON.stringify({ op: 'get', bucket: this.#bucket, key }))
-    const results = await this.#batch(ops, options)
+    const gets = keys.map((key): Operation => ({ op: 'get', bucket: this.#bucket, key, isCopy: true }))
+    const results = await this.#batch(gets, options)
     let group: Promise<readonly [string, Found | Failed]>[] = []
     let singles = 0
-    for (const [at, key] of keys.entries()) {
-      const result = results[at] ?? null
-      const known = result === null || 'reason' in result ? result : foundIn(result)
-      if (known === null) singles++
-      group.push(Promise.resolve(known ?? this.#readOne(key, options)).then((outcome) => [key, outcome]))
+    for (const [at, get] of gets.entries()) {
+      if (results[at] === undefined) singles++
+      group.push(Promise.resolve(results[at] ?? this.#single(get, options)).then((one) => [get.key, foundOf(one)]))
       if (singles < SINGLE_REQUESTS_MAX && at < keys.length - 1) continue
       yield await Promise.all(group)
       group = []
@@ -105,145 +106,122 @@ export class KeyStore {
 
   /** Takes at most 1000 puts, of different keys. */
   async write(puts: readonly Put[], options: Options): Promise<(Stored | Failed)[]> {
-    const results = new Map<Put, Stored | Failed>()
-    let batch = new Map<Put, string>()
+    const results = new Map<Put, Success | Failed | undefined>()
+    let batch = new Map<Put, Operation>()
     let bytes = 0
     const flush = async (): Promise<void> => {
       const answers = await this.#batch([...batch.values()], options)
-      for (const [at, put] of [...batch.keys()].entries()) {
-        const answer = answers[at] ?? null
-        if (answer !== null) results.set(put, 'reason' in answer ? answer : storedIn(answer))
-      }
+      for (const [at, put] of [...batch.keys()].entries()) results.set(put, answers[at])
       batch = new Map()
       bytes = 0
     }
     for (const put of puts) {
       if (!(put.change ? this.#connection.hasBatches : this.keepsExactExpiry(put.value))) continue
-      const op = this.#putOp(put)
-      const size = Buffer.byteLength(op) + ELEMENT_BYTES * (12 + put.value.meta.length)
-      if (bytes + size > BATCH_BYTES) await flush()
-      batch.set(put, op)
+      const operation = this.#operationOf(put, true)
+      const size = estimatedBytes(operation) + ELEMENT_BYTES * (12 + put.value.meta.length)
+      if (bytes + size > BATCH_BYTES_MAX) await flush()
+      batch.set(put, operation)
       bytes += size
     }
     await flush()
-    const rest = puts.filter((put) => !results.has(put)).values()
+    const rest = puts.filter((put) => results.get(put) === undefined).values()
     const work = async (): Promise<void> => {
-      for (const put of rest) results.set(put, await this.#writeOne(put, options))
+      for (const put of rest) results.set(put, await this.#single(this.#operationOf(put, false), options))
     }
     await Promise.all(Array.from({ length: SINGLE_REQUESTS_MAX }, work))
-    return puts.flatMap((put) => results.get(put) ?? [])
+    return puts.flatMap((put) => results.get(put) ?? []).map(storedOf)
   }
 
   /** Takes at most 1000 deletions. Under its ETag, one that arrives late cannot remove a newer value. */
   async delete(deletions: readonly Deletion[], options: Options): Promise<(Stored | Failed)[]> {
-    const ops = deletions.map(({ key, etag }) =>
-      JSON.stringify({ op: 'delete', bucket: this.#bucket, key, ifMatch: etag }),
-    )
+    const ops = deletions.map(({ key, etag }): Operation => ({
+      op: 'delete',
+      bucket: this.#bucket,
+      key,
+      ifMatch: etag,
+    }))
     const answers = await this.#batch(ops, options)
     const results: (Stored | Failed)[] = []
-    for (const [at, { key, etag }] of deletions.entries()) {
-      const batched = answers[at]
-      const request = { path: kvPath(this.#bucket, key), headers: { ...options, 'if-match': etag } }
-      if (batched !== undefined) results.push('reason' in batched ? batched : storedIn(batched))
-      else results.push(storedBy(await this.#send({ method: 'DELETE', ...request })))
-    }
+    for (const [at, op] of ops.entries()) results.push(storedOf(answers[at] ?? (await this.#single(op, options))))
     return results
   }
 
-  /** An operation without a result must be sent as a single request. */
-  async #batch(ops: readonly string[], options: Options): Promise<readonly (JsonObject | Failed)[]> {
-    if (ops.length === 0 || !this.#connection.hasBatches) return []
-    const headers = { ...options, 'content-type': 'application/json' }
-    const answer = await this.#send({ method: 'POST', path: '/v1/batch', headers, body: `{"ops":[${ops.join(',')}]}` })
-    if ('reason' in answer) return ops.map(() => answer)
-    const results = answer.status === 200 ? objectsAt(jsonObject(jsonBody(answer)), 'results') : []
-    if (results.length === ops.length) return results
-    if (answer.status === 404) this.#connection.hasBatches = false
-    // A proxy may have a lower limit on the size of a request.
-    if (answer.status === 404 || answer.status === 413) return []
-    const failed = failureOf(answer)
-    return ops.map(() => failed)
-  }
-
-  #putOp({ key, value, ttl, idempotencyKey, context, onlyIfAbsent, change }: Put): string {
-    const { contentType, contentEncoding, meta, expiresAtMs } = value
-    const operand = change?.op === 'increment' ? (JSON.parse(change.body) as object) : change && { text: change.body }
-    const content = operand ?? {
-      ...textOrBase64(value.bytes),
-      contentType,
-      contentEncoding: contentEncoding ?? undefined,
-      meta: meta.length === 0 ? undefined : Object.fromEntries(meta.map(([name, text]) => [name, textOfHeader(text)])),
-    }
-    return JSON.stringify({
-      op: change?.op ?? 'put',
+  #operationOf({ key, value, ttl, idempotencyKey, context, onlyIfAbsent, change }: Put, isBatched: boolean): Operation {
+    const { bytes, contentType, contentEncoding, expiresAtMs } = value
+    const meta = value.meta.length === 0 ? undefined : Object.fromEntries(value.meta)
+    // A node without batches does not know the TTL `none`, so a single request has it only where it makes a difference.
+    const none = expiresAtMs === null && (isBatched || this.#hasDefaultTtl) ? 'none' : undefined
+    const sentTtl = expiresAtMs === undefined ? ttl : none
+    return {
       bucket: this.#bucket,
       key,
-      ...content,
-      expiresAt: expiresAtMs ?? undefined,
-      ttl: expiresAtMs === undefined ? ttl : expiresAtMs === null ? 'none' : undefined,
+      ...(change ?? {
+        op: 'put',
+        content: { bytes, contentType, contentEncoding: contentEncoding ?? undefined, meta },
+      }),
+      isCopy: true,
+      expiresAtMs: expiresAtMs ?? undefined,
+      ttlMs: sentTtl === undefined ? undefined : sentTtl === 'none' ? null : Math.round(Number(sentTtl) * 1000),
       idempotencyKey,
       context,
       ifNoneMatch: onlyIfAbsent ? '*' : undefined,
-    })
+    }
   }
 
-  async #writeOne(put: Put, options: Options): Promise<Stored | Failed> {
-    const { bytes, contentType, contentEncoding, meta, expiresAtMs } = put.value
-    // A node without batches does not know `none`, so it is sent only where it makes a difference.
-    const none = this.#hasDefaultTtl ? 'none' : undefined
-    const ttl = typeof expiresAtMs === 'number' ? (Math.max(1, expiresAtMs - Date.now()) / 1000).toFixed(3) : none
+  /** An operation without a result must be sent as a single request. */
+  async #batch(operations: readonly Operation[], options: Options): Promise<(Success | Failed | undefined)[]> {
+    if (operations.length === 0 || !this.#connection.hasBatches) return []
+    const attempt = new Attempt(this.#connection, options)
+    const results = await sendBatch(attempt, operations, Infinity, Infinity)
+    if (results !== 'unsupported') return results.map((one) => (one === 'alone' ? undefined : attempt.explain(one)))
+    this.#connection.hasBatches = false
+    return []
+  }
+
+  async #single(operation: Operation, options: Options): Promise<Success | Failed> {
+    const attempt = new Attempt(this.#connection, options)
+    return attempt.explain(await sendSingle(attempt, operation, Infinity))
+  }
+}
+
+/** Passes the client's requests to the connection, and keeps the last answer to explain a failure with. */
+class Attempt implements Channel {
+  readonly clock = new NodeClock()
+  readonly #connection: Connection
+  readonly #options: Options
+  #answer: Answer | null = null
+
+  constructor(connection: Connection, options: Options) {
+    this.#connection = connection
+    this.#options = options
+  }
+
+  async send({ method, path, body, ...request }: HttpRequest): Promise<HttpResponse | Failure> {
+    // The node's own timeout applies, so that a read that misses its level fails soon enough to try the next level.
     const headers = {
-      ...options,
-      ...Object.fromEntries(meta.map(([name, value]) => [META_PREFIX + name, value])),
-      'content-type': contentType,
-      'content-encoding': contentEncoding ?? undefined,
-      'quorate-ttl': expiresAtMs === undefined ? put.ttl : ttl,
-      'quorate-context': put.context,
-      'idempotency-key': put.idempotencyKey,
-      'if-none-match': put.onlyIfAbsent ? '*' : undefined,
+      ...request.headers,
+      ...this.#options,
+      'quorate-timeout': undefined,
+      'quorate-deadline': undefined,
     }
-    const { change } = put
-    const path = kvPath(this.#bucket, put.key)
-    const answer = await this.#send(
-      change
-        ? { method: 'POST', path: `${path}/${change.op}`, headers, body: change.body }
-        : { method: 'PUT', path, headers, body: bytes },
-    )
-    return storedBy(answer)
-  }
-
-  async #readOne(key: string, headers: Options): Promise<Found | Failed> {
-    const path = kvPath(this.#bucket, key)
-    const answer = await this.#send({ method: 'GET', path, headers })
-    if ('reason' in answer) return answer
-    const context = answer.headers.get('quorate-context') ?? null
-    const etag = answer.headers.get('etag')
-    if (answer.status === 200 && isFromNode(answer))
-      return { type: 'found', values: [valueOfAnswer(answer)], context, etag }
-    if (answer.status !== 300) {
-      const failed = failureOf(answer)
-      return failed.code === 'not-found' ? { type: 'found', values: [], context } : failed
-    }
-    const values: Value[] = []
-    for (const sibling of siblingsIn(jsonObject(jsonBody(answer)))) {
-      const query = new URLSearchParams({ sibling: textAt(sibling, 'version') ?? '' })
-      const one = valueIn(sibling) ?? (await this.#send({ method: 'GET', path: `${path}?${query}`, headers }))
-      if ('reason' in one) return one
-      // If the sibling has just been replaced, the next attempt finds what replaced it.
-      if ('status' in one && one.status !== 200)
-        return { ...failureOf(one), ...(one.status === 404 && { status: 503 }) }
-      values.push('status' in one ? valueOfAnswer(one) : one)
-    }
-    return { type: 'found', values, context, etag }
-  }
-
-  async #send(request: Request): Promise<RawAnswer | Failed> {
     try {
-      return await this.#connection.send(request)
+      const answer = (this.#answer = await this.#connection.send({ method, path, headers, body }))
+      return { ok: true, status: answer.status, headers: answer.rawHeaders, body: answer.body }
     } catch (error) {
-      if (error instanceof NoAnswerError) return { type: 'failed', status: 0, code: '', reason: error.message }
-      throw error
+      if (!(error instanceof NoAnswerError)) throw error
+      this.#answer = null
+      return { ok: false, code: '', message: error.message, outcome: 'unknown', fault: 'node' }
     }
+  }
+
+  explain(result: Result): Success | Failed {
+    if (result.ok) return result
+    const { status = 0, code, message } = result
+    const answer = this.#answer
+    if (answer !== null && (code === 'unexpected-response' || (answer.status !== 200 && !isFromNode(answer))))
+      return { type: 'failed', status: answer.status, code: '', reason: foreignAnswer(answer) }
+    const outcome = textAt(jsonObject(result.problem), 'outcome')
+    return { type: 'failed', status, code, outcome, reason: answer === null ? message : `${code}: ${message}` }
   }
 }
 
@@ -252,84 +230,29 @@ function isBatchable({ bytes, meta }: Value): boolean {
   return bytes.length <= BATCHED_VALUE_BYTES_MAX && meta.every(([, value]) => textOfHeader(value) !== null)
 }
 
-function failureOf(answer: Answer): Failed {
-  if (isFromNode(answer)) return failureIn(jsonObject(jsonBody(answer)), answer.status)
-  return { type: 'failed', status: answer.status, code: '', reason: foreignAnswer(answer) }
+function storedOf(result: Success | Failed): Stored | Failed {
+  return 'ok' in result ? { type: 'stored', created: result.status === 201, siblings: result.siblings || 1 } : result
 }
 
-function failureIn(problem: JsonObject, status: number): Failed {
-  const code = textAt(problem, 'code') ?? `status ${status}`
-  return {
-    type: 'failed',
-    status,
-    code,
-    outcome: textAt(problem, 'outcome'),
-    reason: `${code}: ${textAt(problem, 'detail') ?? textAt(problem, 'title') ?? ''}`,
-  }
+function foundOf(result: Success | Failed): Found | Failed {
+  if (!('ok' in result)) return result
+  return { type: 'found', values: oldestFirst(result.values), context: result.context, etag: result.etag ?? undefined }
 }
 
-function storedBy(answer: RawAnswer | Failed): Stored | Failed {
-  if ('reason' in answer) return answer
-  if (answer.status >= 300 || !isFromNode(answer)) return failureOf(answer)
-  const siblings = Number(answer.headers.get('quorate-siblings') ?? 1)
-  return { type: 'stored', created: answer.status === 201, siblings }
-}
-
-function storedIn(result: JsonObject): Stored | Failed {
-  const status = numberAt(result, 'status') ?? 500
-  if (status >= 300) return failureIn(result, status)
-  return { type: 'stored', created: status === 201, siblings: numberAt(result, 'siblingCount') ?? 1 }
-}
-
-/** Returns null if the key must be read alone. */
-function foundIn(result: JsonObject): Found | Failed | null {
-  const status = numberAt(result, 'status') ?? 500
-  const code = textAt(result, 'code')
-  const context = textAt(result, 'context')
-  if (code === 'not-found') return { type: 'found', values: [], context }
-  if (code !== null) return code === 'result-too-large' ? null : failureIn(result, status)
-  const values = valuesIn(result)
-  return values && { type: 'found', values, context, etag: textAt(result, 'etag') ?? undefined }
-}
-
-/** The values of a batch's result or of an item of the feed. Returns null if the key must be read alone. */
+/** The values of an item of the feed. Returns null if the key must be read alone. */
 export function valuesIn(item: JsonObject): Value[] | null {
-  const values = (item.has('siblings') ? siblingsIn(item) : [item]).map(valueIn)
-  return values.every((value) => value !== null) ? values : null
+  const siblings = siblingsIn(Object.fromEntries(item), true)
+  return siblings && oldestFirst(siblings)
 }
 
-function siblingsIn(listing: JsonObject): JsonObject[] {
-  const timeOf = (sibling: JsonObject): number => Date.parse(textAt(sibling, 'lastModified') ?? '')
-  return objectsAt(listing, 'siblings').toSorted((a, b) => timeOf(a) - timeOf(b))
-}
-
-/** Returns null if the JSON lacks the value, or does not determine the bytes of its metadata. */
-function valueIn(version: JsonObject): Value | null {
-  const [text, base64] = [textAt(version, 'text'), textAt(version, 'base64')]
-  const meta = [...jsonObject(version.get('meta'))].map(([name, value]) => [name, String(value)] as const)
-  // A node shows both the UTF-8 and the Latin-1 of "é" as "é".
-  const isAmbiguous = meta.some(([, value]) => !isAscii(value) && !/[\u0100-\uffff]/.test(value))
-  if (isAmbiguous || (text ?? base64) === null) return null
-  return {
-    bytes: text === null ? Buffer.from(base64 ?? '', 'base64') : Buffer.from(text),
-    contentType: textAt(version, 'contentType') ?? '',
-    contentEncoding: textAt(version, 'contentEncoding'),
-    meta: meta.map(([name, value]) => [name, encodeHeader(value)]),
-    expiresAtMs: expiryOf(textAt(version, 'expires')),
-  }
-}
-
-function valueOfAnswer({ rawHeaders: headers, body }: RawAnswer): Value {
-  const meta = [...headers].filter(([name]) => name.startsWith(META_PREFIX))
-  return {
-    bytes: body,
-    contentType: headers.get('content-type') ?? '',
-    contentEncoding: headers.get('content-encoding') ?? null,
-    meta: meta.map(([name, value]) => [name.slice(META_PREFIX.length), value]),
-    expiresAtMs: expiryOf(headers.get('quorate-expires') ?? null),
-  }
-}
-
-function expiryOf(date: string | null): number | null {
-  return date === null ? null : Date.parse(date)
+function oldestFirst(siblings: readonly StoredSibling[]): Value[] {
+  return siblings
+    .toSorted((a, b) => a.timestamp.getTime() - b.timestamp.getTime())
+    .map(({ value, contentType, contentEncoding, meta, expiresAt }) => ({
+      bytes: Buffer.from(value.buffer, value.byteOffset, value.byteLength),
+      contentType,
+      contentEncoding,
+      meta: Object.entries(meta),
+      expiresAtMs: expiresAt?.getTime() ?? null,
+    }))
 }

@@ -38,7 +38,7 @@ function fieldsOf({ bytes, contentType, contentEncoding, meta, expiresAtMs }: Va
 /** Text from this size on is written in base64 if its escapes would be longer, which bounds the size of a line. */
 const LARGE_TEXT_BYTES = 64 * 1024
 
-export function textOrBase64(bytes: Buffer): { readonly text: string } | { readonly base64: string } {
+function textOrBase64(bytes: Buffer): { readonly text: string } | { readonly base64: string } {
   const text = isUtf8(bytes) ? bytes.toString() : null
   const isText =
     text !== null && (bytes.length < LARGE_TEXT_BYTES || Buffer.byteLength(JSON.stringify(text)) < bytes.length * 1.33)
