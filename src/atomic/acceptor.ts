@@ -47,11 +47,11 @@ export interface Refused {
   readonly reason: RefusalReason
 }
 
-/** A promise rejects if the disk fails or exceeds the budget. The request may then have had its effect. */
+/** The promise rejects if the disk fails or is too slow for the request's budget. The request may still have taken effect. */
 type Answered<Reply> = Reply | Refused | Promise<Reply>
 
 export class Acceptor {
-  /** The keys, by `idOf`, for which this node's proposer has work. */
+  /** The ids (`idOf`) of the keys for which this node's proposer has commands. */
   readonly proposing: Set<string> = new Set()
   readonly #deps: AcceptorDeps
 
@@ -123,10 +123,12 @@ export class Acceptor {
       return { type: 'accept', isGranted, highest, durable: isGranted && storage.durable }
     }
     if (!mayVote(state, ballot, after)) return reply(false)
-    // The promise outlives a tombstone's record, and keeps older proposals out after the purge. A register is its own promise.
+    // A stored register also acts as a promise of its ballot. A tombstone is purged later, so it needs a separate promise
+    // that keeps older proposals out.
     if (register === null) this.#promise(id, ballot)
     else ballots.keepAbove(ballot)
-    // A round can raise the revision by more than the ballot, and the key may next exist in another generation.
+    // The revision can outgrow the ballot. Later ballots must exceed it, because a key in a new generation of the bucket
+    // starts its revisions at its ballot.
     if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
     const { record } = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww')
     if (record === null || !holds(record.versions, version.dot)) return reply(false)

@@ -46,7 +46,7 @@ export interface AtomicCoordinatorDeps extends ReadingDeps {
   readonly membersBelow: (level: number) => readonly string[]
   readonly pauses: Pauses
   readonly router: Router
-  /** Called with the stored name before a write starts, which configures a bucket whose mode is only reserved. */
+  /** Configures a bucket whose mode is only reserved so far. It is called with the stored name before each write. */
   readonly claim: (bucket: string) => void
 }
 
@@ -68,7 +68,10 @@ export class AtomicCoordinator {
     this.#deps = deps
   }
 
-  /** A majority of equal votes is a chosen proposal. Null if the call's reads need full rounds. */
+  /**
+   * Returns a fast path for the call's reads, which answers when a majority reports the same vote, since that proposal
+   * is chosen. Returns null if the reads must take the general path.
+   */
   openReads(call: Call<'get'>, batch: Batch): Opener<Item> | null {
     const { options } = call
     const plan = options.explain ? null : batch.plan(options)
@@ -193,7 +196,10 @@ export class AtomicCoordinator {
     }
   }
 
-  /** A member at level 0 is one whose level is not known yet, since these buckets need level 1. It is asked for nothing. */
+  /**
+   * The members below `PROGRAM_LEVEL`. These buckets need level 1, so level 0 only means that the member's level is not
+   * known yet. Such a member gets no requests, and is left out.
+   */
   #olderMembers(): readonly string[] {
     const { membersBelow } = this.#deps
     return membersBelow(PROGRAM_LEVEL).filter((member) => !membersBelow(1).includes(member))
@@ -221,7 +227,7 @@ export class AtomicCoordinator {
   }
 }
 
-/** Clients know a value by the revision that wrote it, in the form of a dot with this actor. */
+/** The actor in the version ids that clients see. The counter of that dot is the revision that wrote the value. */
 const ACTOR = '0000000000000000'
 
 function dotOf(revision: number): Dot {
@@ -264,7 +270,7 @@ function diagnosticsOf(plan: Plan, { verdict, granted, durable, answers }: Comma
   return { receipt, explain: answers.map((entry) => ({ ...entry, role: 'home', versions: [], elapsedMs: null })) }
 }
 
-/** The bucket was deleted a moment ago. */
+/** The failure of a request whose bucket was deleted a moment ago. */
 function notFinalized(plan: Plan, operation: 'read' | 'write'): Failure {
   const required = majorityOf(plan.n)
   const replicas = [{ node: plan.self, answer: 'refused:stale-settings' }]

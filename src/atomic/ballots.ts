@@ -1,5 +1,6 @@
-// This node's promises, and what makes them durable. Instead of each promise, the catalog holds a ceiling that no promise
-// exceeds, and after a restart the ceiling is the floor. It is raised well ahead, so few promises wait for an fsync.
+// Keeps this node's Paxos promises across restarts without an fsync for each. The catalog stores only a ceiling that no
+// promise exceeds, and after a restart that ceiling counts as promised for every key. It is raised well ahead of the
+// ballots in use, so few promises wait for the disk.
 //
 // Invariant: a ballot is used or granted only after `cover` has returned an LSN for it and that LSN is synced.
 
@@ -33,7 +34,10 @@ export class Ballots {
     return ballotAfter(Math.max(above, this.promises.highest), wallMs)
   }
 
-  /** Returns the LSN from which on a restart cannot forget a promise of this ballot. */
+  /**
+   * Raises the ceiling if necessary. Returns the LSN that must be synced before a promise of this ballot survives a
+   * restart.
+   */
   cover(ballot: Ballot): Lsn {
     if (this.#storage.isSynced(this.#ceilingLsn)) this.#durable = this.#ceiling
     if (ballot + CEILING_STEP / 2 > this.#ceiling) {
@@ -44,13 +48,13 @@ export class Ballots {
     return ballot <= this.#durable ? 0 : this.#ceilingLsn
   }
 
-  /** Makes all later ballots of this node higher, and after the next sync also those after a restart. */
+  /** Makes this node's later ballots higher than `ballot`. After the next fsync, that also holds across a restart. */
   keepAbove(ballot: Ballot): void {
     this.cover(ballot)
     this.promises.observe(ballot)
   }
 
-  /** Promises a peer's highest ballot for all keys. The WAL has it before the marker that completes a bootstrap. */
+  /** Promises a peer's highest ballot for all keys. The ceiling reaches the WAL before the entry that ends the bootstrap. */
   adoptFloor(ballot: Ballot): void {
     this.cover(ballot)
     this.promises.raiseFloor(ballot)

@@ -29,26 +29,26 @@ export interface BatchDeps extends RoundDeps {
   readonly floors: GenerationFloors
   readonly pauses: Pauses
   readonly clockBoundMs: number
-  /** When this node last found that another proposer had written the results of any key, in monotonic time. */
+  /** The monotonic time at which this node last found a result window, of any key, that another proposer had written last. */
   readonly takeover: { at: number }
   /** Identifies this process among a register's writers. */
   readonly run: () => number
-  /** The time by which this node judges expiry, in Unix milliseconds. */
+  /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
 }
 
-/** A command that waits for its result. One without steps only has the register written again. */
+/** A command that waits for its result. A command without steps just forces a write of the register. */
 export interface Job {
   readonly command: Command
   /** In monotonic time. */
   readonly arrivedAt: number
-  /** If a peer forwarded it: how long it was on its way, up to the clock skew. */
+  /** The time in transit, give or take the clock skew, if a peer forwarded the command; otherwise null. */
   readonly transitMs: number | null
   readonly deadlineAt: number
   readonly trace: string | null
-  /** Whether it runs here only because its key seemed uncontended. */
+  /** Whether this node proposes it, instead of forwarding it, only because its key seemed uncontended. */
   readonly isOptimistic: boolean
-  /** The number of proposals with this command that an acceptor may hold. */
+  /** The number of proposals that contain this command and that an acceptor may have stored. Above 0, a failure is in doubt. */
   exposures: number
   isOver: boolean
   end(reply: CommandReply): void
@@ -56,10 +56,13 @@ export interface Job {
 
 type Results = readonly (readonly [Job, CommandResult])[]
 
-/** A round gets this long, and each further one twice as long, so that a lost message delays a key only briefly. */
+/**
+ * The timeout of a round. It is short, so that a lost message delays a key only briefly, and doubles after each failure
+ * that is not due to contention.
+ */
 const ROUND_MS = 1000
 const BACKOFF_MS_MAX = 64
-/** The rounds in a row that may fail without meeting a competing proposer. */
+/** How many rounds in a row may fail for reasons other than a competing proposer. */
 const SETBACKS_MAX = 5
 
 export class Batch {
@@ -80,7 +83,7 @@ export class Batch {
     return this.#round?.tally ?? null
   }
 
-  /** Ends every job. */
+  /** Resolves once every job has been answered. */
   async run(): Promise<void> {
     const { clock, random, clusterView, acceptor, floors } = this.#deps
     const { bucket } = this.#name
@@ -92,7 +95,8 @@ export class Batch {
       const deadlineAt = Math.min(lastDeadlineAt, clock.monotonic() + ROUND_MS * 2 ** setbacks)
       const trace = this.#jobs.find((job) => job.trace !== null)?.trace ?? null
       const round = new Round(this.#deps, view, this.#name, deadlineAt, trace)
-      // Only as an acceptor can this node keep the register, which records its proposals, from being swept.
+      // The register records which of this node's proposals were adopted. Only an acceptor can keep the sweeper from
+      // removing it, so the batch fails if this node is no longer one.
       const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.version <= ringVersion + 1
       const canStart = isAcceptor && round.isQuorumInReach
       if (canStart || this.#round === null) this.#round = round
@@ -110,7 +114,10 @@ export class Batch {
     return this.#jobs.length > 0
   }
 
-  /** Expects that this node holds the newest register, and saves what that allows. Returns whether the jobs have ended. */
+  /**
+   * The fast path, which assumes that this node holds the newest register and so skips a phase where it can. Returns
+   * whether the jobs have been answered.
+   */
   async #firstRound(round: Round): Promise<boolean> {
     const { acceptor, ballots, clock } = this.#deps
     const own = acceptor.held(this.#name)
@@ -125,7 +132,7 @@ export class Batch {
     if (!isPairQuorum(round.primaries)) return this.#fullRound(round)
     const promised = round.prepareAlone(ballot, own)
     if (!(promised instanceof Promise ? await promised : promised)) return false
-    // A job that ran out of time during the wait was told that nothing is applied.
+    // A job that timed out during the wait was answered `not-applied`, so this proposal must not be sent.
     if (jobs.some((job) => job.isOver)) return false
     return this.#offer(round, offerOf(proposal, ballot, own.ballot), resultsOf(jobs, proposal))
   }
@@ -149,7 +156,8 @@ export class Batch {
       const fate = await round.accept({ ballot, after: null, addsData: false, register: base.register })
       return fate === 'chosen' && this.#succeed(earlier)
     }
-    // Even a batch that changes nothing writes the register again, which finishes or defeats every proposal in flight.
+    // Even a batch that changes nothing writes the register, so that every proposal in flight is either completed or
+    // overridden.
     const proposal = this.#propose(base, ballot)
     return this.#offer(round, offerOf(proposal, ballot, null), resultsOf(this.#jobs, proposal))
   }
@@ -167,11 +175,14 @@ export class Batch {
     return propose(base, commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs })
   }
 
-  /** A first attempt that only waited in the queue of a busy key is not refused for the writes that were ahead of it. */
+  /**
+   * Adds the time that the job has waited to the age of its command. A short wait does not count for a first attempt
+   * that cannot have a duplicate. Otherwise the writes queued ahead of it could get it refused as too old.
+   */
   #aged({ command, arrivedAt, transitMs }: Job, now: number): Command {
     const { pauses, takeover, clockBoundMs } = this.#deps
     const sentAt = arrivedAt - (transitMs ?? 0)
-    // Its sender may have given up on this node, and had it applied by another proposer.
+    // The sender may have timed out on this node and sent the command to another proposer.
     const mayBeResent = transitMs !== null && takeover.at >= sentAt - clockBoundMs
     const since = Math.min(mayBeResent ? sentAt - clockBoundMs : Infinity, pauses.heldSince(arrivedAt) ?? Infinity)
     return since === Infinity ? aged(command, now - sentAt) : asRetry(command, now - Math.min(since, sentAt))

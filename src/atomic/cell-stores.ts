@@ -12,7 +12,10 @@ import type { CommandReply } from '../protocol/atomic-messages.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { CellStore } from './serial-batch.ts'
 
-/** A key of an atomic bucket. The write has a condition, so other proposers cannot interfere. `execute` runs one command. */
+/**
+ * A key of an atomic bucket. The write is conditional, so it detects a change by another proposer. `execute` runs one
+ * command.
+ */
 export function registerStore(
   execute: (steps: readonly Step[], deadlineAt: number) => Promise<CommandReply>,
 ): CellStore {
@@ -30,14 +33,15 @@ export function registerStore(
         op: value === null ? 'clear' : isTouch ? 'touch' : 'put',
         content: isTouch ? null : (value?.content ?? null),
         expiresAtMs: value?.expiresAtMs ?? null,
-        // A key without a register has no fixed revision.
+        // An absent key may have no register, and then has no stable revision to compare.
         condition: base.value === null ? 'absent' : 'revision',
         versions: [base.revision],
       }
       const guard: Step = { ...GET, op: 'strlen', condition: 'revision', versions: [base.revision] }
       const reply = await execute(isExact ? [guard, change] : [change], deadlineAt)
       if (reply.results.at(-1)?.status !== 'unmet') return reply
-      // Writing the register makes this node one of its writers, which stops the others from proposing themselves.
+      // Rewrite the register, so that it lists this node as a recent writer. The other primaries then see the key as
+      // contended and forward their commands instead of proposing them.
       await execute([], deadlineAt)
       return 'conflict'
     },
@@ -45,8 +49,9 @@ export function registerStore(
 }
 
 /**
- * A key of a cache. Its revision is a hash that includes the expiry, because a value keeps its timestamp when it expires
- * or is touched. Nothing keeps other writers out, so commands are exact only among those that this node runs.
+ * A key of a cache. Its revision is a hash of the timestamp and the expiry, because a value keeps its timestamp when it
+ * expires or is touched. The write is unconditional, so only the commands that this node runs are atomic with respect
+ * to each other.
  */
 export function cacheStore(keys: KeyCoordinator, clock: Clock, name: KeyName, settings: BucketSettings): CellStore {
   const w = settings.w === 'all' ? 'all' : 'quorum'

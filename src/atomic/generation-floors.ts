@@ -1,10 +1,11 @@
-// Keeps revisions rising when a bucket is deleted or cleared. A new register starts at its ballot, but the next generation of
-// a key has other acceptors, which may never have seen the old one's ballots, and the clock may be far behind those.
+// Keeps a key's revisions rising when its bucket is deleted or cleared. A new register starts its revisions at its ballot.
+// But in the next generation the key has other acceptors, which may never have seen the old ballots, and the clock may be
+// far behind those.
 //
-// So a node proposes in a later generation only once it knows that generation's *floor*: the highest ballot that any member
-// knew after it had learned of the generation, and had thus stopped voting in earlier ones. The node that creates the
-// generation collects the floor from all members and tells them. A node that misses it gets it from any member that has it.
-// A backup and a restore carry a floor from one cluster to another in the same way.
+// So a node proposes in a later generation only once it knows that generation's *floor*: the highest ballot of any member
+// at a time when that member knew of the generation, and so had stopped voting in earlier ones. The node that creates the
+// generation collects the floor from all members and sends it to them. A node that misses it gets it from any member that
+// has it. Backup and restore carry a floor from one cluster to another in the same way.
 //
 // Invariant: the catalog records a floor as known only after the ballot ceiling has been raised above it.
 
@@ -26,7 +27,10 @@ export interface FloorDeps {
   readonly budgetMs: number
 }
 
-/** Followed by the bucket's name; the value is the latest generation whose floor is known, as decimal text. */
+/**
+ * The catalog key is this prefix and the bucket's name. The value is the latest generation whose floor is known, in
+ * decimal.
+ */
 const CATALOG_PREFIX = 'generation-floor/'
 export const FLOOR_LEVEL = 2
 
@@ -54,7 +58,10 @@ export class GenerationFloors {
     return learning
   }
 
-  /** Returns the highest ballot of the members that answer, after raising theirs to `floor`, and names the others. */
+  /**
+   * Raises every member's ballots to `floor`, if given. Returns the highest ballot reported, and the members that did
+   * not answer.
+   */
   async ofCluster(floor: Ballot | null): Promise<{ readonly highest: Ballot; readonly missed: readonly string[] }> {
     const others = this.#deps.others()
     const [answers, own] = await Promise.all([
@@ -71,7 +78,7 @@ export class GenerationFloors {
     if (floor !== null) this.#adopt(bucket, floor)
     const isKnown = bucket !== null && this.isKnown(bucket)
     const reply: FloorReply = { type: 'floor', highest: ballots.promises.highest, isKnown }
-    // A restart must not take this node back to an earlier generation.
+    // The reply says that this node has stopped voting in earlier generations, which must still be true after a restart.
     await storage.synced(storage.lastLsn)
     return reply
   }
@@ -82,7 +89,8 @@ export class GenerationFloors {
     const answers = await this.#askAll(stored, null)
     const replies = answers.filter((answer) => answer.type === 'floor')
     const isKnownElsewhere = replies.some(({ isKnown }) => isKnown)
-    // A member of level 1 cannot be asked, and its buckets must go on working. Level 0 means that it was never heard.
+    // A member of feature level 1 does not know this request, and the bucket must work without its answer. Level 0 means
+    // that the member's level is unknown, so its answer is still required.
     const isComplete = replies.length === answers.length || others().some((member) => levelOf(member) === 1)
     if (!isKnownElsewhere && !isComplete) return this.isKnown(stored)
     const floor = Math.max(ballots.promises.highest, ...replies.map(({ highest }) => highest))
@@ -106,7 +114,7 @@ export class GenerationFloors {
         if (levelOf(member) < FLOOR_LEVEL) resolve({ type: 'unreachable' })
         else replicas.call(member, { type: 'floor', bucket, floor }, { budgetMs }, resolve)
       })
-    // A member that has not heard of the generation refuses, and is told.
+    // A member that does not know the generation refuses. The refusal syncs the bucket settings, so ask it once more.
     return Promise.all(
       others().map((member) => ask(member).then((answer) => (answer.type === 'refused' ? ask(member) : answer))),
     )

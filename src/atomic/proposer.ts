@@ -28,7 +28,7 @@ interface Lane {
 }
 
 const BATCH_COMMANDS_MAX = 512
-/** A command may time out this much early, so that it can share a timer. */
+/** A command may time out this much too early, so that commands with close deadlines can share a timer. */
 export const DEADLINES_APART_MS = 4
 
 export class Proposer {
@@ -91,7 +91,10 @@ export class Proposer {
     }
   }
 
-  /** Takes the waiting jobs that are of the first one's kind. All of them are concurrent, so their order is free. */
+  /**
+   * Takes the waiting jobs that need the same kind of batch as the first. Waiting jobs are concurrent, so they may be
+   * reordered.
+   */
   #nextBatch(name: KeyName, lane: Lane): Batch | SerialBatch {
     const deps = this.#deps
     const { clock, keys, programs } = deps

@@ -48,7 +48,7 @@ export interface RoundDeps {
 
 type Answer = PrepareReply | AcceptReply | Loss
 
-/** How the last phase went, for receipts and errors. */
+/** The acceptors' answers in the last phase, for receipts and errors. */
 export type Tally = Pick<CommandReply, 'answers' | 'granted' | 'durable'>
 
 export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'register'>
@@ -63,7 +63,7 @@ const UNREACHABLE: Loss = { type: 'unreachable' }
 export class Round {
   readonly address: AtomicAddress
   readonly primaries: Primaries
-  /** The primary replicas of both ring layouts. */
+  /** The primary replicas; during a membership change, both the old and the new ones. */
   readonly acceptors: readonly string[]
   readonly #deps: RoundDeps
   readonly #self: string
@@ -121,7 +121,10 @@ export class Round {
     return chosen
   }
 
-  /** Returns whether this node has promised the ballot; see `mayVote`. `own` is what it holds now. */
+  /**
+   * Runs the prepare phase on this node's acceptor only (see `mayVote`), and returns whether it promised. `own` is its
+   * stored proposal.
+   */
   prepareAlone(ballot: Ballot, own: Held): Eventually<boolean> {
     let granted: boolean | undefined
     let resolve: ((isGranted: boolean) => void) | undefined
@@ -161,7 +164,7 @@ export class Round {
     const { clock, hedgeMs, dotAllocator, inProgress } = this.#deps
     const { acceptors, address } = this
     const dot = dotAllocator.next(address.partition)
-    // Spreading several objects costs more than the rest of this method.
+    // The fields are copied one by one, because object spread would cost more than the rest of this method.
     const { bucket, key, partition, membersDigest, settingsVersion } = address
     const { ballot, after, addsData, register } = offer
     const { actor, counter } = dot
@@ -213,14 +216,17 @@ export class Round {
     return acceptors.some((member) => mayHold(answers.get(member))) ? 'unknown' : 'refused'
   }
 
-  /** Whether acceptors without capacity keep the last proposal from a quorum. */
+  /** Whether the last proposal cannot reach a quorum because too many acceptors are full. */
   get isFull(): boolean {
     const { canAsk, replicas } = this.#deps
     if (!this.#addsData || replicas.full.isEmpty) return false
     return this.isQuorumInReach && !isQuorum(this.primaries, (member) => canAsk(member) && !replicas.full.has(member))
   }
 
-  /** Sends to the other acceptors only once a peer that was full has voted; see `coordinator/full-replicas.ts`. */
+  /**
+   * Asks the peers that were recently full first, and the others only once one of those has voted
+   * (`coordinator/full-replicas.ts`).
+   */
   #askingFullFirst(): Ask {
     const first = this.acceptors.filter((member) => member !== this.#self && this.#deps.replicas.full.has(member))
     const waiting: (() => void)[] = []
@@ -240,7 +246,7 @@ export class Round {
     return ask
   }
 
-  /** Whether the last phase met a higher ballot or a newer proposal, so that another round may well succeed. */
+  /** Whether an acceptor in the last phase had a higher ballot or a newer proposal. Another round is then likely to succeed. */
   get isContended(): boolean {
     return this.#answers?.values().some((answer) => 'isGranted' in answer && !answer.isGranted) === true
   }
@@ -284,7 +290,8 @@ export class Round {
     const budgetMs = this.#deadlineAt - clock.monotonic()
     if (budgetMs <= 0 || !canAsk(member)) return done(UNREACHABLE)
     if (member !== this.#self) {
-      // A promise may wait for an fsync that no other key needs, and reads do not wait for votes.
+      // A batch is answered only when all its requests are. So reads and accepts are batched separately, and a prepare is
+      // sent alone, since it may wait for an fsync that the other keys do not need.
       const group = request.type === 'accept' ? 'accept' : request.purpose === 'read' ? 'read' : null
       const bytes = request.key.length + (request.type === 'accept' ? (request.register?.length ?? 0) : 0)
       return replicas.callAtomic(member, { request, trace: this.#trace }, group, bytes, this.#deadlineAt, (answer) => {
@@ -301,7 +308,7 @@ export class Round {
   }
 }
 
-/** The answer of an acceptor that was spared a proposal, because those before it did not vote. */
+/** Stands for the answer of an acceptor that was not asked, because none of the full acceptors voted. */
 const NOT_ASKED: Loss = { type: 'unreachable' }
 
 function isGranted(answer: Answer | undefined): boolean {

@@ -1,9 +1,10 @@
-// Gets a command executed from any node. A read first asks the acceptors directly. A primary replica proposes a
+// Routes a command to the node that executes it. A read first asks the acceptors directly. A primary replica proposes a
 // write of an uncontended key itself. Everything else goes to the first reachable primary replica in the key's preference
 // list, so that a contended key has one proposer.
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
-// token. Then both proposers know its age, and refuse it if the key may have forgotten the other's result.
+// token. In that case it carries its age, and a proposer refuses it if the result of the other attempt may have been
+// forgotten.
 
 import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
 import type { Loss } from '../coordinator/replica-answers.ts'
@@ -26,14 +27,14 @@ export interface RouterDeps extends ProposerDeps {
 }
 
 /**
- * A command that is on its way when a link closes has an unknown outcome. So a draining proposer goes on refusing commands
- * for a moment, and a node that was refused asks that proposer last for a while.
+ * A command that is in flight when a link closes has an unknown outcome. So a draining proposer keeps its links open
+ * and refuses commands for a moment, and a node that it has refused tries the other primaries first for a while.
  */
 const LINGER_MS = 250
 const AVOID_MS = 2000
 /** A key that another proposer has written within this time counts as contended. */
 const CONTENDED_MS = 1000
-/** About what a step takes in a message, without its value. */
+/** The approximate encoded size of a step, without its value. */
 const STEP_BYTES = 32
 
 type Route = Pick<Plan, 'name' | 'deadlineAt' | 'options' | 'primaries' | 'self' | 'settings'>
@@ -42,7 +43,7 @@ export class Router {
   readonly #deps: RouterDeps
   readonly #proposer: Proposer
   readonly #forwarder: Forwarder
-  /** Until when each member is asked last, in monotonic time. */
+  /** The members that recently refused a command, each with the monotonic time until which it is asked last. */
   readonly #avoided = new Map<string, number>()
   #servedPeerAt = -Infinity
 
@@ -52,7 +53,7 @@ export class Router {
     this.#forwarder = new Forwarder(deps.clock)
   }
 
-  /** `heldSince` says since when a pause of this node may have held the command up, if one has. */
+  /** `heldSince` returns the time since which a process pause may have delayed the command, or null if there was none. */
   execute(route: Route, command: Command, heldSince: () => number | null): Promise<CommandReply> {
     if (command.token !== null || isReadOnly(command) || !this.#mayPropose(route))
       return this.#forward(route, command, heldSince)
@@ -67,8 +68,9 @@ export class Router {
   }
 
   /**
-   * Whether this node can save the hop to the first primary, because no other proposer is at work on the key. A register with
-   * results stays with its proposer, since their clock runs only for the last writer.
+   * Whether this node may propose the command itself and save the hop to the first primary, because no other proposer
+   * has written the key recently. A key with a result window is always forwarded: the window ages only while one
+   * proposer keeps writing it.
    */
   #mayPropose({ name, primaries, self, settings }: Route): boolean {
     const { acceptor, replicas, run, clock } = this.#deps
@@ -97,7 +99,7 @@ export class Router {
     const current = (mayApply: boolean): Command => {
       const since = heldSince()
       const waitedMs = clock.monotonic() - (since ?? startedAt)
-      // The proposer measures the way to it by two wall clocks.
+      // The proposer computes the transit time from two wall clocks, so add the clock bound.
       if (mayApply) return asRetry(command, waitedMs + clockBoundMs)
       return wasSent || since !== null ? asRetry(command, waitedMs) : aged(command, waitedMs)
     }
@@ -116,7 +118,7 @@ export class Router {
       ask: (member, budgetMs, mayHaveApplied) => {
         const { bucket, key, partition, membersDigest, settingsVersion } = round.address
         const { steps: all, token, ageMs } = current(mayHaveApplied)
-        // An older proposer cannot read the field, and takes a hash for a string.
+        // A proposer below `PROGRAM_LEVEL` cannot decode `needsString`. It treats a hash as a string.
         const steps = levelOf(member) >= PROGRAM_LEVEL ? all : all.map((step) => ({ ...step, needsString: undefined }))
         const request: CommandRequest = {
           type: 'command',
@@ -171,7 +173,10 @@ export class Router {
       : { type: 'refused', reason }
   }
 
-  /** `sentAtMs` is by the peer's clock. It shows a delay in the network or a pause of this process, up to the clock skew. */
+  /**
+   * `sentAtMs` is the peer's wall time. The time since then reveals a network delay or a pause of this process, give or
+   * take the clock skew.
+   */
   serveForPeer(request: CommandRequest, budgetMs: number, sentAtMs: number): Promise<CommandReply> | Refused {
     const { clock, nowMs } = this.#deps
     this.#servedPeerAt = clock.monotonic()
@@ -197,7 +202,7 @@ export class Router {
   ): Promise<CommandReply | Loss> {
     const { clock, replicas, clusterView } = this.#deps
     const { steps, partition, key } = request
-    // Commands share a reply only if they wait for the same acceptors, and if their results are small.
+    // Commands are batched only if they wait for the same acceptors and their results are small.
     const isSmall = steps.every(({ op, content }) => op !== 'get' && op !== 'program' && !content?.meta.length)
     const group = isSmall ? `commands ${clusterView().ring.primaries(partition).toSorted().join()}` : null
     const bytes = steps.reduce(
@@ -215,7 +220,7 @@ export class Router {
   }
 }
 
-/** The reply in place of a proposer's, which did not come. It names the first proposer that was asked. */
+/** The reply for a command that no proposer answered. It reports why the first one that was asked did not. */
 function failureOf(round: Round, losses: ReadonlyMap<string, Loss>, mayApply: boolean): CommandReply {
   const { answers, granted, durable } = round.tally
   const [first] = losses

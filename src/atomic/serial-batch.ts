@@ -1,7 +1,8 @@
 // Runs commands that cannot run inside a round: those with a program, which may take long, and all commands in a cache,
 // which has no rounds. It reads the key, applies the commands to that copy, and stores the result with one write.
 //
-// Invariant: the commands are applied again only after a definite conflict, and none that was told that it failed is stored.
+// Invariants: the commands are applied again only after a definite conflict. A command that was answered as not applied is
+// never stored.
 
 import { afterGuard, applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
 import { NO_META } from '../core/causality/version.ts'
@@ -18,22 +19,22 @@ export type Interpreter = (
   replyBytesMax: number,
 ) => { readonly cell: Cell; readonly reply: Uint8Array }
 
-/** Runs the steps whose `op` is `program`. Their bytes mean nothing to the engine. */
+/** Runs the steps whose `op` is `program`, such as Lua scripts. This module treats their bytes as opaque. */
 export interface Programs {
-  /** Fetches what the program needs. */
+  /** Fetches what the program needs, such as a script's source. Returns null if it has everything. */
   prepare(program: Uint8Array): Promise<unknown> | null
   /** Calls tasks in order. One that is interrupted is called again, so it must be repeatable. */
   schedule(task: (interpret: Interpreter) => void): Promise<void>
 }
 
-/** One key. A reply whose verdict is not `done` is a failure. */
+/** Reads and writes one key. A reply whose verdict is not `done` is a failure. */
 export interface CellStore {
   read(deadlineAt: number): Promise<Cell | CommandReply>
-  /** `isExact`: a key that was absent has also changed if it was set and deleted since. */
+  /** With `isExact`, it is also a conflict if an absent key was set and deleted again since `base` was read. */
   write(base: Cell, next: Cell, isExact: boolean, deadlineAt: number): Promise<CommandReply | 'conflict'>
 }
 
-/** For all programs of one command, so that its reply fits in a message. */
+/** The limit on the replies of all programs in one command, so that the command's reply fits in a peer message. */
 const REPLY_BYTES_MAX = 8 << 20
 const BACKOFF_MS_MAX = 32
 
@@ -45,7 +46,7 @@ export function hasProgram(steps: readonly Step[]): boolean {
 interface Applied {
   readonly cell: Cell
   readonly result: StepResult
-  /** The replies of the command's programs so far. */
+  /** The total size of the replies of the command's programs so far. */
   readonly replyBytes: number
 }
 
@@ -63,7 +64,7 @@ export class SerialBatch {
     this.#jobs = jobs
   }
 
-  /** Ends every job. */
+  /** Resolves once every job has been answered. */
   async run(): Promise<void> {
     const { clock, random } = this.#deps
     const steps = this.#jobs.flatMap(({ command }) => command.steps)
@@ -91,7 +92,7 @@ export class SerialBatch {
     }
   }
 
-  /** Returns the key after each step of each job. */
+  /** Returns the state of the key after each step of each job. */
   async #apply(base: Cell, programs: Programs | undefined): Promise<readonly Applied[]> {
     const nowMs = this.#deps.nowMs()
     const applied: Applied[] = []

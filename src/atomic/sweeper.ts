@@ -1,6 +1,8 @@
-// Removes the registers of deleted and expired keys. Tombstone GC offers them, and the key's first reachable primary acts:
-// 1. It has the register written as absent, and waits until the register remembers no result. A majority suffices, so
-//    the value's memory is freed while a replica is down.
+// Removes the registers of deleted and expired keys. Tombstone GC offers them, and the key's first reachable primary takes
+// three steps:
+//
+// 1. It rewrites the register without a value, and waits until its result window is empty. A majority suffices for this,
+//    so the value's memory is freed even while a replica is down.
 // 2. Every acceptor promises a ballot above the register's revision, and reports a vote for that same register. No older
 //    proposal can be accepted or chosen as a base after that.
 // 3. It proposes a tombstone under that ballot, which tombstone GC purges like any other.
@@ -51,7 +53,7 @@ export class Sweeper {
   async #work(): Promise<void> {
     this.#workers++
     try {
-      // The caller is in the middle of a scan.
+      // Yield first, because the caller is in the middle of a memtable scan.
       await Promise.resolve()
       for (const [id, name] of this.#offered) {
         this.#offered.delete(id)

@@ -1,6 +1,6 @@
-// Stands in front of the key coordinator. It counts every request, and handles the reads of a frequently requested key
-// more cheaply: from the local cache if the bucket allows it, or else in a shared fan-out that picks its replicas at
-// random. Reads of other keys pass through unchanged. Buckets are named by their stored names.
+// Makes reads of hot keys cheaper. It counts every request on its way to the key coordinator. A read of a frequently
+// requested key is answered from the local cache if the bucket allows it, or else shares a fan-out to randomly chosen
+// replicas with other reads. Reads of other keys pass through unchanged. Buckets are named by their stored names.
 
 import { type Call, type Method, type OptionsOf, optionsAt, type OutcomeOf } from '../coordinator/calls.ts'
 import type { GetOptions, GetOutcome } from '../coordinator/operations.ts'
@@ -19,13 +19,12 @@ export const KEYS_PER_MEMBER_MAX = 512
 
 export interface HotKeysDeps {
   readonly clock: Clock
-  /** The time by which this node judges expiry, in Unix milliseconds. */
+  /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
   readonly clusterView: () => ClusterView | null
   readonly notServing: () => string | null
   readonly read: (options: GetOptions) => Promise<GetOutcome>
   readonly hedgeMs: number
-  /** The node's memory budget. */
   readonly memoryBytesMax: number
 }
 
@@ -38,11 +37,14 @@ export interface HotKeyStats {
   readonly localCacheBytes: number
 }
 
-/** The requests through this node, within the sketch's window, from which on a key's reads are coalesced. */
+/** A key's reads are coalesced once it has had this many requests through this node within the sketch's window. */
 const SHARED_REQUESTS_MIN = 4
-/** Likewise for a key to count as hot, which spreads its reads and admits it to the local cache. */
+/** With this many requests a key is hot: its reads are spread over its replicas, and it may enter the local cache. */
 const HOT_REQUESTS_MIN = 16
-/** A read that follows the key's previous request by more than this is unlikely to overlap another, so it goes alone. */
+/**
+ * A read that comes more than this long after the key's previous request is unlikely to overlap another, so it is not
+ * coalesced.
+ */
 const SHARED_GAP_MS_MAX = 50
 const FAN_OUT_GAP_MS = 2
 const LOCAL_CACHE = { bytesMax: 32 << 20, memoryShareMax: 1 / 64 }
@@ -72,13 +74,16 @@ export class HotKeys {
     return this.share(options, options.key, true) ?? this.#deps.read(options)
   }
 
-  /** Counts a read. Returns null if the caller should run it as it is. `isAlone`: it is the only operation of its batch. */
+  /**
+   * Counts a read, and serves it if the key is hot enough. Returns null if the caller should run an ordinary read.
+   * `isAlone` says that it is the only operation of its batch.
+   */
   share(given: GetOptions, key: string, isAlone: boolean, now?: number): Promise<GetOutcome> | null {
     const requests = this.#sketch.count(given.bucket, key, 'read', given.times, now)
     if (requests < SHARED_REQUESTS_MIN) return null
     const isHot = requests >= HOT_REQUESTS_MIN
     const validity = isHot ? this.#validityOf(given) : null
-    // A read in a batch costs less than its share of a fan-out, unless others are certain to join that.
+    // A read in a batch is already cheap. Coalescing it pays only if other reads are certain to join the fan-out.
     const isJoined = isAlone ? this.#sketch.gapMs <= SHARED_GAP_MS_MAX : isHot && this.#sketch.gapMs <= FAN_OUT_GAP_MS
     if (validity === null && !isJoined && !(isAlone && isHot)) return null
     const options = key === given.key ? given : { ...given, key }
@@ -91,14 +96,17 @@ export class HotKeys {
     return Promise.resolve(answer)
   }
 
-  /** Counts a call that may change its keys. It must answer through the returned one, or the local cache outlives it. */
+  /**
+   * Counts a call that may change its keys. The caller must answer through the returned call, which invalidates the
+   * local cache.
+   */
   writing<M extends Exclude<Method, 'list'>>(call: Call<M>, now?: number): Call<M> {
     const { options, items } = call
     for (const { key } of items ?? [options]) this.#sketch.count(options.bucket, key, 'write', 1, now)
     return new Writing(this.#cache, call)
   }
 
-  /** Frees memory only: the bucket's next generation has another stored name, so these answers are out of reach. */
+  /** This only frees memory. The bucket's next generation has another stored name, so it could not see these entries anyway. */
   bucketDeleted(bucket: string): void {
     this.#cache.dropBuckets((stored) => bucketNameOf(stored) === bucket)
   }
@@ -119,7 +127,7 @@ export class HotKeys {
     }
   }
 
-  /** Reads without the caller's context first, because only such an answer can be kept for other callers. */
+  /** Reads without the caller's context first, because only such an answer can be cached for other callers. */
   async #fillFor(options: GetOptions): Promise<GetOutcome> {
     const { clock } = this.#deps
     const { context, ...plain } = options
@@ -136,7 +144,10 @@ export class HotKeys {
     return validity === null ? read() : this.#cache.fill(idOf(options), validity, read)
   }
 
-  /** Null unless the read may use the local cache. An explanation is about replicas, so such a read asks them. */
+  /**
+   * Null unless the read may use the local cache. A read with `explain` may not, because it reports what the replicas
+   * answered.
+   */
   #validityOf({ bucket, r, w, explain, isFresh }: Omit<GetOptions, 'key'>): Validity | null {
     const inForce = this.#deps.clusterView()?.settingsOf(bucket)
     if (!inForce?.settings.localCacheMs || inForce.version === NOT_FINALIZED || explain || isFresh) return null
@@ -148,7 +159,7 @@ export class HotKeys {
     return { bucket, settingsVersion: version, ageMsMax: settings.localCacheMs }
   }
 
-  /** Whether this node's own replica suffices for the read, so that waiting would save nothing. */
+  /** Whether this node's own replica can answer the read, so that coalescing would save nothing. */
   #isLocal(options: GetOptions): boolean {
     const clusterView = this.#deps.clusterView()
     const plan = clusterView && planFor(clusterView, options, 0)

@@ -2,8 +2,9 @@
 //
 // Counters live in a set-associative table and are identified by a fingerprint of the key. A key without a counter takes
 // over the smallest one of its set, as in Space-Saving (Metwally et al., ICDT 2005), but starts from zero. So a rate is
-// never overstated, and it is exact for a key that keeps its counter, which a frequent key does. Counts are kept per
-// second in a sliding window: with exponential decay, a key that was very hot would outrank today's hottest for long.
+// never overstated, and it is exact for a key that keeps its counter, which a frequent key does. Counts are kept per second
+// in a sliding window, because with exponential decay a key that was once very hot would outrank the current ones for a
+// long time.
 //
 // Names are kept only for the keys with the highest counts, so a stream of distinct keys allocates almost nothing.
 
@@ -18,7 +19,7 @@ const SLOTS = SETS * WAYS
 const TICK_MS = 1000
 /** The window is the current tick and the three before it. */
 const TICKS = 4
-/** When this many keys have names, the less requested half loses them. */
+/** When this many key names are stored, those of the less requested half are dropped. */
 export const NAMES_MAX = 1024
 
 export class KeySketch {
@@ -33,10 +34,10 @@ export class KeySketch {
   /** For each set, the way at which the search for a victim starts, so that equal counters are replaced in turn. */
   readonly #hands = new Uint8Array(SETS)
   readonly #names = new Map<number, Pick<KeyRate, 'bucket' | 'key'>>()
-  /** A key needs a higher total than this to get a name. */
+  /** A key's name is stored only if its total exceeds this. */
   #floor = 0
   #tick: number
-  /** After a `count` that returned more than it added: the time since that key's previous request. */
+  /** The time between the last two requests for the key that was counted last. Valid only if the key already had a count. */
   gapMs = 0
 
   constructor(clock: Pick<Clock, 'monotonic'>) {

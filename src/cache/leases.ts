@@ -36,7 +36,7 @@ import { type Answer, idOf } from './shared-answer.ts'
 
 export interface LeasesDeps extends LeaseOwnerDeps, ReadPrimariesDeps, LeaseWaitersDeps {
   readonly random: Random
-  /** The time by which this node judges expiry, in Unix milliseconds. */
+  /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
   readonly clockBoundMs: number
   readonly clusterView: () => ClusterView
@@ -44,10 +44,10 @@ export interface LeasesDeps extends LeaseOwnerDeps, ReadPrimariesDeps, LeaseWait
   readonly reserve: (plan: Plan, lease: Lease) => Promise<Lease | undefined>
 }
 
-/** Counts since the start, of the requests that this node coordinated. */
+/** Totals since the start, for the requests that this node coordinated. */
 export interface LeaseCounts {
   granted: number
-  /** Those of `granted` that came with a fresh value. */
+  /** The grants that were for early refresh, while the value was still fresh. */
   early: number
   lost: number
   staleReads: number
@@ -142,7 +142,7 @@ export class Leases {
     return plan.settings.eviction ? plan : { type: 'lease-unsupported', ...emptyResult(plan, plan.r) }
   }
 
-  /** Shows an expired value within its stale window, and recognizes a negative entry. */
+  /** Turns a miss into a stale hit if the expired value is within its stale window, and marks a negative entry. */
   #judge({ settings }: Plan, answer: Answer): Leased {
     if (answer.type === 'found') return { ...answer, lease: {} }
     const { expiredVersion, ...miss } = answer

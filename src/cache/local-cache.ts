@@ -8,7 +8,7 @@ import type { GetOutcome } from '../coordinator/operations.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { Answer } from './shared-answer.ts'
 
-/** What an answer is valid for. */
+/** The conditions under which a cached answer may be served. */
 export interface Validity {
   readonly bucket: string
   readonly settingsVersion: number
@@ -27,7 +27,7 @@ interface Entry extends Validity {
 export interface LocalCacheDeps {
   readonly bytesMax: number
   readonly monotonic: () => number
-  /** The time by which this node judges expiry, in Unix milliseconds. */
+  /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
 }
 
@@ -52,7 +52,7 @@ export class LocalCache {
     return this.#entries.size === 0 && this.#fills.size === 0
   }
 
-  /** The answer's receipt has the counts of the read that fetched it, and its age. */
+  /** The returned receipt has the replica counts of the original read, and the age of the entry. */
   get(id: string, settingsVersion: number): Answer | null {
     const entry = this.#entries.get(id)
     if (entry === undefined) return null
@@ -74,9 +74,9 @@ export class LocalCache {
     this.#fills.set(id, reading)
     try {
       const outcome = await reading
-      // A fallback knows only its hints, so its answer is not worth repeating.
+      // A fallback knows only its hints, so its answer is not worth caching.
       const isKept = (outcome.type === 'found' || outcome.type === 'not-found') && outcome.receipt.hinted === 0
-      // An expired value is not kept either: its bytes would not count against the budget.
+      // An expired value is not cached either, because the entry's size would not include its bytes.
       const isStale = outcome.type === 'not-found' && Boolean(outcome.expiredVersion?.content)
       if (isKept && !isStale && this.#fills.get(id) === reading) this.#store(id, outcome, readAt, validity)
       return outcome
@@ -125,7 +125,7 @@ function bytesOf({ content }: Version): number {
   return OVERHEAD_BYTES.version + content.bytes.length + 2 * (characters + content.contentType.length)
 }
 
-/** A value is a view into a network or storage buffer, all of which the cache would otherwise keep alive. */
+/** Copies the value. It is a view into a larger network or storage buffer, which the cache would otherwise keep alive. */
 function withOwnBytes(version: Version): Version {
   const { content } = version
   return content === null ? version : { ...version, content: { ...content, bytes: new Uint8Array(content.bytes) } }

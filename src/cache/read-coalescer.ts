@@ -16,13 +16,16 @@ export interface ReadCoalescerDeps {
   readonly clock: Clock
   /** Starts a fan-out. */
   readonly read: (options: GetOptions) => Promise<GetOutcome>
-  /** The longest wait for the fan-out in flight. After it, that one counts as stalled and the queued one starts too. */
+  /** The longest wait for the fan-out in flight. After that it counts as stalled, and the queued one starts anyway. */
   readonly waitMsMax: number
   /** The least time between the starts of two fan-outs while reads overlap. It lets more reads join on a fast network. */
   readonly gapMsOf: (options: GetOptions) => number
 }
 
-/** The share of its timeout that a read may lose in the queue, and again to the earlier deadline of another read. */
+/**
+ * The share of its timeout that a read may spend in the queue. It may lose as much again by sharing a fan-out with a
+ * read whose deadline is earlier.
+ */
 const LOSS_MAX = 1 / 8
 
 interface Caller {
@@ -92,7 +95,8 @@ export class ReadCoalescer {
       if (nextAt > clock.monotonic()) this.#advanceBy(lane, nextAt)
       else this.#advance(lane)
     }
-    // The lane moves on with the first result, so that a read with a long timeout does not hold it up.
+    // The next fan-out may start after the first group's result, so that a read with a long timeout does not block the
+    // lane.
     let hasEnded = false
     for (const group of byDeadline(callers, startedAt)) {
       void this.#serve(group, () => {
@@ -108,7 +112,8 @@ export class ReadCoalescer {
       const outcome = await this.#deps.read(sharedOptions(callers, this.#deps.clock.monotonic())).finally(ended)
       const behind = callers.filter((caller) => !answer(caller, outcome, callers.length === 1))
       this.coalesced += Math.max(0, callers.length - behind.length - 1)
-      // Replicas were not asked for these contexts. A fan-out for equal contexts does ask, so this recurs only once.
+      // The shared answer does not cover these callers' contexts. Read again for each distinct context. Such a read passes
+      // the context to the replicas, so it is never repeated.
       for (const group of Map.groupBy(behind, ({ options }) => String(options.context?.seen)).values())
         void this.#serve(group, () => {})
     } catch (error) {
@@ -118,8 +123,8 @@ export class ReadCoalescer {
 }
 
 /**
- * Splits callers into groups with nearly the same time left. A fan-out hedges and gives up by its deadline, so one
- * impatient caller would otherwise fail the others, or get them a sloppy answer.
+ * Splits callers into groups with nearly the same deadline. A fan-out hedges and gives up by its earliest deadline, so
+ * one caller with a short timeout would otherwise fail the others, or get them a sloppy answer.
  */
 function byDeadline(callers: readonly Caller[], now: number): Caller[][] {
   const groups: Caller[][] = []

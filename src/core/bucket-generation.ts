@@ -1,13 +1,13 @@
-// Deleting or clearing a bucket starts a new generation. Each has its own stored name, which stands for the bucket
-// everywhere below the coordinator's entry: in peer requests, records, hints and anti-entropy pages. Data of a deleted
-// generation therefore cannot reach a later one, however late it arrives and whatever a crash leaves behind.
+// Deleting or clearing a bucket starts a new generation. Each generation has its own stored name, which replaces the
+// bucket's name once a request has entered the coordinator: in peer requests, records, hints and anti-entropy pages. Data
+// of a deleted generation therefore cannot reach a later one, however late it arrives and whatever a crash leaves behind.
 //
 // Invariants: generation 0 is stored under the bucket's plain name, and no valid bucket name has a generation suffix.
 
 const MARKER = '\0gen:'
 const SUFFIX = /^[1-9]\d{0,7}$/
 
-/** The last generation of a name. With a revision, a generation fits in a safe integer. */
+/** The highest generation. The bound lets a generation and a settings revision share one safe integer. */
 export const GENERATION_MAX: number = 2 ** 25 - 1
 /** The most bytes by which a stored name exceeds the bucket's name. */
 export const SUFFIX_BYTES_MAX: number = MARKER.length + String(GENERATION_MAX).length

@@ -135,7 +135,6 @@ export class ByteWriter {
     this.#length = this.#start
   }
 
-  /** Returns the bytes written since `begin`. */
   take(): Buffer {
     if (this.#tail !== null) this.#grow(0)
     return this.#takeHead()
@@ -215,7 +214,7 @@ export class ByteWriter {
     this.raw(bytes)
   }
 
-  /** Like `bytes` for a part of `source`, without a view on it. */
+  /** Like `bytes` for a range of `source`, but without allocating a view. */
   range(source: Buffer, from: number, to: number): void {
     this.varint(to - from)
     this.#ensureCapacity(to - from)
@@ -223,7 +222,10 @@ export class ByteWriter {
     else for (let at = from; at < to; at++) this.#buffer[this.#length++] = source[at] as number
   }
 
-  /** Writes what `bytes` would for the encoding of `value`, which must have no tail, without a buffer in between. */
+  /**
+   * Writes the encoding of `value` with a length prefix, as `bytes` would, but without an intermediate buffer. The
+   * encoding must have no tail.
+   */
   prefixed(value: { encode(writer: ByteWriter): void }): void {
     this.u8(0)
     const offset = this.#length - this.#start
@@ -285,7 +287,6 @@ export class ByteWriter {
     this.#length = at + 8
   }
 
-  /** Writes the number of items, and then each item. */
   list<T>(items: readonly T[], write: (item: T) => void): void {
     this.varint(items.length)
     for (const item of items) write(item)
@@ -379,7 +380,6 @@ export class ByteReader {
     throw new MalformedBytes('varint too long')
   }
 
-  /** Reads an integer written by `ByteWriter.fixed`. */
   fixed(length: number): number {
     if (this.#left < length) throw new MalformedBytes('truncated')
     let value = 0
@@ -449,7 +449,6 @@ export class ByteReader {
     return actorAt(this.#buffer, start)
   }
 
-  /** Throws if any input is left. */
   end(): void {
     if (this.remaining !== 0) throw new MalformedBytes('trailing bytes')
   }

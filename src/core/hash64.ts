@@ -92,7 +92,6 @@ export function hash64FromHex(hex: string): Hash64 | null {
   return { hi: Number.parseInt(hex.slice(0, 8), 16), lo: Number.parseInt(hex.slice(8), 16) }
 }
 
-/** Compares as unsigned 64-bit numbers. */
 export function compareHash64(a: Hash64, b: Hash64): number {
   return a.hi - b.hi || a.lo - b.lo
 }

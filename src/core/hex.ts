@@ -70,7 +70,6 @@ export function actorAt(buffer: Buffer, at: number): string {
   return hex
 }
 
-/** Reads a signed big-endian word. */
 export function wordAt(buffer: Uint8Array, at: number): number {
   return (
     ((buffer[at] as number) << 24) |

@@ -1,10 +1,10 @@
-// How the outcomes of a call get back to its caller without a promise, one for each of its items.
+// Callbacks that return the outcomes of a call, one for each of its items, without the cost of a promise.
 
 import type { Content } from './causality/version.ts'
 
 /**
- * One of its methods is called once for each operation, possibly before the operation's start has returned. Neither may
- * throw. `at` is the position of the operation's item, if its call has items.
+ * Exactly one of the two methods is called for each operation, possibly synchronously while the operation is being
+ * started. Neither may throw. `at` is the index of the operation's item, if its call has items.
  */
 export interface Receiver<Outcome> {
   resolve(outcome: Outcome, at?: number): void
@@ -12,7 +12,7 @@ export interface Receiver<Outcome> {
   reject(error: unknown, at?: number): void
 }
 
-/** What distinguishes the operations of one call. */
+/** The fields in which the operations of one call differ. They share all other options. */
 export interface Item {
   readonly key: string
   readonly content?: Content | undefined
@@ -27,7 +27,6 @@ export function receiverAt<Outcome>(receiver: Receiver<Outcome>, at: number): Re
   return { resolve: (outcome) => receiver.resolve(outcome, at), reject: (error) => receiver.reject(error, at) }
 }
 
-/** A value that is there already, or a promise for it. */
 export type Eventually<T> = T | Promise<T>
 
 export function answer<Outcome>(receiver: Receiver<Outcome>, outcome: Eventually<Outcome>, at: number = 0): void {

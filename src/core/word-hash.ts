@@ -19,7 +19,6 @@ function firstBytes(length: number): Uint8Array {
 export class WordHash {
   #length = 0
 
-  /** Adds two 32-bit words. */
   add(first: number, second: number): void {
     if (this.#length === PLACE_BYTES) this.#fold()
     place.setInt32(this.#length, first, true)

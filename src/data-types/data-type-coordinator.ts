@@ -58,7 +58,7 @@ export class DataTypeCoordinator {
       this.#keys.get({ ...asked, timeoutMs: plan.deadlineAt - clock.monotonic() })
     const first = withinReach(plan, this.#reach, clusterView())
     let outcome = await read(first)
-    // Links may have been found broken during the read.
+    // The read may have revealed broken links, so compute the reachable quorum again.
     const second = outcome.type === 'quorum-not-met' ? withinReach(plan, this.#reach, clusterView()) : first
     if (second.r < first.r && clock.monotonic() < plan.deadlineAt) outcome = await read(second)
     if (outcome.type !== 'found') return outcome
@@ -89,7 +89,7 @@ export class DataTypeCoordinator {
     return await this.increments.increment(plan, options)
   }
 
-  /** Answers for buckets of every mode. */
+  /** Updates of all buckets come here, so this also refuses those of other modes. */
   async update(options: UpdateOptions): Promise<UpdateOutcome> {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
@@ -120,7 +120,8 @@ export class DataTypeCoordinator {
       return {
         type: 'deleted',
         version: version?.dot ?? null,
-        // What a DELETE under an older context has left was not shown to its client.
+        // If a DELETE with an older context left some elements, its client has not seen them, so it gets no context that
+        // covers them.
         context: version !== null && isMarker(version) ? context : null,
         receipt: { ...receipt, superseded: Number(existed) },
         ...(explain && { explain }),
@@ -142,7 +143,10 @@ function bodyOf<State>(kind: Kind<State>, state: State): Buffer {
   return Buffer.from(`{"value":${kind.render(state)}}\n`)
 }
 
-/** A stripped record no longer names the writes that added its elements, and a remove under the context needs them. */
+/**
+ * Adds the dots of the state's elements to the context. A stripped record no longer lists them, and a remove with this
+ * context needs them.
+ */
 function covering<State>(kind: Kind<State>, state: State, context: CausalContext): CausalContext {
   const dots = kind.dotsOf(state)
   const wider = dots && { ...context, seen: context.seen.union(dots) }

@@ -26,14 +26,17 @@ import type { DataType } from '../core/data-types/data-type.ts'
 import { add, attemptsWith, compact, INCREMENTS_REMEMBERED, mayHaveForgotten } from '../core/data-types/tally.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
 
-/** A data type, with what the coordinator does to its state before each write. */
+/** A data type, together with the steps that the coordinator applies to its state before each write. */
 export interface Kind<State> extends DataType<State> {
   readonly name: 'counter' | 'set' | 'map'
   /** How many edits may share a write. Each takes time in proportion to the state, without yielding. */
   readonly editsPerWrite: number
-  /** `seen` is what the read has seen. `ownsShare` says that the state includes this node's own record. */
+  /**
+   * Runs before the edits. `seen` is the read's dot set, and `ownsShare` says that the state includes this node's own
+   * record.
+   */
   readonly prepare: (state: State, seen: DotSet, write: Carrier, ownsShare: boolean) => State
-  /** Whether the state has removals, given whether its history suggests so. */
+  /** Whether the state has removals. A type that cannot tell returns `isLikely`, the guess from the key's history. */
   readonly hasRemovals: (state: State, isLikely: boolean) => boolean
 }
 
@@ -42,7 +45,10 @@ export type Refusal =
   | { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number }
 
 export interface Edit<State> {
-  /** Whether the state shows an earlier attempt of this operation, or of another one under its idempotency key. */
+  /**
+   * Whether the state remembers this idempotency key: `same` for an earlier attempt of this operation, `other` for a
+   * different operation.
+   */
   readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
   /** `exists` says whether the key has a value, before the edit and after it. */
   readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | Refusal
@@ -50,7 +56,10 @@ export interface Edit<State> {
   readonly removesFrom: (state: State) => boolean
   /** The idempotent operations of this kind that the state remembers. Absent if it takes no idempotency key. */
   readonly windowOf?: (state: State) => Window
-  /** Whether the edit fails if its read does. Others go ahead with what is known, which may be nothing. */
+  /**
+   * Whether the edit fails if the read before it fails. Other edits proceed with whatever state is known, even an empty
+   * one.
+   */
   readonly needsRead: boolean
   /** Whether the edit adds to this node's share of a counter. */
   readonly ownsShare: boolean
@@ -69,7 +78,8 @@ export const COUNTERS: Kind<Counter> = {
   }),
 }
 
-// The state's own dots alone would leave a gap for every write to another key of the partition.
+// Adds the read's dots. With only the state's own dots, `seen` would have a gap for every write to another key of the
+// partition.
 const widen = (state: Collection, seen: DotSet): Collection => ({ ...state, seen: state.seen.union(seen) })
 const COLLECTIONS = { editsPerWrite: 32, prepare: widen, hasRemovals: (_: Collection, isLikely: boolean) => isLikely }
 export const SETS: Kind<Collection> = { ...SET, ...COLLECTIONS, name: 'set' }
@@ -97,7 +107,7 @@ export function incrementing(options: IncrementOptions, firstSentMs: number | nu
       const isRetry = token !== null && firstSentMs !== null
       if (isRetry && mayHaveForgotten(counter.added, firstSentMs, msOf(write))) return { type: 'retry-too-old' }
       const sum = valueOf(counter) + by
-      // Concurrent increments may have left the range together. The way back stays open.
+      // Concurrent increments may together have overflowed. An increment towards the valid range is still allowed.
       if (!isInt64(sum) && sum > 0n === by > 0n && by !== 0n) return { type: 'integer-overflow' }
       const added = add(counter.added, write.dot, by, token, msOf(write), isRetry)
       return { state: { ...counter, added }, exists: true }
@@ -152,7 +162,7 @@ export function deleting<State>(kind: Kind<State>, { context, precondition }: De
   }
 }
 
-/** The actor that must be retired for a counter to have at most `most` shares. Null if it has no more than that. */
+/** The actor that must be retired to bring the counter down to `most` shares. Null if it has no more than that. */
 export function actorToRetire({ added: { shares } }: Counter, most: number): Actor | null {
   return shares.at(-most - 1)?.id.actor ?? null
 }

@@ -1,8 +1,8 @@
-// Gets a counter incremented from any node. Only a primary replica has a share, because it alone is sure to hold its own
-// earlier writes, so every other node forwards the increment to one.
+// Routes an increment to a primary replica of the counter. Only primaries have shares, because only a primary is sure to
+// hold its own earlier writes.
 //
-// Invariant: an increment goes to a second primary only if the first certainly applied nothing. An idempotency key does
-// not make it safe: the two primaries may stay apart until one of them has forgotten it.
+// Invariant: an increment goes to a second primary only if the first certainly applied nothing. Even an idempotency key
+// does not make a second attempt safe, because the two primaries may stay partitioned until one has forgotten the key.
 
 import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
 import { heldSince } from '../coordinator/held-up.ts'
@@ -58,7 +58,7 @@ export class Increments {
         if (options.retryAgeMs)
           attempt = { ...attempt, retryAgeMs: options.retryAgeMs + Math.ceil(askedAt - startedAt) }
         const answer = await (member === self ? this.#here(plan, attempt) : this.#send(member, plan, attempt, budgetMs))
-        // That primary may have been paused.
+        // A slow answer suggests that the primary was paused, so tell the next one that the increment was delayed.
         if (clock.monotonic() - askedAt >= PAUSE_MS_MIN) attempt = { ...attempt, delayedSince: startedAt }
         return answer
       },
@@ -71,7 +71,7 @@ export class Increments {
     return unanswered(plan, asked, mayApply)
   }
 
-  /** Serves another member's request, or says why this node cannot. `sentAtMs` is by that member's clock. */
+  /** Serves an increment that a peer forwarded, or returns why this node cannot. `sentAtMs` is the peer's wall time. */
   serve(request: IncrementRequest, budgetMs: number, sentAtMs: number): Promise<IncrementReply> | RefusalReason {
     const { clock, clockBoundMs } = this.#deps
     const [arrivedAt, transitMs] = [clock.monotonic(), Math.max(0, clock.now() - sentAtMs)]

@@ -64,13 +64,13 @@ interface Job<State> {
   readonly edit: Edit<State>
   /** Jobs with equal attributes may share a write. Null if the job needs its own. */
   readonly attributes: string | null
-  /** Whether a replica may hold the edit. */
+  /** Whether a replica may have stored the edit, so that a failure is in doubt. */
   isExposed: boolean
   isOver: boolean
   readonly end: (outcome: Edited<State> | Failure) => void
 }
 
-/** A key as the edits of one write leave it. */
+/** The state of a key after the edits that share one write. */
 interface Draft<State> {
   state: State
   exists: boolean
@@ -80,7 +80,7 @@ interface Draft<State> {
   readonly applied: Map<Job<State>, { readonly state: State; readonly existed: boolean }>
 }
 
-/** The write's own deadline comes first, since its failure says more. */
+/** A job's timer fires this long after its deadline, so that the write's own, more detailed failure is reported first. */
 const GRACE_MS = 20
 
 export class KeyWriter<State> {
@@ -164,7 +164,7 @@ export class KeyWriter<State> {
       if (own) known = mergeKeyStates(known, own, 'siblings')
     }
 
-    // Nothing may wait between here and the allocation of the dot.
+    // There must be no `await` between this `peek` and the allocation of the dot, or another write could take it.
     const { partition } = plan.name
     const carrier = { dot: dotAllocator.peek(partition), timestamp: hybrid.tick(clock.now(), 0, clockBoundMs) }
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
@@ -172,7 +172,8 @@ export class KeyWriter<State> {
     const { state, exists, expiresAtMs, removedAtMs, applied } = this.#edit(jobs, known, fresh, carrier, diagnostics)
     if (applied.size === 0) return
     const bytes = this.kind.encode(state)
-    // A state that follows an expiry lacks what has expired, but that is no reason to keep it beyond its own expiry.
+    // A state that was built after an expiry lacks the expired elements, so it counts as having removals. They need not be
+    // kept beyond its own expiry.
     const followsExpiry = !known.versions.every((held) => isLive(held, msFromHybrid(carrier.timestamp)))
     const hasRemovals = this.kind.hasRemovals(state, removedAtMs > 0 || followsExpiry)
     const version: Version = {
@@ -202,7 +203,7 @@ export class KeyWriter<State> {
     const failure = result.verdict.state === 'lost' ? lost(effectivePlan, result, reported) : null
     const last = [...applied.keys()].at(-1)
     for (const [job, after] of applied) {
-      // An earlier attempt of a retried edit is stored, whatever became of this one.
+      // If an earlier attempt of the edit is stored, a failure of this write does not mean that nothing was applied.
       const isInDoubt = failure !== null && 'outcome' in failure && wasExposed.has(job)
       const etag = job === last && exists ? entityTag([version]) : null
       // A context must not cover what later edits have added, which this job's client was not shown.
@@ -229,7 +230,7 @@ export class KeyWriter<State> {
     return readUnderCurrentSettings(this.#deps, this.#reach, lowered, question, mustInclude, explanation)
   }
 
-  /** Ends the jobs that are refused or have nothing to write. */
+  /** Applies the jobs' edits in order, and answers the jobs that are refused or have nothing to write. */
   #edit(
     jobs: readonly Job<State>[],
     known: KeyState,
@@ -297,7 +298,10 @@ export class KeyWriter<State> {
     return second.result.verdict.state === 'lost' ? first : second
   }
 
-  /** Across a membership change this node may have dropped the partition, and with it the newest state of its shares. */
+  /**
+   * Switches to a new actor after a membership change. This node may have dropped the partition meanwhile, and with it
+   * the newest state of its shares.
+   */
   #followRing({ name: { partition }, ring: { version } }: Plan): void {
     if ((this.#ringVersions.get(partition) ?? version) !== version) this.#deps.dotAllocator.renew(partition)
     this.#ringVersions.set(partition, version)

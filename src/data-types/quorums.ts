@@ -1,5 +1,5 @@
-// Keeps counters, sets and maps available on every side of a partition. A sloppy request that names no level settles for
-// the replicas that are reachable, down to one. Its receipt shows the level that applied.
+// Keeps counters, sets and maps available on every side of a network partition. If a sloppy request names no R or W, they
+// are lowered to the number of reachable replicas, down to one. The receipt shows the level that applied.
 
 import { byPrimaries, type Plan, planFor } from '../coordinator/plan.ts'
 import type { QuorumReachability } from '../coordinator/quorum-reachability.ts'

@@ -65,7 +65,7 @@ export type RevisionFloorOutcome = { readonly type: 'ok'; readonly floor: number
 
 export interface KeyEstimate {
   readonly keys: number
-  /** How many of them have an expiry, and the mean time until then. */
+  /** The number of keys that have a TTL. `meanTtlMs` is their mean remaining time. */
   readonly withTtl: number
   readonly meanTtlMs: number
 }
@@ -138,7 +138,10 @@ export interface NodeApi {
   hints(): HintStatus
   /** Asks every member for the keys that were requested most through it. */
   hotKeys(): Promise<HotKeyReport>
-  /** Sends a request about scripts to the other members in reach. Resolves with the first source that one of them has. */
+  /**
+   * Sends a request about a Lua script to the other reachable members. Resolves with the first script source that one
+   * returns.
+   */
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
   /** Estimates a bucket's keys in the whole cluster from the records on this node. */
   estimateKeys(bucket: string): KeyEstimate

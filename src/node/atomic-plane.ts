@@ -23,7 +23,10 @@ export interface AtomicPlane {
   readonly router: Router
   readonly sweeper: Sweeper
   readonly floors: GenerationFloors
-  /** Prepares the current generation of a bucket, if it is atomic, so that it works when a member is down later. */
+  /**
+   * Learns the revision floor of an atomic bucket's current generation now, because that needs all members and one may
+   * be down later.
+   */
   readonly learnFloor: (bucket: string) => Promise<void>
 }
 
@@ -66,14 +69,15 @@ export function buildAtomicPlane(
   const proposer = new Proposer(deps)
   const router = new Router(deps, proposer)
 
-  // A rejection may come after a change, so it must not become a refusal. The link then sends no reply.
+  // If the promise rejects, the request may have taken effect, so it must not be answered with a refusal. The link then
+  // sends no reply.
   const corrected = <Reply extends object>(answer: Reply | Refused): Reply | Refusal =>
     isRefused(answer) ? requests.refuse(answer.reason) : answer
   requests.registerDirect('prepare', (_from, request, budgetMs) => corrected(acceptor.prepare(request, budgetMs)))
   requests.registerDirect('accept', (_from, request, budgetMs) => corrected(acceptor.accept(request, budgetMs)))
   requests.registerDirect('command', (_from, request, budgetMs, sentAt) => {
-    // A node that is draining, or whose clock is wrong, leaves proposing to the next primary replica. A leaving one may be
-    // the only one.
+    // A node that is draining, or whose clock is wrong, leaves proposing to the next primary replica. A node that is
+    // leaving the cluster still proposes, because it may be the only primary.
     const view = clusterViewCache.current()
     if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
     return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))

@@ -20,7 +20,10 @@ export const UNCONFIGURED_LISTED_MAX = 10_000
 
 type BucketListingDeps = StorageLayer & ControlPlane
 
-/** The first unconfigured buckets that have records or hints here: one more than a listing holds. */
+/**
+ * The unconfigured buckets that have records or hints here. It returns at most one more than a listing holds, so that
+ * the caller can tell that there are more.
+ */
 export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDeps): BucketsReply {
   const stored = new Set([...storage.memtable.buckets(), ...storage.hints.buckets()])
   const held = [...stored].filter((name) => isUnconfigured(buckets, name))

@@ -22,7 +22,7 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleS
   const repair = buildRepairLayer(options, lifecycle, { ...storage, ...control, ...data })
   const layers = { ...storage, ...control, ...data, ...repair }
   const vitals = (): VitalsReply => ownVitals(options, lifecycle, layers)
-  // A member that does not serve answers too, so that the operator learns why.
+  // A member answers even while it is not serving clients, so that the operator can see why.
   control.requests.register('vitals', () =>
     storage.clusterViewCache.current() === null ? control.requests.refuse('not-serving') : vitals(),
   )

@@ -44,7 +44,6 @@ export interface DataPlane extends WatchLayer {
   /** The last actor whose retirement a counter has asked for. */
   readonly wantedRetired: () => Actor
   readonly hintWrites: HintWriteDeps
-  /** The number of read repairs since the start. */
   readonly readRepairs: () => number
 }
 

@@ -1,5 +1,5 @@
-// Hands each call of a batch to the part of the coordinator that serves its bucket's mode. The calls are bound to a
-// generation by then (coordinator/bucket-finalization.ts), so they cannot reach a bucket that is created after a deletion.
+// Passes each call of a batch to the engine that serves its bucket's mode. Each call is already bound to one generation of
+// its bucket (coordinator/bucket-finalization.ts), so it cannot reach a bucket that is recreated after a deletion.
 
 import type { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
 import type { HotKeys } from '../cache/hot-keys.ts'
@@ -17,7 +17,10 @@ import { type ConflictMode, MERGE_POLICIES, type MergePolicy } from '../core/cau
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
 
-/** What serves the keys of a bucket. Operations that get no opener, or that it declines, run one by one. */
+/**
+ * Serves the keys of the buckets of one mode. An opener is its fast path for a batch; operations that have none, or
+ * that it declines, run one by one.
+ */
 export interface Engine extends Pick<Operations, 'get' | 'put' | 'delete' | 'touch' | 'increment'> {
   openReads?(call: Call<'get'>, batch: Batch): Opener<Item> | null
   openWrites?(call: Call<'put'>, batch: Batch): Opener<Item> | null
@@ -57,7 +60,8 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
   const { startedAt } = batch
   switch (call.method) {
     case 'get': {
-      // No answer of an atomic bucket includes a context, so a shared read would be repeated for it until the deadline.
+      // Drop the context. No answer of an atomic bucket includes one, so a coalesced read would be repeated until the
+      // deadline.
       const options =
         call.options.context && conflict === 'atomic' ? { ...call.options, context: EMPTY_CONTEXT } : call.options
       let opener: Opener<Item> | null | undefined
@@ -71,7 +75,8 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
       const { options } = call
       const { lease } = options
       const writing = hotKeys.writing(call, startedAt)
-      // Only the engine of versions checks leases, and a token may be older than its bucket's mode.
+      // Only the `versions` engine checks leases. It gets every lease write, because the token may predate the bucket's
+      // mode.
       if (lease) return each(writing, () => leases.ending(options, lease, engines.versions.put(options)))
       let opener: Opener<Item> | null | undefined
       return each(writing, (item, at) => {

@@ -1,5 +1,5 @@
-// Estimates a bucket's keys in the whole cluster from this node's counters, and from a small sample of its records. They
-// are in hash order, so the first ones are a random sample.
+// Estimates the number of a bucket's keys in the whole cluster from this node's counters and a small sample of its records.
+// Records are stored in hash order, so the first ones are a random sample.
 
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { decodeRecord } from '../core/causality/record.ts'
@@ -10,7 +10,7 @@ import type { KeyEstimate } from './api.ts'
 import type { Components } from './components.ts'
 
 const SAMPLE_MAX = 200
-/** Bounds the records of other buckets that are passed over. */
+/** The most records that one estimate visits, including those of other buckets. */
 const VISITED_MAX = 4000
 
 export function estimateKeys(

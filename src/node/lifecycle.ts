@@ -117,7 +117,8 @@ export class NodeLifecycle implements LifecycleState {
     for (; components.lostCluster.reason !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
     this.#throwIfStopped()
     components.buckets.reservation.withdrawBroken()
-    // A cluster that is ready should survive the loss of a member at once.
+    // Reserving the mode needs all members. Do it before reporting ready, so that the cluster can lose a member right
+    // afterwards.
     if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
     this.#throwIfStopped()
     this.#state = 'serving'
@@ -175,7 +176,7 @@ export class NodeLifecycle implements LifecycleState {
     await atomic.learnFloor(reservedMode.bucket)
   }
 
-  /** Work that takes longer continues in the background. */
+  /** Waits at most `limitMs` for `work`, which then continues in the background. */
   async #waitFor(work: Promise<unknown>, limitMs: number): Promise<void> {
     const waiting = new AbortController()
     this.background.own(work.then(() => waiting.abort()))
@@ -242,7 +243,6 @@ export class NodeLifecycle implements LifecycleState {
     return storage.recovery.isNew && membership.belongs && !membership.isContested
   }
 
-  /** Aborts `start` if the node has failed or was stopped meanwhile. */
   #throwIfStopped(): void {
     if (this.#failure) throw this.#failure
     if (this.#state === 'stopped') throw new QuorateError('closed', 'this node was stopped before it served')

@@ -10,7 +10,6 @@ import type { ClusterStatus, KeyPlacement, Progress } from '../schemas/status.ts
 import type { Components } from './components.ts'
 import { poll } from './poll.ts'
 
-/** Returns null if the member does not answer. */
 export async function progressOf(
   { links, clusterView, repairScheduler }: Components,
   member: string,
@@ -66,7 +65,6 @@ export async function withBootstrappingReplicas(
   return { ...placement, replicas: await Promise.all(replicas) }
 }
 
-/** See `NodeApi`. */
 export function askAboutScript(
   { links, featureLevels, membership }: Components,
   request: ScriptRequest,

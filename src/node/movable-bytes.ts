@@ -1,8 +1,8 @@
 // Estimates how much memory a node would free by moving values to disk. A node fills its memory before it moves any, so
 // without this figure every node that has values on disk would look nearly full.
 //
-// A sample could miss the few records that still hold a large value. So it measures the part of a record that stays in
-// memory, which varies little, and the rest of the buckets' exact size is movable.
+// Sampling the values would be unreliable, because a sample could miss the few records that still hold a large one. So it
+// samples the part of a record that stays in memory, which varies little, and subtracts that from the buckets' exact size.
 
 import { decodeRecord } from '../core/causality/record.ts'
 import { isReferenced, valueLengthOf } from '../core/causality/value-ref.ts'
@@ -13,7 +13,10 @@ import type { StorageLayer } from './storage-layer.ts'
 import { VALUE_FILES_LEVEL } from './value-sources.ts'
 
 const SAMPLE = { partitions: 32, recordsEach: 8 }
-/** Approximate sizes: an item's head, a reference, and what stays of a record if the sample has none. */
+/**
+ * Approximate sizes of a memtable item's header, of a reference, and of what stays in memory of a record if the sample
+ * is empty.
+ */
 const BYTES = { head: 12, reference: 12, record: 64 }
 
 export function movableBytesOf(

@@ -45,7 +45,10 @@ export interface NodeOptions {
   readonly dev: boolean
   /** A bucket whose mode this node reserves until the bucket is configured. */
   readonly reservedMode?: ReservedMode | undefined
-  /** Runs the programs that any member's Redis port sends to this node, and answers their questions about scripts. */
+  /**
+   * Runs the Redis scripts and commands that any member sends to this node as programs, and answers requests for script
+   * sources.
+   */
   readonly programs?: Programs & { answer(request: ScriptRequest): Uint8Array | null }
 
   readonly clock: Clock
@@ -62,7 +65,10 @@ export interface NodeOptions {
   readonly schedule?: Schedule
   /** Reports the process's memory use in bytes. If omitted, only live data is counted. */
   readonly processMemory?: () => { readonly resident: number; readonly buffers: number; readonly heap: number }
-  /** The CPU time that the process has used, which tells a busy node from a paused one. If omitted, it is never busy. */
+  /**
+   * The CPU time that the process has used, which distinguishes a busy node from a paused one. If omitted, every stall
+   * counts as a pause.
+   */
   readonly processCpuMs?: () => number
   /** Forces a garbage collection. Called occasionally when memory is at its limit although data has been freed. */
   readonly collectGarbage?: () => void

@@ -23,7 +23,7 @@ import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 import { valueSourcesOf } from './value-sources.ts'
 
-/** A node of level 1 would purge an expiry marker without waiting for touches, and ignore its removals. */
+/** A node of feature level 1 would purge an expiry marker without waiting for touches, and would ignore its removals. */
 const EXPIRY_MARKERS_LEVEL = 2
 
 export interface RepairLayer {
@@ -80,7 +80,8 @@ export function buildRepairLayer(
     },
     send: (hint, withinMs) => sendHint(below.hintWrites, hint, withinMs),
   })
-  // A marker cannot be undone and needs no report from a replica, so a majority must confirm this node's clock.
+  // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of members must
+  // agree with this node's clock.
   const mayMark = (): boolean =>
     below.featureLevels.cluster >= EXPIRY_MARKERS_LEVEL &&
     2 * (lifecycle.clockWatch.agreeing + 1) > clusterView().ring.members.length

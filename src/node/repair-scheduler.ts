@@ -132,7 +132,7 @@ export class RepairScheduler {
     }
   }
 
-  /** The task exists only from the first bucket with eviction on. */
+  /** Starts the eviction task once the first bucket with eviction exists. */
   #beginReclaiming(): void {
     const { options, background, buckets, reclaim } = this.#deps
     if (this.#isReclaiming || buckets.withEviction.size === 0) return
@@ -141,8 +141,8 @@ export class RepairScheduler {
   }
 
   /**
-   * Until replicas have retired the same actors they send each other whole key states instead of digests, so this must
-   * not wait.
+   * Wakes actor retirement at once. Until replicas have retired the same actors, their digests differ and they exchange
+   * whole key states.
    */
   onMembersChanged(): void {
     this.#deps.background.wake('actor retirement')
@@ -188,7 +188,7 @@ export class RepairScheduler {
     return failed
   }
 
-  /** Only buckets with `memory` durability gain from a resync before the next regular round. */
+  /** Only a bucket with `memory` durability needs the resync to run before the next regular round. */
   get #isResyncDue(): boolean {
     const { resync, links, buckets } = this.#deps
     return (

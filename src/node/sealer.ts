@@ -5,7 +5,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { SEAL_CHARS, type Sealer } from '../core/causality/context-token.ts'
 import { hash64, seedOf } from '../core/hash64.ts'
 
-/** The first secret seals tokens, and any of them verifies. An empty one stands for having no secret. */
+/** The first secret seals tokens, and any of them verifies. An empty string selects the seal that needs no secret. */
 export function createSealer(clusterId: () => string, secrets: readonly string[]): Sealer {
   const [first] = secrets
   const withoutSecret = new AccidentSealer(clusterId)

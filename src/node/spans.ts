@@ -13,7 +13,7 @@ interface Outcome {
   readonly receipt?: Receipt
 }
 
-/** The outcomes that are the cluster's failure and not the caller's. */
+/** The outcomes that are the cluster's fault and not the caller's. */
 const FAILURES: ReadonlySet<string> = new Set([
   'quorum-not-met',
   'context-not-reached',
@@ -23,7 +23,7 @@ const FAILURES: ReadonlySet<string> = new Set([
   'not-serving',
 ])
 
-/** Each operation has a span of its own, and stays in its batch. */
+/** Each operation gets its own span, without being taken out of its batch. */
 export function tracedCoordinator({ run }: Coordinator, tracer: Tracer, node: string): Coordinator {
   const traced = (call: Call): Call => {
     const { method, options } = call

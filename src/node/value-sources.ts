@@ -1,4 +1,5 @@
-// Tells the storage where each bucket's values belong, and connects it to the replicas that can replace a damaged one.
+// Tells the storage whether each bucket's values belong in memory or on disk, and lets it fetch a damaged value from other
+// replicas.
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import { placeOfValues } from '../core/membership/bucket-settings.ts'
@@ -10,7 +11,10 @@ import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
-/** A member of level 1 may still be rolled back, and could not read a lost value. */
+/**
+ * Values move to disk only from this feature level on. A member of level 1 may still be rolled back, and cannot decode
+ * a reference to a lost value.
+ */
 export const VALUE_FILES_LEVEL = 2
 
 /** A fetch takes at most a third of `budgetMs`, because a peer may be waiting for it within that budget. */

@@ -1,4 +1,4 @@
-// Builds what follows the changes of records: the indexes of ordered buckets, watches and the change feed.
+// Builds the components that react to record changes: the indexes of ordered buckets, watches and the change feed.
 
 import { setMaxListeners } from 'node:events'
 import type { Coordinator } from '../coordinator/calls.ts'

@@ -43,7 +43,7 @@ interface Layouts<Request, Reply> {
   readonly reply: Layout<Reply>
 }
 
-/** A ballot, a revision, a counter or a time. The limit leaves room to count on from it. */
+/** A ballot, a revision, a counter or a time. The limit leaves room to increment it within the safe integers. */
 const WHOLE: Field<number> = { parse: (fields, at) => integer(fields, at, BALLOT_MAX) }
 export const OPTIONAL_BALLOT: Field<number | undefined> = optional(WHOLE)
 const LABEL = textOf(LABEL_BYTES_MAX)

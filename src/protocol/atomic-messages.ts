@@ -19,7 +19,7 @@ export interface PrepareRequest extends AtomicAddress {
   /** A `sweep` is not granted while the receiver itself is proposing for the key. */
   readonly purpose: 'read' | 'propose' | 'sweep'
   readonly ballot: Ballot
-  /** The sender has the register of this ballot, so the reply leaves it out. */
+  /** The ballot of the register that the sender already has. The reply leaves that register out. */
   readonly known: Ballot
 }
 
@@ -31,7 +31,7 @@ export interface PrepareReply {
   /** The proposal that the acceptor holds. */
   readonly ballot: Ballot
   readonly isVote: boolean
-  /** Null if it is the known one, a tombstone or nothing, and if the promise is not granted. */
+  /** Null if the sender already has it, if the acceptor holds a tombstone or nothing, or if the promise is not granted. */
   readonly register: Uint8Array | null
 }
 
@@ -58,7 +58,7 @@ export interface AcceptReply {
   readonly durable: boolean
 }
 
-/** Hands a command to a primary replica, which proposes it together with the others that it has for the key. */
+/** Forwards a command to a primary replica, which proposes it together with its other commands for the key. */
 export interface CommandRequest extends AtomicAddress, Command {
   readonly type: 'command'
 }
@@ -73,17 +73,23 @@ export interface CommandReply {
   readonly results: readonly StepResult[]
   /** How the acceptors answered in the last phase. */
   readonly answers: readonly { readonly node: string; readonly answer: string }[]
-  /** How many of them granted it, and how many of those synced a vote. */
+  /** The number of acceptors that granted the request. `durable` counts those whose vote is on disk. */
   readonly granted: number
   readonly durable: number
 }
 
-/** Asks for the receiver's highest ballot, once it knows a bucket's generation (atomic/generation-floors.ts). */
+/**
+ * Asks for the receiver's highest ballot. The receiver refuses until it knows the bucket's generation
+ * (atomic/generation-floors.ts).
+ */
 export interface FloorRequest {
   readonly type: 'floor'
   /** The stored name. Null for a backup or a restore, which concern no generation. */
   readonly bucket: string | null
-  /** The generation's floor, if the sender has collected it, or that of a restore. */
+  /**
+   * A floor for the receiver to adopt: that of the generation, once the sender has collected it, or that of a restored
+   * backup.
+   */
   readonly floor: Ballot | null
 }
 

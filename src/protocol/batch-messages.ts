@@ -1,8 +1,8 @@
-// The messages that carry many plain reads, clients' writes or requests of atomic buckets to a primary replica. Each list
-// has one entry per key, in the same order.
+// The messages that carry many plain reads, client writes or atomic requests to a primary replica. Each list has one entry
+// per key, in the same order.
 //
-// A batch has no refusals. Where the replica cannot answer a key with the others, its entry is null: nothing was done
-// with that key, and the coordinator sends it again in a request of its own.
+// A batch reply has no refusals. If the replica cannot answer a key as part of the batch, its entry is null: nothing was
+// done with that key, and the coordinator sends it again as a single request.
 
 import type { PartitionId } from '../core/ring/partition.ts'
 import type {
@@ -31,7 +31,7 @@ export interface ReadExtension extends Traced {
    * dot and no token tombstones answers `true`. That costs much less than a digest.
    */
   readonly expectDots: Uint8Array
-  /** The bucket is atomic, and a key's result is null unless the replica holds a vote or nothing. */
+  /** Set for an atomic bucket. A key's result is then null unless the replica holds a vote or nothing at all. */
   readonly ofVotes: boolean
 }
 
@@ -58,20 +58,23 @@ export interface WriteBatchRequest extends Batch {
   readonly extension?: Traced | undefined
 }
 
-/** The answer of a complete replica, for a partition that is not moving. */
+/** The answer of a replica that is not bootstrapping, for a partition that is not moving. */
 export interface BatchedRead extends Pick<ReadReply, 'digest'> {
   readonly keyState: Uint8Array | null
 }
 
 export interface ReadBatchReply {
   readonly type: 'read-batch'
-  /** True: the digest or the dot is the expected one. Only the digest of a missing key has a meaning. */
+  /** `true` means that the key has the expected digest or dot. `digest` is meaningful only for a missing key. */
   readonly results: readonly (BatchedRead | true | null)[]
 }
 
 export type BatchedWrite = Omit<WriteReply, 'type'>
 
-/** A write that was new and left no sibling, refused dot or context is answered by its index in this list. */
+/**
+ * The most common replies, to a new write that left no sibling, refused dot or context. They are sent as an index into
+ * this list.
+ */
 export const USUAL_WRITES: readonly BatchedWrite[] = [0, 1, 2, 3].map((index) => ({
   outcome: 'stored',
   durable: index >= 2,

@@ -24,9 +24,9 @@ export interface IncrementRequest {
   readonly ttlMs: number | null
   readonly expiresAtMs: number | null
   readonly condition: 'match' | 'none' | null
-  /** Of `match`; null stands for `*`. */
+  /** The ETags of a `match` precondition; null stands for `*`. */
   readonly etags: readonly string[] | null
-  /** How long a pause may have held it up. Feature level 2. */
+  /** How long a process pause may have delayed the increment. Feature level 2. */
   readonly heldMs?: number
 }
 

@@ -7,8 +7,8 @@ import type { PartitionId } from '../core/ring/partition.ts'
 export const RESYNC_LEVEL = 2
 
 /**
- * Whether the replica is bootstrapping. `'resyncing'`: it is not, but it may lack writes to this bucket that it has
- * acknowledged (replica/resync-state.ts).
+ * Whether the replica is bootstrapping. `'resyncing'` means that it is not, but that a crash may have lost writes to
+ * this bucket that it had acknowledged (replica/resync-state.ts).
  */
 export type Bootstrapping = boolean | 'resyncing'
 

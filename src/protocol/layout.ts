@@ -10,8 +10,8 @@ export interface Field<T> {
   /** If absent, the value is written unchanged. */
   readonly pack?: (value: T) => unknown
   /**
-   * Only for the last fields: one is left off unless its value is truthy, so peers that predate it can read the usual case.
-   * Before a field that is present, it is null instead.
+   * Only for trailing fields. An optional field is left out unless its value is truthy, so that older peers can read
+   * the usual case. If a later field is present, it is sent as null instead.
    */
   readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }
 }
@@ -19,7 +19,6 @@ export interface Field<T> {
 /** One field for every property of `T` except its `type`. The order of the keys is the order on the wire. */
 export type Layout<T> = { readonly [Key in keyof Required<Omit<T, 'type'>>]: Field<T[Key]> }
 
-/** A layout as an ordered list. */
 export type Slots = readonly Slot[]
 
 /** Every slot has the same shape, which keeps the two loops fast. */
@@ -101,7 +100,6 @@ export function slotsOf(layout: object): Slots {
   return fields.map(([name, { parse, pack, optional }]) => ({ name, parse, pack, optional }))
 }
 
-/** Appends the fields of `source` to `target`. */
 export function packFields(slots: Slots, source: object, target: unknown[]): readonly unknown[] {
   let omitted = 0
   for (const { name, pack, optional } of slots) {

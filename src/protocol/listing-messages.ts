@@ -1,5 +1,5 @@
-// The messages with which a coordinator lists a replica's keys. `scan` covers many partitions.
-// `list` covers one, and is all that members below `SCAN_LEVEL` know, so it is converted to a scan at either end.
+// The messages with which a coordinator lists a replica's keys. `scan` covers many partitions. Members below `SCAN_LEVEL`
+// know only `list`, which covers one, so both ends convert between a `list` and a `scan` of one partition.
 
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { Bootstrapping } from './key-messages.ts'
@@ -36,7 +36,10 @@ export interface ScanRequest {
   readonly limit: number
   readonly membersDigest: string
   readonly settingsVersion: number
-  /** Lists all the partitions together in this order. Only the key of a position then counts, and `end` may be any key. */
+  /**
+   * If set, the keys of all the partitions are listed together in key order. Only the key of a position then matters,
+   * and `end` may be any key.
+   */
   readonly range?: KeyRange | undefined
 }
 
@@ -44,7 +47,10 @@ export interface ScanReply {
   readonly type: 'scan'
   /** In order. */
   readonly keys: readonly ListedKey[]
-  /** Its last key or the start of a partition: the reply says nothing about what follows. Null if it covers everything. */
+  /**
+   * The position up to which the reply is complete: its last key, or the start of a partition. Null if it covers
+   * everything.
+   */
   readonly end: ListPosition | null
   /** The partitions that were left out, because the replica does not have all of their data yet. */
   readonly bootstrapping: readonly PartitionId[]
@@ -60,7 +66,7 @@ export interface ListReply {
   readonly type: 'list'
   readonly bootstrapping: Bootstrapping
   readonly keys: readonly ListedKey[]
-  /** Whether the reply ends at its last key. */
+  /** Whether more keys may follow the last one. */
   readonly more: boolean
 }
 
@@ -71,7 +77,7 @@ export function listRequestOf({ partitions: [partition = 0], ...scan }: ScanRequ
 
 export function scanReplyOf({ bootstrapping, keys, more }: ListReply, partitions: readonly PartitionId[]): ScanReply {
   if (bootstrapping === true) return { type: 'scan', keys: [], end: null, bootstrapping: partitions, resyncing: [] }
-  // A reply that is cut off before its first key gets an end that no coordinator accepts.
+  // A reply that claims more keys but has none is malformed, so give it an end that no coordinator accepts.
   const { hash, key } = keys.at(-1) ?? { hash: '', key: '' }
   const end = more ? { hash, key } : null
   return { type: 'scan', keys, end, bootstrapping: [], resyncing: bootstrapping ? partitions : [] }

@@ -165,7 +165,10 @@ export interface UsesRequest {
   readonly uses: Uint8Array
 }
 
-/** Concerns the receiver's cache of Lua scripts. `bytes` is the source for `add`, and its SHA-1 for `find`. Feature level 2. */
+/**
+ * Reads or changes the receiver's cache of Lua scripts. `bytes` is the source for `add`, and its SHA-1 for `find`.
+ * Feature level 2.
+ */
 export interface ScriptRequest {
   readonly type: 'script'
   readonly action: 'add' | 'find' | 'flush'
@@ -182,7 +185,7 @@ export interface RatesRequest {
   readonly type: 'rates'
 }
 
-/** Asks the lease owner of a key's lease (cache/lease-table.ts). Feature level 1. */
+/** Takes, renews, releases or checks a key's lease at its lease owner (cache/lease-table.ts). Feature level 1. */
 export interface LeaseRequest extends KeyAddress {
   readonly type: 'lease'
   /**
@@ -194,7 +197,10 @@ export interface LeaseRequest extends KeyAddress {
   readonly id: number
   /** How long to hold the lease from now; 0 releases it. */
   readonly leaseMs: number
-  /** A version or eviction mark that is as late ends the lease. Null while it is not known. */
+  /**
+   * The timestamp that the holder's write will have, or null if it is not known yet. A version or eviction mark that
+   * reaches it ends the lease.
+   */
   readonly writeTimestamp: number | null
 }
 
@@ -478,7 +484,7 @@ export interface GoodbyeFrame {
 
 export type Frame = HelloFrame | ProofFrame | RequestFrame | ReplyFrame | HeartbeatFrame | GoodbyeFrame
 
-/** The number of requests or replies that a message stands for in limits and metrics. */
+/** The number of requests or replies that a message counts as in limits and metrics. */
 export function weightOf(message: Request | Reply): number {
   const { type } = message
   if (type !== 'read-batch' && type !== 'write-batch' && type !== 'atomic-batch') return 1
@@ -488,7 +494,7 @@ export function weightOf(message: Request | Reply): number {
   )
 }
 
-/** The type of the requests or replies that a message stands for in metrics and spans. */
+/** The type under which a message appears in metrics and spans. For a batch, that is the type of its contents. */
 export function carriedTypeOf(message: Request | Reply): Exclude<Reply['type'], BatchType> {
   if (message.type === 'read-batch') return 'keys' in message && message.extension?.ofVotes ? 'prepare' : 'read'
   if (message.type === 'write-batch') return 'write'

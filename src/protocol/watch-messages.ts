@@ -6,13 +6,13 @@ import { AMOUNT, BINARY, BOOLEAN, INTEGER, type Layout, listOf, nullable, textOf
 
 export const WATCH_LEVEL = 2
 
-/** The bucket has its plain name. The empty key stands for all keys. */
+/** What is watched. The bucket has its plain name, without a generation, and the empty key stands for all keys. */
 export interface Subject {
   readonly bucket: string
   readonly key: string
 }
 
-/** Asks the receiver for a nudge whenever one of these changes, for the next `leaseMs`. */
+/** Asks the receiver to send a `nudge` whenever one of the subjects changes, for the next `leaseMs`. */
 export interface WatchRequest {
   readonly type: 'watch'
   readonly subjects: readonly Subject[]
@@ -37,13 +37,16 @@ export interface NudgeReply {
 /** Where a consumer is in one partition. */
 export interface FeedPosition {
   readonly partition: PartitionId
-  /** The encoded dots whose changes it has, or null if it has not finished its first pass. */
+  /**
+   * The encoded dots whose changes the consumer has received, or null if it has not finished its first pass over the
+   * partition.
+   */
   readonly seen: Uint8Array | null
-  /** Its pass continues after this key in (hash, key) order. Empty at the start of a pass. */
+  /** The current pass continues after this key in (hash, key) order. Empty at the start of a pass. */
   readonly after: string
 }
 
-/** Asks for the keys that have changed, partition by partition, until there are `limit`. With 0, asks only for the clocks. */
+/** Asks for up to `limit` keys that have changed, partition by partition. With a limit of 0, it asks only for the clocks. */
 export interface ChangesRequest {
   readonly type: 'changes'
   readonly bucket: string
@@ -74,7 +77,7 @@ export interface ChangedPartition {
 
 export interface ChangesReply {
   readonly type: 'changes'
-  /** How many positions the reply covers. Those that are in neither list have no changes. */
+  /** How many of the request's positions the reply covers. A covered partition that is in neither list has no changes. */
   readonly examined: number
   readonly changed: readonly ChangedPartition[]
   /** The partitions of which the receiver is not a complete replica. */

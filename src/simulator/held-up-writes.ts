@@ -1,7 +1,8 @@
-// Holds up one idempotent write while another attempt of it is applied, and while enough later writes follow for the key to
+// Delays one idempotent write while another attempt of it is applied, and while enough later writes follow for the key to
 // forget that attempt. The write must still take effect at most once (G19, G20).
 //
-// It runs in a cluster without other faults, because during a partition a client's retry may count twice beyond the window.
+// It runs in a cluster without other faults, because during a network partition a client's retry beyond the window may
+// legitimately count twice.
 
 import type { Operations, GetOutcome, KeyOptions, RetryOptions } from '../coordinator/operations.ts'
 import { RESULTS_MAX } from '../core/atomic/result-window.ts'
@@ -16,7 +17,7 @@ import { tally, type World } from './world.ts'
 
 /**
  * Where the write waits.
- * - `socket`, `outsider-socket`: unread, at the paused node that it was sent to, which is a primary replica or is none.
+ * - `socket`, `outsider-socket`: unread, in the socket of a paused primary replica, or of a paused node that is not one.
  * - `started`: at a node that is paused as soon as it has begun the write.
  * - `forwarded`: at a paused primary replica, to which another node has forwarded it.
  * - `request`, `reply`: in the network, to or from that primary replica. No client retries, but the node may resend it.
@@ -36,7 +37,10 @@ interface Mode {
   readonly write: Write
   /** A later write. It undoes the first unless that is an increment. */
   readonly later: Write
-  /** The number of later writes that make the key forget, and how many can be sent at once. */
+  /**
+   * The number of later writes after which the key has forgotten the first. `concurrency` is how many can be sent at
+   * once.
+   */
   readonly window: number
   readonly concurrency?: number
   /** Matches a value that shows the write twice, or again after it was undone. */
@@ -81,7 +85,7 @@ const MODES: Readonly<Record<ConflictMode, Mode>> = {
 const TIMEOUT_MS = 20_000
 const PAUSE_MS = 4000
 const SETTLE_MS = 2000
-/** Filling a window is slow, so only one seed in this many does it. */
+/** Overflowing a window takes many writes, so only one seed in this many does it. */
 const SEEDS_PER_RUN = 2
 
 export interface HeldUpWrite {

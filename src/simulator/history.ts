@@ -37,7 +37,6 @@ export class WriteRecord {
   /** The shortest lifetime that the value may have. A touch can lower it. */
   ttlMs: number | null
   isTouched = false
-  /** Whether a lease holder made the write. */
   isLeaseWrite = false
   /** Whether the value's metadata names the write. The items of a call have no metadata. */
   hasMeta = true
@@ -141,7 +140,7 @@ export class KeyHistory {
   /** Strict reads are not checked while a node has lost its copy of this key without noticing, or W nodes have. */
   suspended = false
   suspendedAt = -1
-  /** The last time at which a copy that a crash took from this key was still missing; Infinity while it is. */
+  /** The last time at which a copy of this key that was lost in a crash was still unrepaired; Infinity while it is. */
   lostCopyAt = -1
   /**
    * Clients leave the key alone while a record is silently lost, so that only a Merkle tree comparison can find the
@@ -261,7 +260,8 @@ export class KeyHistory {
     if (write.fate !== 'acknowledged') return
     write.fate = 'unknown'
     write.acknowledgedDots.length = 0
-    // What a strict operation has reported is on the bucket's W replicas, whatever W the write itself asked for.
+    // A write that a strict operation has reported is on as many replicas as the bucket's W, whatever W it asked for
+    // itself.
     const isReported = !this.suspended && write.isIn(this.reported)
     const sets = isReported ? [this.acknowledged] : [this.acknowledged, this.strict, this.reported, this.#named]
     for (const dot of write.dots) for (const set of sets) set.remove(dot)

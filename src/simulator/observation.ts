@@ -47,7 +47,7 @@ export class Observation {
   readonly valueCopies: ValueCopies
   /** What has happened to values on disk, by its label in the report. */
   readonly effects: Map<string, number> = new Map()
-  /** Those of the running nodes, in a plan with values on disk. */
+  /** The value file checker of each running node. Empty unless the plan has values on disk. */
   readonly #valueFiles = new Map<Host, ValueFilesChecker>()
   #valuesDueAt = 0
   readonly #world: World

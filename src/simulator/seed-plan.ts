@@ -79,7 +79,7 @@ const MEMBER_KINDS = ['join', 'leave', 'replace', 'reweigh', 'split-minds', 'spl
 /** Added in some seeds. */
 const BUCKET_KINDS = ['settings'] as const
 
-/** Added in some seeds with anti-entropy, which is all that repairs the deleted bucket's successors. */
+/** Added in some seeds with anti-entropy, because nothing else repairs the generations that follow a deletion. */
 const DELETION_KINDS = ['bucket-deletion', 'bucket-deletion', 'bucket-deletion'] as const
 
 /**
@@ -100,7 +100,10 @@ const VOLATILE_KINDS = ['forgetful-quorum', 'forgetful-quorum'] as const
 /** Added in the seeds that have values on disk. */
 export const VALUE_KINDS = ['value-placement', 'slow-value-files', 'slow-value-files', 'slow-wal'] as const
 
-/** Added in most of those that have anti-entropy, which is all that replaces a damaged version that is out of date. */
+/**
+ * Added in most of the seeds that have values on disk and anti-entropy. Nothing else replaces a damaged version that is
+ * also outdated.
+ */
 export const VALUE_DAMAGE_KINDS = ['value-rot', 'value-rot', 'value-file-loss', 'value-file-loss'] as const
 
 export type FaultKind = (
@@ -201,8 +204,8 @@ export interface SeedPlan {
   /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
   /**
-   * Requests that start together share a batch, few ask for an explanation, which would skip the opening, and even a
-   * single read or write travels to a replica as a batch.
+   * Exercises the batch paths: requests that start together share a batch, few use `explain` (which bypasses the fast
+   * path), and even a single read or write is sent to a replica as a batch.
    */
   readonly pipelined: boolean
   /**
@@ -366,7 +369,7 @@ function bucketsOf(
   return buckets
 }
 
-/** Two seeds in five get a bucket with eviction. Its budget holds a few values, or is whatever the others leave. */
+/** Two seeds in five get a bucket with eviction. Its budget holds a few values, or is whatever the other buckets leave. */
 function cacheBucketsOf(random: SeededRandom, given: { sloppyAllowed: boolean; memory: boolean }): PlannedBucket[] {
   if (!random.chance(0.4)) return []
   const settings: BucketSettings = {

@@ -51,7 +51,6 @@ export interface Host {
   readonly disk: SimulatedDisk
   process: SimulatedProcess | null
   node: QuorateNode | null
-  /** Whether the current node is serving. */
   serving: boolean
   /** The fatal error that ended the last run, if any. */
   fatal: string | null

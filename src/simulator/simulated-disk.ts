@@ -76,7 +76,7 @@ export class SimulatedDisk {
   }
   /** Covers every append. */
   readonly ioHash: IoHash = new IoHash()
-  /** The value files that a fault has hit, and the number of such faults. They destroy no record. */
+  /** The value files that a fault has hit. `valueFaults` counts those faults, which destroy no record. */
   readonly damagedValueFiles: Set<string> = new Set()
   valueFaults = 0
   faults: DiskFaults = NO_DISK_FAULTS
@@ -154,7 +154,6 @@ export class SimulatedDisk {
     this.#trace(`disk power-cut kept ${kept} of ${pending} names`)
   }
 
-  /** Replaces the disk with an empty one. */
   wipe(): void {
     this.counters.wipes++
     this.#names = new Map()

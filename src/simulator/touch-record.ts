@@ -11,7 +11,6 @@ export class TouchRecord {
   readonly sent: Version[] = []
   /** Infinity until a response has arrived. */
   endedAt: number = Infinity
-  /** Whether it was acknowledged as strict. */
   strict = false
   /** Whether it was reported as not applied. */
   isVoid = false

@@ -12,7 +12,7 @@ export function mayHaveValuesOnDisk({ settings }: PlannedBucket): boolean {
   return placeOfValues({ ...settings, values: 'disk' }) === 'disk'
 }
 
-/** It draws from a stream of its own, so that it leaves the rest of the plan as it is. */
+/** Uses its own random stream, so that the rest of the plan stays the same. */
 export function withValuesOnDisk(plan: SeedPlan): SeedPlan {
   const random = new SeededRandom(`disk values ${plan.seed}`)
   if (!random.chance(0.38) || plan.memory) return plan

@@ -186,7 +186,7 @@ function compileCheckpoint(): () => void {
   }
 }
 
-// Inside a microtask, the checkpoint silently does nothing, which would change every history. This detects that case.
+// Inside a microtask, `drainMicrotasks` silently does nothing, which would change every history. This detects that case.
 function assertDrains(): void {
   let drained = false
   void Promise.resolve().then(() => {

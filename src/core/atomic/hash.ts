@@ -5,7 +5,7 @@ import { type Content, NO_META } from '../causality/version.ts'
 
 export const HASH_TYPE = 'application/vnd.quorate.hash+json'
 
-/** Each character of a field or value stands for one byte. */
+/** Fields and values are binary strings: each character stands for one byte. */
 export type Hash = Map<string, string>
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })

@@ -11,12 +11,15 @@ export type Ballot = number
 
 /** The ballot of an acceptor that holds nothing for a key. */
 export const NO_BALLOT: Ballot = 0
-/** A clock can raise ballots up to here (the year 2109), which leaves the other half of the safe integers for counting. */
+/** The wall clock raises ballots only up to here (the year 2109). That leaves half of the safe integers for incrementing. */
 export const CLOCK_BALLOT_MAX: Ballot = 2 ** 52
 /** A peer's ballot above this is malformed. */
 export const BALLOT_MAX: Ballot = 2 ** 53 - 2 ** 40
 
-/** Follows the wall clock, so that nodes that have not heard of each other's ballots rarely collide. Safety does not. */
+/**
+ * Ballots follow the wall clock, so that nodes that have not heard of each other's ballots rarely collide. Safety does
+ * not depend on the clock.
+ */
 export function ballotAfter(highest: Ballot, wallMs: number): Ballot {
   return Math.max(highest + 1, Math.min(hybridFromMs(wallMs), CLOCK_BALLOT_MAX))
 }
@@ -32,8 +35,9 @@ export function mayPromise({ promised, held }: AcceptorState, ballot: Ballot): b
 }
 
 /**
- * `after` is null for a proposal that a majority has prepared. Otherwise only the proposer has, holding the ballot
- * `after`, and this acceptor completes the majority: it must be able to promise, and hold nothing that the proposer missed.
+ * `after` is null if a majority has promised the ballot. Otherwise only the proposer has, and `after` is the ballot of
+ * the proposal that it built on. This acceptor then completes the majority, so it must be able to promise and must hold
+ * nothing newer than `after`.
  */
 export function mayVote(state: AcceptorState, ballot: Ballot, after: Ballot | null): boolean {
   if (after === null) return ballot >= state.promised && ballot > state.held
@@ -63,7 +67,7 @@ function isMajority(members: readonly string[], counts: (member: string) => bool
 /** The proposal that an acceptor reports. */
 export interface Held {
   readonly ballot: Ballot
-  /** False if the acceptor only has a copy, which may have arrived after it promised a higher ballot. */
+  /** False if the proposal was copied here by anti-entropy. A copy may have arrived after a promise of a higher ballot. */
   readonly isVote: boolean
   /** The encoded register. Null for a tombstone, and if the acceptor holds nothing. */
   readonly register: Uint8Array | null
@@ -79,8 +83,8 @@ export function newestOf(reports: Iterable<Held>): Held {
 }
 
 /**
- * The proposal that a quorum has voted for, if there is one. A tombstone and no record agree: a tombstone is only written
- * over an absence that every acceptor has voted for.
+ * The proposal that a quorum has voted for, if there is one. A tombstone and a missing record count as the same vote,
+ * because a tombstone is written only after every acceptor has voted for the key's absence.
  */
 export function chosenOf(primaries: Primaries, reports: ReadonlyMap<string, Held>): Held | null {
   for (const held of reports.values())

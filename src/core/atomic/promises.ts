@@ -1,11 +1,12 @@
-// The promises of one acceptor, for all keys. A promise cannot be forgotten, but it may be widened: the floor is a promise
-// for every key. So the table stays small by folding old entries into the floor, and it survives a restart as one number.
+// The promises of one acceptor, for all keys. A promise must never be forgotten, but it is safe to promise more than was
+// asked. The floor is a promise for every key. Old entries are folded into it, which keeps the table small, and after a
+// restart the floor alone replaces the table.
 //
 // Invariant: `of(key)` never decreases, except through `drop`, when the stored proposal takes over the promise.
 
 import { type Ballot, NO_BALLOT } from './paxos.ts'
 
-/** The entries in each of the two generations. */
+/** The capacity of `#young`. When it is full, `#old` is folded into the floor and `#young` takes its place. */
 const GENERATION_KEYS_MAX = 8192
 
 export class Promises {

@@ -10,7 +10,6 @@ import type { Register } from './register.ts'
 import { OpenWindow, type Remembered } from './result-window.ts'
 import { afterExpiry, afterGuard, applyStep, type Cell, type Step, type StepResult } from './steps.ts'
 
-/** The most steps in one command. */
 export const STEPS_MAX = 1024
 
 export interface Command {
@@ -21,15 +20,18 @@ export interface Command {
   readonly ageMs: number
 }
 
-/** A first attempt that has been held up for longer may have been retried elsewhere meanwhile. */
+/** A first attempt that has waited longer than this is treated as a retry, since its client may have retried elsewhere. */
 export const FRESH_MS = 1000
 
-/** The command after an ordinary wait. Every wait of a retry must be counted, or it may apply twice. */
+/**
+ * Adds a wait to the command's age, unless it is a first attempt and the wait was short. Every wait of a retry must be
+ * counted, or it may apply twice.
+ */
 export function aged<Aged extends Command>(command: Aged, waitedMs: number): Aged {
   return command.ageMs === 0 && waitedMs < FRESH_MS ? command : asRetry(command, waitedMs)
 }
 
-/** The command after a wait, however short, during which another attempt of it may have been applied. */
+/** Adds a wait, however short, during which another attempt of the command may have been applied. */
 export function asRetry<Aged extends Command>(command: Aged, waitedMs: number): Aged {
   return command.token === null ? command : { ...command, ageMs: command.ageMs + Math.ceil(Math.max(1, waitedMs)) }
 }
@@ -39,9 +41,9 @@ export type CommandResult = readonly StepResult[] | 'mismatch' | 'too-old'
 
 export interface Proposal {
   readonly register: Register
-  /** False if the results also hold without writing the register, provided that its base is chosen. */
+  /** False if the commands changed nothing. The results are then valid without a write, provided that the base is chosen. */
   readonly isChange: boolean
-  /** Whether it has a value that its base lacks. */
+  /** Whether it stores a new value, which a full replica refuses. */
   readonly addsData: boolean
   readonly results: readonly CommandResult[]
 }
@@ -79,7 +81,8 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     }
     const earlier = window.find(token, cell.revision)
     if (earlier !== null) return earlier === 'mismatch' ? earlier : [replayed(earlier, step, cell)]
-    // Even a refusal writes the register, because the window's clock runs only for its last writer.
+    // Even a refusal writes the register. That makes this node the last writer, for which alone the window's clock
+    // advances.
     isRemembering = true
     if (!window.covers(ageMs)) return 'too-old'
     // A failed condition is remembered too. Otherwise a delayed attempt could succeed after its retry reported failure.
@@ -106,8 +109,9 @@ function replayed({ status, existed, revision, number }: Remembered, { op }: Ste
 }
 
 /**
- * Which of a proposer's earlier proposals for the current batch is in the history of `base`: its ballot, or null if none
- * is. `unknown` if so many other proposers have written since that the register no longer says. `ballots` are ascending.
+ * Returns the ballot of this proposer's earlier proposal for the current batch that is in the history of `base`, or
+ * null if none is. Returns `unknown` if so many other proposers have written since that the register no longer tells.
+ * `ballots` must be ascending.
  */
 export function adoptedOf(base: Register | null, run: number, ballots: readonly Ballot[]): Ballot | 'unknown' | null {
   const [first] = ballots

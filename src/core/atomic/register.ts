@@ -33,7 +33,7 @@ export interface Register {
 const RUN_BYTES = 6
 export const RUNS: number = 2 ** (8 * RUN_BYTES)
 
-/** The only part of the bytes that differs between acceptors. */
+/** Marks a register that anti-entropy copied here, as opposed to a vote. No other bit differs between acceptors. */
 const COPY = 1
 const HAS_VALUE = 2
 const EXPIRES = 4
@@ -110,7 +110,7 @@ function decodeValue(reader: ByteReader, flags: number, revision: number): Value
   return { content, version, writtenAtMs, expiresAtMs }
 }
 
-/** The expiry of the stored version. From then on, listings skip the key and the sweeper looks at it. */
+/** The expiry to store in the register's version. After it, listings skip the key and the sweeper may remove it. */
 export function storedExpiryOf({ value }: Register): number | null {
   return value === null ? 0 : value.expiresAtMs
 }
@@ -127,7 +127,10 @@ export function marked(register: Uint8Array, as: 'copy' | 'vote'): Uint8Array {
   return bytes
 }
 
-/** A key state as anti-entropy sends it. The receiver has not voted for what it gets that way. */
+/**
+ * Marks the registers in a key state as copies. Anti-entropy sends them like this, because the receiver has not voted
+ * for them.
+ */
 export function asCopies(keyState: KeyState): KeyState {
   const versions = keyState.versions.map((version) =>
     version.content

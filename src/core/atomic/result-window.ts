@@ -1,7 +1,7 @@
-// The results of a key's latest idempotent writes. They are part of the register, so a retry finds the result of its first
-// attempt through any node, exactly if that attempt took effect.
+// The results of a key's latest idempotent writes. They are part of the register, so a retry through any node finds the
+// result of its first attempt if and only if that attempt took effect.
 //
-// Wall clocks may step, so results age by a clock of their own. It advances only between two consecutive writes of one
+// Wall clocks may step, so the window has a clock of its own. It advances only between two consecutive writes of one
 // proposer, by that proposer's monotonic time. Invariant: a result is at least as old as this clock says.
 
 import type { IdempotencyToken } from '../causality/version.ts'
@@ -29,7 +29,7 @@ const REVISION_AT = 14
 const NUMBER_AT = 18
 export const RESULT_BYTES = 26
 
-/** Ticks wrap around after 17 minutes. No entry gets older than two windows. */
+/** An entry's 16-bit tick wraps around after 17 minutes. That is unambiguous, because no entry gets older than two windows. */
 const TICK_MS = 16
 const TICKS = 2 ** 16
 const REVISIONS = 2 ** 32
@@ -39,7 +39,7 @@ export interface Remembered extends Pick<StepResult, 'status' | 'existed' | 'rev
   readonly number: bigint
 }
 
-/** The window during one proposal. */
+/** A result window that is being read and extended while one proposal is computed. */
 export class OpenWindow {
   readonly #clockMs: number
   readonly #monotonicMs: number

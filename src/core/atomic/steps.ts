@@ -57,11 +57,11 @@ export interface Step {
   readonly expiresAtMs: number | null
   /** For `increment`, the amount. For `append`, the greatest length that the value may reach. */
   readonly by: bigint | null
-  /** On a hash, the step then has the status `wrong-type`. */
+  /** If set, the step fails with `wrong-type` when the value is a hash. */
   readonly needsString?: true | undefined
 }
 
-/** Spread this into a step, and set the fields that it needs. */
+/** Also the template for other steps: spread it, and override the fields that they need. */
 export const GET: Step = {
   op: 'get',
   condition: 'always',
@@ -72,7 +72,7 @@ export const GET: Step = {
   by: null,
 }
 
-/** The key after the step. */
+/** A step's status, and the state of the key after it. */
 export interface StepResult {
   readonly status: Status
   /** Whether the key had a value before the step. */
@@ -147,7 +147,7 @@ const CHANGES: Readonly<Record<Op, Change>> = {
   strlen: (value) => value ?? 'absent',
   // `atomic/serial-batch.ts` runs programs, outside any round.
   program: () => 'unmet',
-  // A delete that raises the revision even of an absent key, which a program may have set and deleted.
+  // Like `delete`, but raises the revision even if the key is absent, because a program may have set and then deleted it.
   clear: () => null,
 }
 
@@ -197,8 +197,8 @@ export function applyStep(
 }
 
 /**
- * A first step with the condition `revision` guards its command. Given that step's result, returns the result of every later
- * step if they must not run.
+ * A first step with the condition `revision` guards its whole command. Given that step's result, returns the result for
+ * every later step if the guard failed, and otherwise null.
  */
 export function afterGuard([first]: readonly Step[], result: StepResult): StepResult | null {
   return first?.condition === 'revision' && result.status === 'unmet' ? result : null

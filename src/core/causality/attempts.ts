@@ -25,7 +25,6 @@ export interface TokenTombstone extends IdempotencyToken {
   readonly supersedesDuplicates: boolean
 }
 
-/** Creates a token tombstone for each of the versions that has a token. */
 export function tokenTombstonesOf(
   versions: readonly Version[],
   supersedesDuplicates: boolean,
@@ -85,7 +84,6 @@ export function tokenExpiry({ timestamp }: TokenUse): HybridTime {
   return timestamp + WINDOW
 }
 
-/** The version's token and timestamp, or null if it has no token. */
 export function tokenUseOf({ token, timestamp }: Version): TokenUse | null {
   return token && { id: token.id, fingerprint: token.fingerprint, timestamp }
 }
@@ -138,7 +136,6 @@ export function uniteTokenTombstones(
   return latestTombstones(each, TOKEN_TOMBSTONES_MAX)
 }
 
-/** Keeps the `max` token tombstones with the greatest timestamps. */
 export function latestTombstones(tokenTombstones: readonly TokenTombstone[], max: number): readonly TokenTombstone[] {
   if (tokenTombstones.length <= max) return tokenTombstones
   const kept = tokenTombstones

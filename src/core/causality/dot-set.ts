@@ -28,7 +28,6 @@ export class DotSet {
   /** For each actor, the offset in `#bounds` at which its intervals end and the next actor's start. Never mutated. */
   #ends: readonly number[]
   #bounds: number[]
-  /** See `retired`. */
   #retired: Actor
   /** Whether `#bounds` is unshared and may be modified in place. */
   #isOwn: boolean
@@ -211,7 +210,6 @@ export class DotSet {
     return DotSet.#built(count, last, retired)
   }
 
-  /** Creates a set from the scratch space `built`. */
   static #built(count: number, last: number, retired: Actor): DotSet {
     const actors = sharedActors(built.actors, count)
     return new DotSet(actors, sharedEnds(built.ends, count, last), built.bounds.slice(0, last), retired, true)

@@ -13,12 +13,12 @@ export const NOTHING_DIGEST = 'none'
 
 const EVICTED_PREFIX = 'evicted:'
 
-/** Stands for the digest where a replica lacks the key and has an eviction mark, which is then all that it knows. */
+/** What a replica sends instead of a digest if it lacks the key and has an eviction mark. */
 export function evictedDigest(evictedUpTo: HybridTime): string {
   return EVICTED_PREFIX + evictedUpTo
 }
 
-/** Undefined unless the digest is one of `evictedDigest`. */
+/** The eviction mark in a digest made by `evictedDigest`; undefined for any other digest. */
 export function evictedUpToIn(digest: string): HybridTime | undefined {
   if (!digest.startsWith(EVICTED_PREFIX)) return undefined
   const time = Number(digest.slice(EVICTED_PREFIX.length))

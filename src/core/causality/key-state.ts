@@ -155,7 +155,6 @@ export function writeKeyState(
 
 const scratch = new ByteWriter()
 
-/** Encodes into one contiguous buffer. */
 export function encodeKeyState(keyState: KeyState): Buffer {
   write(keyState)
   return scratch.take()

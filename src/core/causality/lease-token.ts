@@ -8,13 +8,11 @@ import type { HybridTime } from './hybrid-clock.ts'
 export interface Lease {
   /** Identifies this holder to the lease owner. */
   readonly id: number
-  /** The generation of the bucket. */
   readonly generation: number
   /** The greatest timestamp that a primary replica held for the key at the grant, or 0. A later version voids the lease. */
   readonly leaseTimestamp: HybridTime
   /** The timestamp that the holder's write gets; see `coordinator/lease-writing.ts`. */
   readonly writeTimestamp: HybridTime
-  /** In Unix milliseconds. */
   readonly grantedAtMs: number
 }
 
@@ -22,7 +20,7 @@ export const LEASE_MS_MAX = 60_000
 
 const FORMAT = 1
 const TOKEN = /^[\w-]{16,128}$/
-/** No context has a colon, so neither kind of token passes as the other. */
+/** A context token never contains a colon, so a lease token and a context token cannot be mistaken for each other. */
 const DOMAIN = 'lease:'
 
 export function sealLease(lease: Lease, bucket: string, key: string, sealer: Sealer): string {

@@ -12,7 +12,10 @@ export function isNegative({ content, expiresAtMs }: Version, nowMs: number): bo
   return content === null && expiresAtMs !== null && expiresAtMs > nowMs
 }
 
-/** A negative entry that was never in force. It keeps the key's record in place while its value is computed. */
+/**
+ * Whether the version is a negative entry that was written already expired. It only keeps a record for the key on the
+ * replicas while the value is computed.
+ */
 export function isPlaceholder({ content, expiresAtMs }: Version): boolean {
   return content === null && expiresAtMs === 0
 }

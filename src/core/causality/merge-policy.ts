@@ -4,7 +4,6 @@
 import type { DotSet } from './dot-set.ts'
 import { compareByTimestamp, type Version } from './version.ts'
 
-/** The values of the setting `conflict`. */
 export const CONFLICT_MODES = ['siblings', 'lww', 'atomic', 'counter', 'set', 'map'] as const
 export type ConflictMode = (typeof CONFLICT_MODES)[number]
 
@@ -20,7 +19,7 @@ export interface MergePolicy {
    * of them could bring the purged value back.
    */
   readonly purgesAfterPull: boolean
-  /** What serves the bucket's requests. */
+  /** The part of the coordinator that serves the bucket's requests (`node/dispatch.ts`). */
   readonly servedBy: 'versions' | 'registers' | 'data-types'
   /** Names the mode in an `upgrade-required` refusal. Null if nodes of feature level 0 know it. */
   readonly feature: string | null

@@ -316,7 +316,6 @@ const TOKEN_TOMBSTONES = 4
 
 const scratch = new ByteWriter()
 
-/** Encodes the on-disk form into one contiguous buffer. */
 export function encodeRecord(record: KeyRecord): Buffer {
   write(record)
   return scratch.take()

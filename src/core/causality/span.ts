@@ -18,7 +18,6 @@ export class Span {
     this.tops = tops
   }
 
-  /** The smallest span that covers `dots`. */
   static of(dots: readonly Dot[]): Span {
     const tops = new Map<Actor, number>()
     for (const { actor, counter } of dots) if (counter > (tops.get(actor) ?? 0)) tops.set(actor, counter)

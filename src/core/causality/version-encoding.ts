@@ -23,14 +23,12 @@ const COMMON_CONTENT_TYPES = [
   'image/jpeg',
 ] as const
 
-/** Returns −1 if the type has no code. */
 export function codeOfContentType(contentType: string): number {
   for (let code = 0; code < COMMON_CONTENT_TYPES.length; code++)
     if (COMMON_CONTENT_TYPES[code] === contentType) return code
   return -1
 }
 
-/** Returns undefined for an unknown code. */
 export function contentTypeOf(code: number): string | undefined {
   return COMMON_CONTENT_TYPES[code]
 }

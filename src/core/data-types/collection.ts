@@ -43,18 +43,18 @@ export interface Collection {
 }
 
 export interface Change {
-  /** Names with their JSON text, which is empty in a set. They are put after the removals. */
+  /** The names to add, each with its JSON text, which is empty in a set. They are applied after the removals. */
   readonly put: readonly (readonly [name: string, json: string])[]
   readonly remove: readonly string[]
 }
 
-/** The write that carries a change. Several changes may share one. */
+/** The write that stores a change. Several changes may share one. */
 export interface Carrier {
   readonly dot: Dot
   readonly timestamp: HybridTime
 }
 
-/** With a `scope`, a removal takes only the entries that it has seen. */
+/** With a `scope`, a removal affects only the entries whose dots are in that set. */
 export function change(state: Collection, { put, remove }: Change, by: Carrier, scope: DotSet | null): Collection {
   const elements = new Map(state.elements)
   for (const name of remove) store(elements, name, unseenBy(scope, elements.get(name) ?? []))
@@ -62,7 +62,7 @@ export function change(state: Collection, { put, remove }: Change, by: Carrier, 
   return { ...state, elements, seen: state.seen.union(DotSet.of(by.dot)) }
 }
 
-/** Whether the key has had an update with this token, or with its idempotency key and another body. */
+/** Whether the key remembers an update with this idempotency key: `same` if it had the same body, and otherwise `other`. */
 export function recall({ updates }: Collection, token: IdempotencyToken, now: HybridTime): 'same' | 'other' | null {
   const uses = updates.filter((use) => use.id === token.id && isRecent(use, now))
   if (uses.length === 0) return null
@@ -74,7 +74,7 @@ export function remember(state: Collection, token: IdempotencyToken, timestamp: 
   return { ...state, updates: uniteUpdates(earlier, [{ id: token.id, fingerprint: token.fingerprint, timestamp }]) }
 }
 
-/** What the limits apply to. */
+/** The two sizes that `ELEMENTS_MAX` and `COLLECTION_BYTES_MAX` limit. */
 export function sizeOf({ elements }: Collection): { readonly elements: number; readonly bytes: number } {
   let bytes = 0
   for (const [name, entries] of elements) bytes += Buffer.byteLength(name) + Buffer.byteLength(newestOf(entries).json)
@@ -120,15 +120,15 @@ function clear(state: Collection, scope: DotSet | null): Collection {
   return { ...state, elements }
 }
 
-/** 40 bits, so that a removed entry passes for one of 10,000 others with a probability below 10^-8. */
+/** The fingerprint has 40 bits, so a removed entry is mistaken for one of 10,000 others with a probability below 10^-8. */
 function fingerprintOf(name: string, { json }: Entry): number {
   const { hi, lo } = hashOfFields([name, json])
   return hi * 256 + (lo & 0xff)
 }
 
 /**
- * The state has removed all that it has seen and does not hold. One dot may have added several elements, so dots cannot
- * say what it holds. Fingerprints can, without the contents.
+ * Encodes what the state has removed, which is every entry that it has seen and does not hold. One dot may have added
+ * several elements, so the held entries are listed by fingerprint instead of by dot.
  */
 function removalsOf(bytes: Uint8Array): Uint8Array {
   const { seen, elements } = decode(bytes)

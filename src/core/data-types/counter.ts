@@ -1,5 +1,6 @@
-// A counter is the difference of two tallies: all that was added, and what the latest DELETE had seen of it. An increment
-// that is concurrent with a DELETE therefore survives alone, although it carries the whole earlier total.
+// A counter is the difference of two tallies: everything that was added, and the part of it that the latest DELETE had
+// seen. An increment that is concurrent with a DELETE carries the whole earlier total, but only the increment itself
+// survives.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { NONE_RETIRED } from '../causality/actor.ts'
@@ -9,7 +10,7 @@ import { type Attempt, EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally }
 
 export interface Counter {
   readonly added: Tally
-  /** Only a DELETE folds this one, since it alone knows that it has seen the whole of a share. */
+  /** Only a DELETE folds shares into this tally's base, because only a DELETE knows that it has seen the whole of a share. */
   readonly deleted: Tally
 }
 
@@ -33,7 +34,7 @@ export const COUNTER: DataType<Counter> = {
   join: (a, b) => ({ added: joinTallies(a.added, b.added), deleted: joinTallies(a.deleted, b.deleted) }),
   clear: ({ added }) => ({ added, deleted: added }),
   isCleared: (counter) => valueOf(counter) === 0n,
-  // No increment renews an expiry, so an expired counter takes all that it had counted with it, as a DELETE does.
+  // An increment never renews the expiry, so expiry removes everything that the counter had counted, as a DELETE does.
   removalsOf: (bytes) => bytes,
   without: (counter, removals) => {
     const expired = COUNTER.decode(removals)

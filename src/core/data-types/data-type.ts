@@ -1,8 +1,9 @@
 // What counters, sets and maps have in common. Each version of such a key holds a whole state. Replicas keep concurrent
 // versions as siblings; a coordinator joins them, and writes every change under a new dot.
 //
-// A state records a removal only by lacking what it has seen, so a concurrent version still holds what was removed. When a
-// version expires, its additions go, but its *removals* must apply for as long as such a version may be live.
+// A state records a removal only implicitly: it has seen the element's dot and lacks the element. A concurrent version may
+// still hold that element. So when a version expires, its additions disappear, but its *removals* must still apply for as
+// long as a concurrent version may be live.
 
 import type { DotSet } from '../causality/dot-set.ts'
 import { IDEMPOTENCY_WINDOW_MS } from '../causality/attempts.ts'
@@ -16,13 +17,13 @@ export interface DataType<State> {
   readonly join: (a: State, b: State) => State
   /** Removes what the state holds, or only the part that `scope` has seen if the type can tell. */
   readonly clear: (state: State, scope: DotSet | null) => State
-  /** Whether nothing is left after `clear`. */
+  /** Whether the state has no value left, as after a complete `clear`. */
   readonly isCleared: (state: State) => boolean
-  /** Given an encoded state, encodes what must outlive its expiry. */
+  /** Extracts the removals from an encoded state. They must outlive its expiry. */
   readonly removalsOf: (bytes: Uint8Array) => Uint8Array
   /** Applies the results of `removalsOf`, in any order with the same outcome. Throws `MalformedBytes`. */
   readonly without: (state: State, removals: Uint8Array) => State
-  /** The dots that a context must have to cover the state, if `clear` goes by them. */
+  /** The dots that a context needs in order to cover the state. Null if this type's `clear` ignores contexts. */
   readonly dotsOf: (state: State) => DotSet | null
   /** The value that clients see, as JSON text. */
   readonly render: (state: State) => string
@@ -32,8 +33,9 @@ export interface DataType<State> {
 }
 
 /**
- * The expiry of a *deletion marker*: a version that holds a cleared state and is never live. A plain tombstone would not
- * do, because a concurrent write carries everything that was deleted, and only the marker says what that was.
+ * The expiry of a *deletion marker*: a version that holds a cleared state and is never live. A plain tombstone is not
+ * enough, because a concurrent write still contains everything that was deleted, and only the marker says what that
+ * was.
  */
 export const DELETED_AT_MS = 1
 /** How long after a removal its version is kept for concurrent writes that are still held as hints, and for retries. */
@@ -43,7 +45,7 @@ export function isMarker({ content, expiresAtMs }: Version): boolean {
   return expiresAtMs === DELETED_AT_MS && content !== null
 }
 
-/** Clients' metadata names are in lower case, so no PUT can pass for a state. */
+/** Clients' metadata names are in lower case, so the value of a PUT cannot be mistaken for a state. */
 const STATE_META_NAME = 'S'
 
 /** `removedAtMs` is the time of the latest removal in the state's history, or 0 if it has no removals. */

@@ -1,5 +1,5 @@
-// What takes the place of expired versions in buckets of every mode but `atomic`. For counters, sets and maps it must keep
-// their removals (`data-type.ts`).
+// Computes the versions that replace expired ones, in buckets of every mode but `atomic`. For counters, sets and maps the
+// replacement must keep the removals (`data-type.ts`).
 
 import { expiryMarkerOf, isExpiryMarker } from '../causality/expiry-marker.ts'
 import type { ConflictMode } from '../causality/merge-policy.ts'
@@ -9,7 +9,7 @@ import { MAP, SET } from './collection.ts'
 import { COUNTER } from './counter.ts'
 import { contentOf, type DataType, DELETED_AT_MS, hasRemovals, isMarker, removedAtMsOf, stateOf } from './data-type.ts'
 
-/** Returns null if the mode is no data type. */
+/** Returns null unless the mode is `counter`, `set` or `map`. */
 function withType<Result>(mode: ConflictMode, use: <State>(type: DataType<State>) => Result): Result | null {
   return mode === 'counter' ? use(COUNTER) : mode === 'set' ? use(SET) : mode === 'map' ? use(MAP) : null
 }
@@ -40,8 +40,9 @@ export function contentBytesOf({ content }: Version): number {
 }
 
 /**
- * The one version that can replace all of a key's versions once some with removals have expired. It is a deletion marker
- * if none is live, and otherwise lives as long as the last of them. Null if the mode is no data type.
+ * Joins all of a key's versions into one, after some that have removals have expired. The result is a deletion marker
+ * if no version is live, and otherwise expires with the last of them. Null unless the mode is `counter`, `set` or
+ * `map`.
  */
 export function joinedAfterExpiry(
   versions: readonly Version[],

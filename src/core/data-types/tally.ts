@@ -14,7 +14,7 @@ import { type Actor, compareDots, type Dot } from '../causality/dot.ts'
 
 /** How many idempotent increments a counter remembers. */
 export const INCREMENTS_REMEMBERED = 2048
-/** It also keeps this many retries, because their first attempts may arrive only when a partition heals. */
+/** A counter also remembers this many retries, because their first attempts may arrive only when a network partition heals. */
 const RETRIES_REMEMBERED = 256
 /** Beyond this many, an actor subtracts its duplicates from its share instead of listing them. */
 const DUPLICATES_MAX = 256
@@ -40,7 +40,7 @@ export interface Attempt {
   readonly atMs: number
   /** Whether its sender said that an earlier attempt is in doubt. */
   readonly isRetry: boolean
-  /** Set once an earlier attempt has been seen, so that this one stays discounted when that one is forgotten. */
+  /** Set once an earlier attempt has been seen. It keeps this attempt from counting after the earlier one is forgotten. */
   readonly isDuplicate: boolean
 }
 
@@ -49,14 +49,14 @@ export interface Tally {
   readonly base: { readonly upTo: Actor; readonly sum: bigint }
   /** In the order of their ids, all above `base.upTo`. */
   readonly shares: readonly Share[]
-  /** By share, revision and token. */
+  /** Sorted by share, revision and token. */
   readonly attempts: readonly Attempt[]
 }
 
 export const EMPTY_TALLY: Tally = { base: { upTo: NONE_RETIRED, sum: 0n }, shares: [], attempts: [] }
 
 export function joinTallies(a: Tally, b: Tally): Tally {
-  // Two bases with one bound differ only by writes that were never acknowledged.
+  // Two bases with the same `upTo` can differ only by writes that were never acknowledged, so either may win.
   const isLater = a.base.upTo === b.base.upTo ? b.base.sum > a.base.sum : b.base.upTo > a.base.upTo
   const base = isLater ? b.base : a.base
   const shares = unite(a.shares, b.shares, compareShares, (x, y) => (y.revision > x.revision ? y : x))

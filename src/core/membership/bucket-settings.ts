@@ -32,7 +32,7 @@ export interface Level2Settings {
   readonly values: ValuePlace
   /** Whether replicas keep an index of the keys in byte order, which ordered listings need. */
   readonly ordered: boolean
-  /** How long a consumer of the change feed may be away; 0 for no feed. Tombstones are kept at least this long. */
+  /** How far a consumer of the change feed may fall behind; 0 for no feed. Tombstones are kept at least this long. */
   readonly changesSeconds: number
 }
 
@@ -129,8 +129,8 @@ export function atLevel1(entry: BucketEntry): BucketEntry {
 type NewerSettings = CacheSettings & Level2Settings
 
 /**
- * The settings as they are stored, sent and shown. Without a newer setting in use they are exactly those of older
- * nodes, which compare them by their bytes.
+ * The settings as they are stored, sent and shown. Newer settings are left out unless they are in use, because older
+ * nodes compare settings by their bytes.
  */
 export function externalSettings(
   settings: BucketSettings,
@@ -190,8 +190,8 @@ export interface BucketEntry {
   /** The number of changes since the last deletion. A bucket with revision 0 is not configured. */
   readonly revision: number
   /**
-   * With revision 0: how often the mode was reserved or the reservation withdrawn (cluster/bucket-reservation.ts). While
-   * it is odd, `settings` has the reserved mode.
+   * Only with revision 0: a counter that rises each time the mode is reserved or the reservation is withdrawn
+   * (cluster/bucket-reservation.ts). While it is odd, `settings` has the reserved mode.
    */
   readonly reservation?: number
 }
@@ -205,14 +205,14 @@ export type BucketTable = ReadonlyMap<string, BucketEntry>
 const REVISIONS = 2 ** 28
 
 /**
- * Generation and revision as one number. Nodes of feature level 0 take it for a revision, so they merge and pass on a
- * deletion correctly, and the table of a cluster without deletions is exactly theirs.
+ * Generation and revision as one number. Nodes of feature level 0 read it as a revision, so they still merge and pass
+ * on a deletion correctly. Without deletions, the encoding is the same as theirs.
  */
 function rankOf({ generation, revision }: BucketEntry): number {
   return generation * REVISIONS + revision
 }
 
-/** The entries of deleted buckets may be many, and they share a few settings objects. */
+/** Caches encodings, because there may be many entries of deleted buckets and they share a few settings objects. */
 const texts = new WeakMap<BucketSettings, string>()
 
 function textOf(settings: BucketSettings): string {
@@ -245,10 +245,10 @@ function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
   // A member that was rolled back to level 0 returns the same revision without its cache settings.
   const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
   if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
-  // Members of level 1 must pick the same winner, so what they see decides first.
+  // Members of level 1 must pick the same winner, so compare the settings that they know first.
   const order = Buffer.compare(encodeOne(atLevel1(a)), encodeOne(atLevel1(b)))
   if (order !== 0) return order > 0 ? a : b
-  // Such a member returns the same revision without the settings of level 2.
+  // A member of level 1 returns the same revision without the settings of level 2.
   const hasLevel2Settings = level2SettingIn(a.settings) !== undefined
   if (hasLevel2Settings !== (level2SettingIn(b.settings) !== undefined)) return hasLevel2Settings ? a : b
   return Buffer.compare(encodeOne(a), encodeOne(b)) >= 0 ? a : b

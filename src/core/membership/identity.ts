@@ -92,7 +92,6 @@ export function readUuid(reader: ByteReader): string {
   return uuidOf(reader.hex(16))
 }
 
-/** Formats 32 hex digits as a UUID with dashes. */
 export function uuidOf(hex: string): string {
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')
 }

@@ -110,7 +110,6 @@ export class MemberTable {
     )
   }
 
-  /** Sorted in ascending order. */
   get names(): readonly string[] {
     return this.members.map(({ name }) => name)
   }

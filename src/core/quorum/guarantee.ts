@@ -17,8 +17,8 @@
 export type Guarantee = 'strict' | 'sloppy' | 'eventual'
 
 /**
- * In a bucket with `memory` durability, the longest time in which the replies of a strict operation may be collected. Over
- * a longer time, one replica could crash after its reply and resync before another has received the result.
+ * In a bucket with `memory` durability, a strict operation must collect its replies within this time. Over a longer
+ * time, one replica could reply, crash and resync before another has received the result.
  */
 export const VOLATILE_QUORUM_MS_MAX = 1000
 
@@ -54,7 +54,10 @@ export function strictPrimariesNeeded(n: number, r: number, bucketW: number): nu
   return Math.max(n - r + 1, bucketW)
 }
 
-/** How many of a read's R replies must come from replicas that have lost nothing, or 0 if R meets no write for certain. */
+/**
+ * How many of a read's R replies must come from replicas that are not resyncing. Returns 0 if R + W ≤ N, since the read
+ * then need not overlap a write at all.
+ */
 export function readOverlapNeeded(n: number, r: number, bucketW: number): number {
   return r + bucketW > n ? n - bucketW + 1 : 0
 }

@@ -1,5 +1,5 @@
-// Faults at the moments that are worst for a consensus protocol, which random timing rarely hits. Each ambush uses a key of
-// its own, so that no other client's write hides the result. The ordinary faults go on meanwhile.
+// Ambushes are faults timed for the moments that are worst for a consensus protocol, which random timing rarely hits. Each
+// uses its own key, so that no other client's write hides the result. The ordinary faults continue meanwhile.
 
 import type { FaultInjector } from '../faults/injector.ts'
 import type { Host } from '../simulated-cluster.ts'

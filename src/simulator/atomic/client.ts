@@ -28,7 +28,7 @@ export interface Plain {
   readonly op: Op
   readonly timeoutMs: number
   readonly ttlMs?: number | null
-  /** Lets the operation become an item of a call. */
+  /** Allows the operation to be batched with others as an item of one call. */
   readonly ignoresContext?: true
 }
 
@@ -37,11 +37,11 @@ type Op = (typeof OPS)[number]
 type Options = RetryOptions & { readonly bucket: string; readonly key: string; readonly timeoutMs: number }
 
 interface Request<Sent> {
-  /** For the report. */
+  /** The label in the report. */
   readonly kind: string
-  /** For the trace. */
+  /** The label in the trace. */
   readonly detail: string
-  /** Each attempt gets a random one by default. */
+  /** If undefined, each attempt gets a random timeout. */
   readonly timeoutMs: number | undefined
   readonly isIdempotent: boolean
   send(coordinator: Operations, options: Options): Promise<Sent>
@@ -86,7 +86,7 @@ export class AtomicClient {
     return this.#random
   }
 
-  /** Runs a random operation through one of `hosts`, or else `plain`. Resolves with whether it was answered. */
+  /** Runs `plain`, or else a random operation, through one of `hosts`. Resolves with whether it was answered. */
   async operate(key: AtomicKey, hosts: () => readonly Host[], plain?: Plain): Promise<boolean> {
     const random = this.#random
     const op = plain?.op ?? random.pick(OPS)
@@ -120,7 +120,10 @@ export class AtomicClient {
     await Promise.all(Array.from({ length: random.pick([1, 1, 1, 4]) }, sendOne))
   }
 
-  /** Gets a guard as `resp/watch.ts` does: an absent key keeps its revision only while it remembers a result. */
+  /**
+   * Reads a revision to guard a transaction, as `resp/watch.ts` does. An absent key has a stable revision only while
+   * its register remembers a result, hence the idempotent second read.
+   */
   async #watch(key: AtomicKey): Promise<readonly Generated[]> {
     let answer = await this.#execute(key, [STAT])
     if (answer && answer.revision === undefined && key.remembers)
@@ -130,7 +133,7 @@ export class AtomicClient {
     return [guardOf(answer.revision)]
   }
 
-  /** Runs a limiter that admits every call. */
+  /** Runs a rate limiter program whose limit is never reached. */
   async limit(key: AtomicKey, through: Host, timeoutMs: number): Promise<void> {
     const amount = this.#random.integer(1, 2 ** 31)
     await this.#execute(key, [programOf({ name: 'limit', operand: 2 ** 50, amount, ttlMs: null })], {

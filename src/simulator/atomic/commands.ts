@@ -27,7 +27,7 @@ const OPS = ['get', 'strlen', 'put', 'replace', 'append', 'increment', 'touch', 
 const PROGRAMS = ['limit', 'limit', 'limit', 'limit', 'release', 'renew', 'put-and-delete'] as const
 const CONDITIONS = ['always', 'always', 'always', 'exists', 'absent'] as const
 const EXPIRY_CONDITIONS = ['has-ttl', 'no-ttl', 'extends', 'shortens', 'shortens-existing-ttl'] as const
-/** Most values have room for one append, and all stay safe integers. */
+/** Most values then have room for one append, and all remain safe integers. */
 const LENGTH_MAX = 14
 
 /** What WATCH sends. */
@@ -76,7 +76,8 @@ function randomStep(random: SeededRandom, key: AtomicKey, writesHashes: boolean)
       }
     }
     case 'append': {
-      // Four random digits would repeat as the value of a key that was absent.
+      // A counter instead of random digits: appending to an absent key makes these four digits its value, and values must
+      // not repeat.
       const value = 1000 + key.appends++
       return {
         step: { ...step, content: contentOf(value), by: BigInt(LENGTH_MAX) },
@@ -109,7 +110,7 @@ export function programOf(program: Program): Generated {
 /** `isRemembered`: the command had an idempotency key. */
 export function answerOfCommand(steps: readonly Step[], results: readonly StepResult[], isRemembered: boolean): Answer {
   const { revision, version } = results.at(-1) as StepResult
-  // Programs are committed together, so their revisions are provisional. So is that of a key without a register.
+  // Programs are committed together, so their revisions are provisional, as is that of a key without a register.
   const isFixed = isRemembered || (version > 0 && steps.every(({ op }) => op !== 'program'))
   const answers = results.map((result, at) =>
     // A remembered result has no expiry.

@@ -1,6 +1,8 @@
 // Writes one key while its bucket is deleted, cleared and created again with other settings. The key's revisions must keep
-// rising through all of that (G19). Ballots follow the clock, which would hide a fault, so the bucket is replaced soon
-// after restarts or a clock step have put them ahead of it.
+// rising through all of that (G19).
+//
+// Ballots follow the clock, which normally keeps revisions rising by itself and would hide a bug. So the bucket is replaced
+// soon after restarts or a clock step have put the ballots ahead of the clock.
 
 import { QuorateError } from '../../errors.ts'
 import type { QuorateNode } from '../../node/node.ts'
@@ -61,7 +63,10 @@ export class Generations {
     return (await Promise.all(Array.from({ length: BURST }, () => this.#write()))).includes(true)
   }
 
-  /** Writes the key, unless the node would create the bucket by that. */
+  /**
+   * Writes the key, unless the bucket is not atomic at the moment, since the write would then recreate it in the
+   * default mode.
+   */
   async #write(): Promise<boolean> {
     const before = this.#highest
     const outcome = await this.#ask(async (node) =>

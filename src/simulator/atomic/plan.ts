@@ -7,7 +7,7 @@ import { basePlanOf, type FaultKind, type SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
 
 export const ATOMIC_BUCKET = 'atomic'
-/** The workload creates this one itself, again and again. */
+/** The workload creates and deletes this bucket repeatedly. */
 export const RECREATED_BUCKET = 'atomic-recreated'
 export const TTLS_MS: readonly (number | null)[] = [null, null, null, 30, 150, 600]
 
@@ -30,7 +30,7 @@ const MEMBERS: readonly FaultKind[] = ['join', 'leave', 'leave', 'replace', 'rew
 export interface CommandPlan {
   /** The share of the clients' operations that are commands of the Redis port. */
   readonly rate: number
-  /** Whether one node runs at the feature level below that of programs. No client then writes a hash. */
+  /** Whether one node runs at a feature level that does not know programs. No client then writes a hash. */
   readonly hasOlderNode: boolean
 }
 

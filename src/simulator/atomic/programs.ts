@@ -36,7 +36,7 @@ export class SimulatedPrograms implements Programs {
   schedule(task: (interpret: Interpreter) => void): Promise<void> {
     return (this.#last = this.#last.then(async () => {
       await this.#delay(0.3)
-      // An interrupted task is called again.
+      // The real scheduler calls an interrupted task again, so do that sometimes.
       if (this.#random.chance(0.1)) task(interpret)
       task(interpret)
     }))

@@ -1,6 +1,6 @@
-// Runs one atomic seed: a few clients contend for two keys while the ordinary faults come and go. In some seeds, one more
-// sends pipelines on these and further keys. Afterwards every key is read and deleted through the recovered cluster, its
-// history must be linearizable, and its memory must come back.
+// Runs one atomic seed: a few clients contend for two keys while the ordinary faults come and go. In some seeds, another
+// client sends pipelines on these and further keys. Afterwards every key is read and deleted through the recovered cluster.
+// Its history must be linearizable, and its memory must be freed.
 
 import { PROGRAM_LEVEL } from '../../core/atomic/steps.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
@@ -172,8 +172,9 @@ class Workload {
 }
 
 /**
- * A record without versions does not count while it waits for a dot that no clock has, because the only replica that
- * received it was corrupted. It goes when that dot's actor is retired.
+ * Whether the host still stores the key. A record without versions is ignored if it only waits for a dot that no clock
+ * has, because the only replica that received that dot was corrupted. Such a record goes when the dot's actor is
+ * retired.
  */
 function holds({ node }: Host, key: string, hosts: readonly Host[]): boolean {
   const storage = node?.components?.storage

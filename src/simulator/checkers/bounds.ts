@@ -7,7 +7,7 @@ const PENDING_BYTES_MAX = 3 << 19
 const IN_FLIGHT_MAX = 150
 const CLOCK_INTERVALS_MAX = 200
 const FILES_MAX = 12
-/** Beside the files that are open for reading: those being appended to, and those being closed. */
+/** The descriptors allowed beyond the limit on open value files, for files that are being appended to or closed. */
 const VALUE_FILES_BEYOND_LIMIT = 4
 /**
  * Per peer: the link, a duplicate link and pending connection attempts. A paused process is exempt, because unaccepted

@@ -103,7 +103,10 @@ export class DeletionLedger {
     if (after.configured) this.#report(`${host} has the settings of a bucket that was just deleted`)
   }
 
-  /** The host may learn during the clear that the bucket is configured. */
+  /**
+   * Only settings that the host knew before are compared, because it may learn during the clear that the bucket is
+   * configured.
+   */
   checkCleared(host: string, before: BucketState, after: BucketState): void {
     if (
       before.configured &&
@@ -113,8 +116,8 @@ export class DeletionLedger {
   }
 
   /**
-   * Checks that no deleted value is stored in `generation`, which the last acknowledged deletion began, or a later one.
-   * Reads rarely reveal that, because anti-entropy soon takes such a value for a superseded one.
+   * Checks that no deleted value is stored in `generation`, which began with the last acknowledged deletion, or in a
+   * later one. Reads rarely reveal that, because anti-entropy soon treats such a value as superseded.
    */
   checkStoredSince(generation: number): void {
     const leftover = this.findLeftover(generation)
@@ -140,7 +143,7 @@ export class DeletionLedger {
     return (this.#writes.get(value)?.beganAt ?? 0) < deletedBefore
   }
 
-  /** A node that runs on an old backup serves the old bucket for as long as it reaches no peer. */
+  /** Reports nothing after a restore from an old backup, because that node serves the old bucket until it reaches a peer. */
   #report(what: string): void {
     if (this.#world.isWatched && this.#world.disksTrusted) this.#world.violations.add('G17', what)
   }

@@ -49,7 +49,10 @@ export function checkExpiry(world: World, read: ObservedRead): void {
   }
 }
 
-/** In `lww`: another write may have taken its place, or it has several attempts, each with an expiry of its own. */
+/**
+ * Whether, in `lww`, the write may be missing for a reason other than expiry: another write may have beaten it, or it
+ * has several attempts with different expiries.
+ */
 function mayHaveLost(key: KeyHistory, write: WriteRecord): boolean {
   return (
     write.attempts.size > 1 ||

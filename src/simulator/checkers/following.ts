@@ -1,5 +1,6 @@
-// Checks G23 on what one watcher or feed consumer is told. No key may go backwards, and at rest the follower must hold what
-// strict reads return. In the ordinary workload, the clients' history also says which writes each answer must include.
+// Checks G23 on what one follower (a watcher or a feed consumer) receives. No key may go back to an older state, and once
+// the cluster is idle the follower must hold what strict reads return. In the ordinary workload, the clients' history also
+// says which writes each answer must include.
 
 import { crc32 } from 'node:zlib'
 import type { Found, NotFound } from '../../coordinator/operations.ts'
@@ -53,7 +54,7 @@ export class FollowerCopy {
     this.#shown = new Map(from ? from.#shown : [])
   }
 
-  /** Takes the outcome of a read that began after `start`. Without that, the outcome promises nothing. */
+  /** Records and checks the outcome of a read that began after `start`. If `start` is null, the outcome is only recorded. */
   take(key: string, state: State, start: Start | null): void {
     const previous = this.states.get(key)
     this.states.set(key, state)
@@ -81,7 +82,7 @@ export class FollowerCopy {
     }
   }
 
-  /** Whether the copy differs from a strict read. `isExpiryTold` is false for a feed, which may say nothing of an expiry. */
+  /** Whether the copy differs from a strict read. `isExpiryTold` is false for a feed, which need not report an expiry. */
   differs(key: string, read: State, isExpiryTold: boolean): boolean {
     const held = this.states.get(key)
     const slackMs = expirySlackMs(this.#world)

@@ -48,7 +48,10 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   }
 }
 
-/** A DELETE that writes no tombstone reports, like a read, that the key has no value, or none that its context covers. */
+/**
+ * A DELETE that writes no tombstone is checked like a read, since it reports that the key has no value, or none that
+ * its context covers.
+ */
 export function checkNothingToDelete(world: World, deletion: ObservedWrite): void {
   const { key, outcome, options, host, startedAt, endedAt } = deletion
   if (outcome.receipt.guarantee !== 'strict' || !mustBeFresh(world, deletion)) return
@@ -64,8 +67,9 @@ export function checkNothingToDelete(world: World, deletion: ObservedWrite): voi
 }
 
 /**
- * In a bucket with eviction: whether the read heard from enough primaries to meet every strict write. It must then be
- * fresh even if it is not strict, since a read that uncovers an older value usually fails to write that value back.
+ * Whether a read in a bucket with eviction heard from enough primaries to overlap every strict write. It must then be
+ * fresh even if its receipt is not strict, which is common: a read that finds an older value usually fails to write it
+ * back.
  */
 function overlapsWrites(world: World, { key, outcome: { receipt }, startedAt }: ObservedRead): boolean {
   if (!key.settings.eviction || receipt.hinted > 0 || isMovingSince(world, startedAt)) return false

@@ -63,8 +63,8 @@ export class HintsKept {
     // primaries.
     if (!primariesOf(cluster, key).includes(hint.target)) return
     const held = now && decodeKeyState(now.keyState).seen
-    // A version that was overwritten inside the hint leaves only the mark if its successor is evicted. A mark says
-    // nothing about a key that the replica holds.
+    // If a later write replaced this version in the hint and was then evicted, only the eviction mark proves that it
+    // arrived. The mark applies only if the replica does not hold the key.
     const replica = cluster.host(hint.target).node?.components?.replica
     const evictedUpTo = replica?.evictor.of(hint.bucket) ? replica.latestTimestamp(key) : 0
     const lost = decodeKeyState(hint.keyState).versions.filter(

@@ -102,7 +102,7 @@ function takesPlaceOf(key: KeyHistory, other: WriteRecord, write: WriteRecord): 
 
 /** Whether, in an `lww` bucket, a version with a greater timestamp may have been purged before this one arrived. */
 export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'dot' | 'timestamp'>): boolean {
-  // An eviction mark outlasts the versions that it stands for.
+  // In a bucket with eviction, the eviction mark still beats a late version after the greater one is gone.
   if (key.conflict !== 'lww' || key.settings.eviction || key.strict.has(dot)) return false
   const isPurgeable = ({ kind, ttlMs }: WriteRecord): boolean => kind === 'delete' || ttlMs !== null
   const wasSent = ({ fate }: WriteRecord): boolean => fate !== 'void'

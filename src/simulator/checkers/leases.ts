@@ -1,5 +1,5 @@
 // Checks the second part of G18: a lease holder never overwrites a write or DELETE that followed the grant. In `lww` the
-// timestamps decide that, so the lease write is judged by what its coordinator sent, whether or not a read has shown it.
+// timestamps decide that, so the check uses what the lease write's coordinator sent, whether or not a read has shown it.
 
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Lease } from '../../core/causality/lease-token.ts'
@@ -17,7 +17,7 @@ export interface Grant {
 export function checkLeaseWrite(world: World, key: KeyHistory, { lease, at }: Grant, leaseWrite: WriteRecord): void {
   if (leaseWrite.fate === 'void' || leaseWrite.attempts.size === 0 || !world.disksTrusted || world.clockStepsMs > 0)
     return
-  // What the grant saw may be so recent that, by clock skew, a later write has already lost to it.
+  // The version that the grant saw may be so recent that a later write from a slower clock has already lost to it.
   const followsRecent = msFromHybrid(lease.writeTimestamp) > lease.grantedAtMs - expirySlackMs(world)
   for (const write of key.writes) {
     const ack = write.strictAck

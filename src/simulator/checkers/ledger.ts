@@ -1,10 +1,13 @@
-// G20: judges the value of a counter, set or map by what the clients sent and were told, without looking at a replica.
+// Checks G20: the value of a counter, set or map must match what the clients sent and were told. It looks at no replica.
 
 /** One increment, add or field write, with all of its attempts. */
 export interface Addition {
   /** An element or field. All increments of a counter have the same name. */
   readonly name: string
-  /** Unique within the key. An increment adds 4 to this power, and a field gets it as its value. */
+  /**
+   * Unique within the key. An increment adds 4^id, so the sum shows how often each was counted. A field gets the id as
+   * its value.
+   */
   readonly id: number
   readonly start: number
   /** `safe`: acknowledged by enough replicas to outlive the faults of this run. */
@@ -15,7 +18,7 @@ export interface Addition {
 export interface Removal {
   /** Null for a DELETE. */
   readonly name: string | null
-  /** It cannot have seen an addition that started after this time. */
+  /** The removal cannot have seen an addition that started after this time. */
   sawUntil: number
   /** The additions that it has certainly seen. Empty unless the removal itself is safe. */
   saw: readonly Addition[]
@@ -24,7 +27,7 @@ export interface Removal {
 export interface Ledger {
   readonly additions: Addition[]
   readonly removals: Removal[]
-  /** Whether writes give the key an expiry. Any addition may then be gone, but none that was removed may be back. */
+  /** Whether writes give the key an expiry. Any addition may then be missing, but a removed one must still not reappear. */
   readonly expires?: boolean
 }
 

@@ -1,9 +1,9 @@
 // Checks G19: decides whether the history of one key is linearizable. It searches for an order of the operations that
 // respects real time and in which a plain register gives every recorded answer (Wing and Gong, 1993, with Lowe's cache of
-// visited states). It shares no code with the nodes, and takes any clock, so it also serves for real processes.
+// visited states). It shares no code with the nodes and works with any clock, so it also checks real processes.
 //
 // Values stand in for ETags, so a workload must not write the same value twice. A negative value stands for a hash. An
-// operation that was certainly not applied is left out of the history, and its value then explains nothing.
+// operation that was certainly not applied is left out of the history, so a read of its value is a violation.
 
 export type Condition =
   | ('always' | 'exists' | 'absent')
@@ -38,12 +38,15 @@ export interface Answer {
   readonly refusal?: Refusal
   /** Whether the key had a value before, if the answer says so. */
   readonly existed?: boolean
-  /** What a read found or an increment made. Like the next three, it describes the key afterwards. */
+  /**
+   * The value that a read found or an increment produced. This and the next three fields describe the key after the
+   * operation.
+   */
   readonly value?: number
   readonly length?: number
   readonly hasTtl?: boolean
   readonly revision?: number
-  /** For `execute`, the answer to each step. Beside these, only `revision` counts. */
+  /** For `execute`, the answer to each step. Of the other fields, only `revision` is then used. */
   readonly results?: readonly Answer[]
 }
 
@@ -98,7 +101,7 @@ export function whyNotLinearizable(history: readonly Operation[]): string | null
   return visited.size >= STATES_MAX ? `undecided after ${STATES_MAX} states; ${best.why}` : best.why
 }
 
-/** The states that the operation can meet: the value may expire just before it. */
+/** The states in which the operation may find the key: the value may expire just before it. */
 function withExpiry(state: State, { start, end, answer }: Operation): readonly State[] {
   if (state.value === null || state.expiry === null) return [state]
   const expired = { ...state, value: null, expiry: null, isChanged: true }
@@ -106,7 +109,10 @@ function withExpiry(state: State, { start, end, answer }: Operation): readonly S
   return answer === null || end >= state.expiry.earliest ? [state, expired] : [state]
 }
 
-/** The states that the operation can leave. An unknown operation that would change nothing need not come at all. */
+/**
+ * The states in which the operation may leave the key. If its outcome is unknown and it would change nothing, it is
+ * left out of the order.
+ */
 function statesAfter(state: State, { call, answer }: Operation): readonly State[] {
   const steps = call.op === 'execute' ? call.steps : [call]
   const states = run(state, steps, answer && (answer.results ?? [answer]))
@@ -171,7 +177,7 @@ function verdictsOf(condition: Condition, step: Step, state: State): readonly bo
   }
 }
 
-/** Null is never. */
+/** Null means that the value never expires. */
 function isBefore(a: Expiry | null, b: Expiry | null): readonly boolean[] {
   if (a === null || b === null) return [a !== null]
   return a.latest < b.earliest ? [true] : a.earliest >= b.latest ? [false] : [true, false]

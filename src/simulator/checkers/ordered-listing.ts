@@ -1,5 +1,5 @@
 // Checks G22: across its pages, an ordered listing strictly ascends or descends in UTF-8 byte order, and stays within its
-// range. It shares no comparison with the nodes.
+// range. It does not use the nodes' comparison function.
 
 import type { Found, NotFound } from '../../coordinator/operations.ts'
 import { sameDot } from '../../core/causality/dot.ts'

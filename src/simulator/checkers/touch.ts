@@ -1,5 +1,5 @@
-// Checks what is particular to touches. To the other checkers a touched version is the PUT that it came from, with a
-// lifetime that may be shorter, so they catch a touch that undoes a write (G4, G9) or an expiry (G15). This file adds:
+// Checks the properties that only touches have. The other checkers treat a touched version as its original PUT, possibly
+// with a shorter lifetime, so they already catch a touch that undoes a write (G4, G9) or an expiry (G15). This file adds:
 // - A touched version has the expiry that a client asked for, and is not shown beyond it (G15).
 // - A strict touch holds for every later strict read (G9).
 // - A replica accepts a touch only while it holds that value or a later one (G4).
@@ -59,8 +59,10 @@ function checkHolds(world: World, read: ObservedRead, touch: TouchRecord, shown:
   if (candidates.every(({ earliestExpiry }) => earliestExpiry > endedAt + slackMs)) report(`misses ${describe(write)}`)
 }
 
-/** Copies of a touch are not counted as those of a write are, so it is judged only in runs that destroy no disk, and while
- * fewer than W processes have lost the key. */
+/**
+ * The simulator does not track the copies of a touch as it does those of a write. So a touch is checked only in runs
+ * that destroy no disk, and only while fewer than W processes have lost the key.
+ */
 function keepsEveryCopy({ plan, disksTrusted }: World, key: KeyHistory): boolean {
   return !plan.memory && disksTrusted && !losesDisks(plan) && !key.suspended && key.suspendedAt < 0
 }

@@ -1,8 +1,9 @@
-// Checks the part of G21 that concerns a value's replicas together: all copies of a version have the same bytes, and a value
-// is lost only if faults took its last intact copies.
+// Checks the part of G21 that concerns all replicas of a value: all copies of a version have the same bytes, and a value is
+// lost only if faults destroyed its last intact copies.
 //
-// A node that discards an intact copy also leaves none, so the state at the time of a `value-lost` proves nothing. The
-// checker therefore remembers for each value the primaries that last had a durable, intact copy, and asks what became of them.
+// The state at the time of a `value-lost` proves nothing, because a node that wrongly discards an intact copy leaves the
+// same state. So for each value the checker remembers the primaries that last had a durable, intact copy, and checks
+// whether a fault has hit them since.
 
 import { crc32 } from 'node:zlib'
 import { formatDot } from '../../core/causality/dot.ts'
@@ -20,9 +21,9 @@ interface Value {
   /** The last primaries that had a durable, intact copy, each with its disk's number of faults at that time. */
   keepers: ReadonlyMap<Host, number>
   keptAt: number
-  /** Whether faults have left it without such a copy at some time. */
+  /** Whether faults have at some time left the value without a durable, intact copy. */
   mayBeLost: boolean
-  /** The last times at which it had a damaged copy, and at which it also had no intact one on a serving primary. */
+  /** When the value last had a damaged copy. `unreadableAt` is when it also had no intact copy on a serving primary. */
   damagedAt: number
   unreadableAt: number
 }
@@ -77,7 +78,7 @@ export class ValueCopies {
       const departed = host.departed.at(-1)
       const storage = host.node?.components?.storage ?? (departed?.dataLosses === disk.dataLosses && departed.storage)
       if (!storage) continue
-      // Until a move is synced, a crash can take the value back to a damaged file.
+      // Until the move of a value is synced, a crash can bring back its reference to a damaged file.
       const isSettled = storage.syncedLsn === storage.lastLsn || faultsOf(host) === 0
       for (const { partition, bucket, key, version, lsn } of versionsIn(storage)) {
         if (version.content === null || isExpiryMarker(version)) continue
@@ -126,7 +127,7 @@ export class ValueCopies {
       )
   }
 
-  /** Checks that the cluster at rest has a damaged copy only of values that faults have destroyed. */
+  /** Checks that, once the cluster is idle, a copy is still damaged only if faults have destroyed every copy of that value. */
   checkAtRest(): void {
     this.check()
     const { cluster, violations } = this.#world

@@ -13,7 +13,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { bytesAt, versionsIn } from '../stored-values.ts'
 import type { World } from '../world.ts'
 
-/** Compaction leaves dead bytes that are few beside the live ones, or not worth a scan of the keys. */
+/** Compaction may leave dead bytes that are few compared with the live ones, or too few to be worth a scan of the keys. */
 const DEAD_MAX = { shareOfLive: 0.5, perKey: 4, shareOfFile: 1 / 256 }
 
 /** Describes the first piece of work that is left, or returns null. */

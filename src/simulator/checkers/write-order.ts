@@ -1,6 +1,6 @@
-// G16: whatever wall clocks did before, a strict `lww` write is ordered after every strict write that ended before it
-// began, and no key becomes unwritable. That the greater timestamp is what reads return is checked in `freshness.ts`
-// and `final-state.ts`.
+// Checks G16: whatever wall clocks did before, a strict `lww` write is ordered after every strict write that ended before
+// it began, and no key becomes unwritable. `freshness.ts` and `final-state.ts` check that reads return the greatest
+// timestamp.
 
 import { compareDots, formatDot } from '../../core/causality/dot.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'

@@ -31,7 +31,7 @@ export class Client {
   readonly #repeatable: PutRequest[] = []
   #preferredCoordinator: Host
   #sequence = 0
-  /** These do not count as operations, or they would end a run before it has done much else. */
+  /** Reads made by `#crowd`. They do not count as operations, or they would end a run before it has done much else. */
   #crowdReads = 0
 
   constructor(world: World, observation: Observation, index: number, strategy: ContextStrategy) {
@@ -45,7 +45,7 @@ export class Client {
     this.#preferredCoordinator = this.#random.pick(world.cluster.hosts)
   }
 
-  /** Pipelines come on top of the other clients' work, so that they make no other operation rarer. */
+  /** A pipeline client's requests do not count towards the length of a run, so that they make no other operation rarer. */
   get operations(): number {
     return this.#strategy === 'pipeline' ? 0 : this.#requests.count - this.#crowdReads
   }
@@ -252,8 +252,8 @@ export class Client {
   }
 
   /**
-   * Requests on several keys in one batch. The keys have different replicas, so they meet different faults. They are then
-   * read through other nodes, whose own replicas may be behind.
+   * Sends requests on several keys in one batch. The keys have different replicas, so different faults affect them.
+   * They are then read through other nodes, whose own replicas may be behind.
    */
   async #pipeline(): Promise<void> {
     const { cluster, history, plan } = this.#world
@@ -268,7 +268,7 @@ export class Client {
     const send = async (key: KeyHistory, shared: KeyOptions, host: Host, writeRate: number): Promise<unknown> => {
       const options = { ...shared, key: key.key }
       if (key.quiet) return
-      // Frequent writes to the other clients' keys would overwrite the evidence of their faults.
+      // Frequent writes to the other clients' keys would overwrite the evidence that the checkers need.
       if (!random.chance(own.includes(key.key) ? writeRate : writeRate / 8))
         return this.#requests.get(key, options, host)
       if (random.chance(0.1)) return this.#requests.delete(key, options, host)

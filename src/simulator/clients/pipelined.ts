@@ -18,7 +18,10 @@ export class Pipeline {
     this.#world = world
   }
 
-  /** Joining takes no simulated time. In a seed that is not `pipelined`, every request is a batch of its own. */
+  /**
+   * Wraps a coordinator so that requests are batched, which takes no simulated time. Unless the seed is `pipelined`,
+   * every request is its own batch.
+   */
   to(coordinator: Coordinator): Coordinator {
     if (!this.#world.plan.pipelined) return coordinator
     return coordinatorOf((calls) => {
@@ -62,7 +65,7 @@ function sharedBy({ method, options }: Call): string | null {
   return JSON.stringify({ method, ...options, key: null, content: null, ttlMs: null })
 }
 
-/** Tells whether the keys of one call met different faults. */
+/** Summarizes whether the keys of one call had different outcomes. */
 function summaryOf(outcomes: readonly Outcome[]): string {
   const successes = outcomes.filter(({ type }) => SUCCESSES.has(type))
   if (successes.length < outcomes.length) return successes.length === 0 ? 'all fail' : 'some fail'

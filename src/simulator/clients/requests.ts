@@ -56,7 +56,6 @@ export class Requests {
   readonly #observation: Observation
   readonly #memory: Memory
   readonly #pipeline: Pipeline
-  /** The number of requests sent. */
   count = 0
 
   constructor(client: string, world: World, observation: Observation, memory: Memory) {
@@ -155,7 +154,6 @@ export class Requests {
     )
   }
 
-  /** Lists all pages in turn. */
   async list(bucket: string, limit: number, host: Host): Promise<void> {
     const keys = this.#world.history.ofBucket(bucket)
     for (const key of keys) key.busy++

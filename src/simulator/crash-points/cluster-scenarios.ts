@@ -50,7 +50,7 @@ const DELIVERY_PLAN: SeedPlan = {
 }
 
 const bootstrapping: ClusterScenario = {
-  // The name means bootstrapping. It is used on the command line and seeds random streams.
+  // `filling` is the legacy name of bootstrapping. It stays, because the command line uses it and it seeds random streams.
   name: 'filling',
   plan: PLAN,
   async play(stage, run) {

@@ -27,11 +27,10 @@ export class ScriptStage {
   readonly time: VirtualTime = new VirtualTime()
   readonly random: SeededRandom
   readonly disk: SimulatedDisk
-  /** The disk operations so far. */
   readonly operations: string[] = []
   /** The storage's content after each change, or null if this run does not record it. */
   readonly contents: string[] | null
-  /** The number of states so far. */
+  /** The number of states that the storage has gone through. */
   made = 0
   /** The index of the oldest state that recovery may return, or −1 before the storage has been opened. */
   promised = -1

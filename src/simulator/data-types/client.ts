@@ -14,11 +14,14 @@ import type { DATA_TYPES } from './plan.ts'
 export interface TypedKey extends Ledger {
   readonly bucket: (typeof DATA_TYPES)[number]
   readonly key: string
-  /** The additions that ended with their first attempt, so that no other attempt can surface later. */
+  /** The additions that ended with their first attempt, so that no other attempt can appear later. */
   readonly completed: Set<Addition>
   /** Those that were acknowledged with a strict receipt. */
   readonly strict: Set<Addition>
-  /** No client begins another operation, so concurrent versions stay unmerged until one of them expires. */
+  /**
+   * Once set, no client starts another operation on the key, so concurrent versions stay unmerged until one of them
+   * expires.
+   */
   isClosed: boolean
 }
 
@@ -146,7 +149,7 @@ export class DataTypeClient {
     if (fateOf(outcome) === 'not-applied') removal.sawUntil = -Infinity
     if (outcome === null || fateOf(outcome) !== 'acknowledged') return
     removal.sawUntil = Math.min(removal.sawUntil, time.now)
-    // A removal takes nothing that has just expired, and a concurrent write may have renewed that.
+    // A removal does not remove an element that has just expired, and a concurrent write may have renewed that element.
     if (key.expires && this.#stepAt(1) !== startStep) return
     if (this.#isSafe(outcome.receipt) && receipt.guarantee === 'strict') removal.saw = earlier
   }

@@ -12,14 +12,17 @@ import { DATA_TYPES, dataTypePlanOf } from './plan.ts'
 const CLIENTS = 5
 /** There are two phases of this length. */
 const ACTIVE_MS = 2500
-/** Epochs end only while all members can sync, so a calm between the phases lets the first one's actors retire. */
+/**
+ * Epochs end only while all members can sync, so a fault-free pause between the phases lets the first phase's actors
+ * retire.
+ */
 const CALM_MS_MAX = 3000
 const EPOCHS_TO_RETIRE = 4
 /** Faults that have not ended by then are cleared. */
 const FAULTS_END_MS = 60_000
 /** A key takes at most this many additions, so that a counter's powers of 4 fit in 64 bits. */
 const ADDITIONS_MAX = 31
-/** A key is replaced at this many. The rest come later, when the actors of its first writes may be retired. */
+/** A key is replaced after this many additions. It gets the rest later, when the actors of its first writes may be retired. */
 const ADDITIONS_AT_FIRST = 16
 
 export async function runDataTypeSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {

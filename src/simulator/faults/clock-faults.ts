@@ -7,7 +7,10 @@ import { wait } from '../virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
 
 const HOUR_MS = 3_600_000
-/** From less than the workload's TTLs upward. Steps stay below the idempotency window, which a larger one would end. */
+/**
+ * The smallest step is shorter than the workload's longest TTLs. The largest stays below the idempotency window, which
+ * it would otherwise end.
+ */
 const STEP_SIZES_MS = [1500, 10_000, HOUR_MS, HOUR_MS] as const
 
 export class ClockFaultKinds {

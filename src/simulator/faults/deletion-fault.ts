@@ -29,7 +29,7 @@ export class DeletionFaultKind {
   readonly #context: FaultContext
   readonly #network: NetworkFaultKinds
   readonly #ledger: DeletionLedger
-  /** The latest context of each key, and the same as of the start of the last acknowledged deletion. */
+  /** The latest context of each key. `#oldContexts` has them as of the start of the last acknowledged deletion. */
   readonly #contexts = new Map<string, CausalContext>()
   #oldContexts: ReadonlyMap<string, CausalContext> = new Map()
   /** The generation that the last acknowledged deletion began. */
@@ -110,7 +110,7 @@ export class DeletionFaultKind {
     }
   }
 
-  /** Checks what becomes of the settings, and returns the type of the outcome. */
+  /** Deletes or clears the bucket and checks its settings afterwards. Returns the type of the outcome. */
   async #remove(through: Host, removal: Removal): Promise<string> {
     const { world, time } = this.#context
     const clear = (host: Host): Promise<DeleteBucketOutcome | null> =>

@@ -20,7 +20,10 @@ export class DiskFaultKinds {
     await this.#degrade(this.#hostWithoutFault('meanMs'), 'slow-disk', ['meanMs', meanMs], durationMs)
   }
 
-  /** Widens the time between reading a value and moving it, and lets spilling fall behind the WAL. */
+  /**
+   * Slows the value files, which widens the window between reading a value and moving it, and lets spilling fall behind
+   * the WAL.
+   */
   async slowValueFiles(durationMs: number): Promise<void> {
     const meanMs = this.#context.random.pick([20, 100, 500])
     const host = this.#hostWithoutFault('valueFileMs')

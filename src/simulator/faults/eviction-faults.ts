@@ -10,7 +10,7 @@ import type { NetworkFaultKinds } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 
 const EVICTION_INTERVAL_MS = 10
-/** How long the key is written after the others have noticed the cut, and how long it is read after the cut. */
+/** How long the key is written after the other nodes have noticed the cut. `READING_MS` is how long it is read afterwards. */
 const WRITING_MS = 800
 const READING_MS = 1000
 
@@ -32,7 +32,10 @@ export class EvictionFaultKinds {
     return this.#evict(random, hosts, durationMs)
   }
 
-  /** A primary keeps its version of a key while it is cut off and the others write and evict later ones. Then clients read. */
+  /**
+   * Cuts off a primary that holds a version of a key, while the others write and evict later versions. Then clients
+   * read the key.
+   */
   async missedEviction(): Promise<void> {
     const { world, time, random } = this.#context
     const { cluster, history, plan } = world

@@ -21,7 +21,6 @@ export class FaultContext {
   random: SeededRandom
   readonly losses: Losses
   readonly operator: Operator
-  /** The number of faults so far. */
   count = 0
 
   constructor(world: World, stability: Stability) {

@@ -13,7 +13,7 @@ export class Losses {
   readonly #world: World
   /** Hosts whose copies were destroyed since the last completed repair. */
   readonly #lost = new Set<string>()
-  /** Those among them that lost more than their unsynced data. */
+  /** The hosts among them that lost more than their unsynced data. */
   readonly #destroyed = new Set<string>()
   #isUntouched = true
   /** Keys for which strict reads are not checked until they are repaired. */
@@ -51,7 +51,10 @@ export class Losses {
     this.#destroyed.add(host)
   }
 
-  /** Records that these keys lost a copy that no node can miss, or more copies than G1 tolerates. */
+  /**
+   * Suspends the checks of these keys, because they lost a copy without any node noticing, or lost more copies than G1
+   * tolerates.
+   */
   suspend(keys: Iterable<KeyHistory>): void {
     for (const key of keys) {
       key.suspended = true
@@ -62,7 +65,7 @@ export class Losses {
 
   /**
    * With `memory` durability, a process loses its unsynced writes when it ends, so a write survives only the loss of
-   * fewer than W processes. Until the bucket's W are lost, strict reads of the key are checked as ever.
+   * fewer than W processes. Strict reads of the key are still checked until as many copies as the bucket's W are lost.
    */
   processEnded(host: Host): void {
     const { plan, history, cluster } = this.#world

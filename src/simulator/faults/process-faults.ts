@@ -11,7 +11,10 @@ import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 
-/** For `forgetfulQuorum`: how long the key is written once the cut is noticed, and read from the crash on. */
+/**
+ * For `forgetfulQuorum`: how long the key is written once the cut is noticed. `READING_MS` is how long it is read after
+ * the crash.
+ */
 const WRITING_MS = 600
 const READING_MS = 3500
 

@@ -1,4 +1,5 @@
-// How a follower reaches the cluster: it stays with one node for a while, and moves on when that one does not serve.
+// Chooses the node through which a follower sends its requests. It stays with one node for a while, and moves on when that
+// one does not serve.
 
 import type { Found, GetOutcome, NotFound } from '../../coordinator/operations.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'

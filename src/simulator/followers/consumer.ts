@@ -17,18 +17,18 @@ type Selection = Pick<ChangesOptions, 'prefix' | 'shard'>
 interface Position {
   readonly cursor: string | null
   readonly copy: FollowerCopy
-  /** When the last request began that was told of nothing more. */
+  /** The start time of the last request whose response said that there were no more changes. */
   readonly caughtUpAt: number
-  /** It began with `now`, and so holds only the keys that have changed since. */
+  /** Whether the consumer began at `now`, and so holds only the keys that have changed since. */
   readonly isPartial: boolean
 }
 
 /** How a request ended: `more`, `caught up`, `silent` for a first page with nothing at all, or the type of a failure. */
 type Ending = string
 
-/** The time for the steps of a page, beyond its wait. */
+/** The time allowed for a page, in addition to its wait for changes. */
 const PAGE_MS_MAX = 10 * TIMEOUT_MS
-/** At rest, a consumer must have caught up, and its feed must have fallen silent, after this long. */
+/** Once the cluster is idle, a consumer must catch up and its feed must fall silent within this time. */
 const REST_MS_MAX = 20_000
 const RETRY_MS = 200
 const SILENT_NODES = 3
@@ -40,7 +40,7 @@ export class Consumer {
   readonly #access: Access
   readonly #selection: Selection
   #position: Position
-  /** An earlier position, as a consumer has it that was stopped then. */
+  /** An earlier position, to simulate a consumer that was stopped there and resumes later. */
   #saved: Position | null = null
 
   constructor(world: World, bucket: PlannedBucket, isWhole: boolean) {
@@ -88,7 +88,10 @@ export class Consumer {
     tally(operations, 'feed fell silent')
   }
 
-  /** Goes on from an earlier position. Call at rest, after the tombstones that it has not seen were purged. */
+  /**
+   * Resumes from the saved position and checks the result. Call it on an idle cluster, after the tombstones since that
+   * position were purged.
+   */
   async judgeSaved(through: Host | undefined): Promise<void> {
     if (this.#saved === null) return
     this.#position = this.#saved
@@ -104,7 +107,7 @@ export class Consumer {
     const isResyncing = cluster.hosts.some(({ node }) => node?.components?.resync.isActive)
     if (isResyncing && this.#bucket.settings.durability === 'memory' && !plan.repairOptions.antiEntropy) return false
     for (let ending = ''; ending !== 'silent' && ending !== 'caught up';) {
-      // A feed cannot pass a key whose value is lost. G21 judges whether it may be.
+      // A feed cannot get past a key whose value is lost. The checkers of G21 decide whether that loss was allowed.
       if (ending === 'value-lost') return false
       if (cluster.time.now > until) {
         this.#violate(`cannot catch up after all faults were cleared: ${ending}`)

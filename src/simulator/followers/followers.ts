@@ -1,4 +1,5 @@
-// Runs a seed's followers beside its workload, whichever that is, and judges them once the cluster is at rest.
+// Runs a seed's followers (listers, watchers and feed consumers) alongside its workload, and checks them once the cluster
+// is idle.
 
 import type { Client } from '../clients/client.ts'
 import type { FollowerPlan } from '../seed-plan.ts'
@@ -48,14 +49,14 @@ export class Followers {
   async judge(): Promise<void> {
     this.#isOver = true
     await this.#all(this.#running)
-    // The consumers' reads repair replicas, which would nudge the watchers.
+    // Check the watchers first, because the consumers' reads cause read repairs, which would nudge them.
     await this.#all(this.#watchers.map((one) => one.judge()))
     await this.#all([...this.#listers, ...this.#consumers].map((one) => one.judge()))
   }
 
   /**
-   * Changes the watched keys, now that no reconnect can make up for a lost nudge. Then waits until the last tombstones are
-   * purged, and brings back consumers that have been away since the faults.
+   * Changes the watched keys while links are stable, so that no reconnect can hide a lost nudge. Then waits until the
+   * last tombstones are purged, and resumes consumers that have been away since the faults.
    */
   async finish(clients: readonly Client[]): Promise<void> {
     const { cluster, plan } = this.#world
@@ -70,7 +71,10 @@ export class Followers {
     await this.#all(this.#consumers.map((one) => one.judgeSaved(rebuilt)))
   }
 
-  /** Wipes a node, which then knows of the purges only from its syncs. In a larger cluster, others would expire the cursor. */
+  /**
+   * Wipes a node, so that it knows of the purges only from its syncs. It is skipped in a larger cluster, where other
+   * replicas would expire the cursor anyway.
+   */
   async #rebuildOne(): Promise<Host | undefined> {
     const { cluster, plan, trace } = this.#world
     const [host] = cluster.serving

@@ -10,7 +10,7 @@ import type { PlannedBucket } from '../seed-plan.ts'
 import { tally, type World } from '../world.ts'
 import { Access, hasOverlap, TIMEOUT_MS } from './access.ts'
 
-/** The keys that are read before each listing during the run. */
+/** How many keys are read before each listing, to learn which keys it must contain. */
 const WITNESSES = 3
 const FAILURES_MAX = 4
 const PAGES_MAX = 200

@@ -4,13 +4,19 @@
 import type { PlannedBucket, SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
 
-/** A run outlasts feeds that keep their tombstones up to this long. Atomic seeds have no others, since they wait for the purge. */
+/**
+ * A run lasts long enough to see tombstones purged if the feed keeps them at most this long. Atomic seeds use only such
+ * feeds, because they wait for the purge.
+ */
 export const BRIEF_SECONDS_MAX = 2
 const BUCKETS_WITH_FEED_MAX = 3
 /** UTF-16 puts these two in the opposite order of their bytes. */
 const KEY_SUFFIXES = ['\uffff', '😀']
 
-/** It draws from a stream of its own. With `hasOlderNode` there are only watchers, since the rest needs new settings. */
+/**
+ * Uses its own random stream. With `hasOlderNode` it adds only watchers, because listings and feeds need settings that
+ * such a node does not know.
+ */
 export function withFollowers(plan: SeedPlan, hasOlderNode = false): SeedPlan {
   const random = new SeededRandom(`followed ${plan.seed}`)
   if (!random.chance(0.35)) return plan

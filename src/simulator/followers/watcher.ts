@@ -1,4 +1,4 @@
-// Watches one key at a time. It moves to another node when its own ends, and now and then to another key.
+// Watches one key at a time. It reconnects to another node when its node stops, and occasionally switches to another key.
 
 import type { GetOutcome } from '../../coordinator/operations.ts'
 import type { QuorateNode } from '../../node/node.ts'
@@ -24,7 +24,10 @@ interface Subject {
   readonly copy: FollowerCopy
 }
 
-/** How long a watcher may lag at rest. It is far below the time between renewals, which would hide a lost nudge. */
+/**
+ * How long a watcher may lag on an idle cluster. It is far below the interval between renewals, because a renewal would
+ * hide a lost nudge.
+ */
 const LAG_MS_MAX = 3000
 const CHECK_MS = 250
 
