@@ -3,8 +3,11 @@
 
 import { CommandError, EXIT } from './exit-status.ts'
 import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
-import { escapeText } from './terminal-text.ts'
-import { foreignAnswer, isFromNode } from './wrong-endpoint.ts'
+import { escapeText, quote } from './terminal-text.ts'
+import { CHECK_URL } from './wrong-endpoint.ts'
+
+const EXCERPT_LENGTH_MAX = 100
+const GATEWAY_STATUSES = [502, 503, 504]
 
 /** A buffered HTTP response. */
 export interface Answer {
@@ -82,4 +85,27 @@ function bareItem(text: string | undefined): string | number | boolean {
   if (text.startsWith('"')) return text.slice(1, -1).replace(/\\(.)/g, '$1')
   if (text === '?1' || text === '?0') return text === '?1'
   return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+}
+
+/** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
+export function isFromNode(answer: Answer): boolean {
+  if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
+  return textAt(jsonObject(parseJson(answer.body.toString())), 'type')?.startsWith('urn:quorate:error:') === true
+}
+
+/** Describes an HTTP response that did not come from a node's client port. */
+export function foreignAnswer({ origin, status, headers, body }: Answer): string {
+  if (status === 426 && headers.get('upgrade')?.toLowerCase() === 'quorate') {
+    const url = new URL(origin)
+    url.port = String(Number(url.port) - 1)
+    return `${origin} is the peer port of a Quorate node, which only other nodes use; give --url its client port (usually ${url.origin})`
+  }
+  const location = headers.get('location')
+  const text =
+    location === undefined ? body.toString('utf8', 0, 4 * EXCERPT_LENGTH_MAX).trim() : `Location: ${location}`
+  const excerpt = text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}…` : text
+  const answered = `answered ${status}${excerpt === '' ? '' : ` ${quote(excerpt)}`}`
+  return GATEWAY_STATUSES.includes(status)
+    ? `${origin} ${answered}, which is not a Quorate node's answer; if it is a proxy, check the nodes behind it`
+    : `${origin} is not a Quorate node: it ${answered}; ${CHECK_URL}`
 }

@@ -1,14 +1,10 @@
-// Explains why an address does not lead to the client port of a node: nothing answers there, or something else does.
+// Explains why no HTTP response came from an address that should be the client port of a node.
 
 import { NOT_TLS, UNTRUSTED } from '../client/tls-failures.ts'
 import { codeOf, messageOf } from '../errors.ts'
-import type { Answer } from './answers.ts'
-import { textAt, jsonObject, parseJson } from './json-object.ts'
-import { escapeText, quote } from './terminal-text.ts'
+import { escapeText } from './terminal-text.ts'
 
-const EXCERPT_LENGTH_MAX = 100
-const CHECK_URL = 'check --url or QUORATE_URL'
-const GATEWAY_STATUSES = [502, 503, 504]
+export const CHECK_URL = 'check --url or QUORATE_URL'
 /** The address is wrong or its node is down, as opposed to one request having failed. */
 const UNREACHABLE = /^(EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ETIMEDOUT)$|CERT/
 
@@ -33,27 +29,4 @@ export function noAnswer(origin: string, error: unknown): string {
     return `the certificate of ${origin} is not trusted (${message}); name the certificate of its issuer with --tls-ca or QUORATE_TLS_CA`
   const advice = isNotTls || UNREACHABLE.test(code) ? `; ${CHECK_URL}` : ''
   return `no answer from ${origin}: ${message}${code === '' ? '' : ` (${code})`}${advice}`
-}
-
-/** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
-export function isFromNode(answer: Answer): boolean {
-  if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
-  return textAt(jsonObject(parseJson(answer.body.toString())), 'type')?.startsWith('urn:quorate:error:') === true
-}
-
-/** Describes an HTTP response that did not come from a node's client port. */
-export function foreignAnswer({ origin, status, headers, body }: Answer): string {
-  if (status === 426 && headers.get('upgrade')?.toLowerCase() === 'quorate') {
-    const url = new URL(origin)
-    url.port = String(Number(url.port) - 1)
-    return `${origin} is the peer port of a Quorate node, which only other nodes use; give --url its client port (usually ${url.origin})`
-  }
-  const location = headers.get('location')
-  const text =
-    location === undefined ? body.toString('utf8', 0, 4 * EXCERPT_LENGTH_MAX).trim() : `Location: ${location}`
-  const excerpt = text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}…` : text
-  const answered = `answered ${status}${excerpt === '' ? '' : ` ${quote(excerpt)}`}`
-  return GATEWAY_STATUSES.includes(status)
-    ? `${origin} ${answered}, which is not a Quorate node's answer; if it is a proxy, check the nodes behind it`
-    : `${origin} is not a Quorate node: it ${answered}; ${CHECK_URL}`
 }

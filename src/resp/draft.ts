@@ -2,29 +2,18 @@
 
 import { applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
-import type { Context, KeyCommand } from './commands/command.ts'
-import type { Words } from './parser.ts'
-import { attempt, type Reply, ReplyError } from './reply.ts'
+import { ReplyError } from './reply.ts'
 
-export class Draft implements Context {
+export class Draft {
   cell: Cell
   /** Time stands still, as in a Redis script. */
-  readonly node: Context['node']
-  readonly limits: Context['limits']
+  readonly node: { nowMs(): number }
+  readonly limits: { readonly valueBytesMax: number }
 
   constructor(cell: Cell, nowMs: number, valueBytesMax: number) {
     this.cell = cell
     this.node = { nowMs: () => nowMs }
     this.limits = { valueBytesMax }
-  }
-
-  /** Runs a command whose keys must all be this draft's key. */
-  run(command: KeyCommand, words: Words): Reply {
-    return attempt(() => {
-      if (command.change) return command.change(words, this)
-      const { operations, reply } = command.plan(words, this)
-      return reply(operations.flatMap(({ steps }) => steps.map((step) => this.apply(step))))
-    })
   }
 
   apply(step: Step): StepResult {

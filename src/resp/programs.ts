@@ -10,6 +10,7 @@ import { type Context, createContext, Script } from 'node:vm'
 import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
 import type { ScriptRequest } from '../node/api.ts'
 import { wordOf } from './commands/arguments.ts'
+import { runOnDraft } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Draft } from './draft.ts'
 import { SCRIPT_MS_MAX } from './limits.ts'
@@ -127,7 +128,7 @@ export class RedisPrograms implements Programs {
     const draft = new Draft(cell, nowMs, this.#valueBytesMax)
     const command = COMMANDS.get(wordOf(program.words[0]))
     const reply = packReply(
-      command?.kind === 'key' ? draft.run(command, program.words) : this.#runScript(program, draft),
+      command?.kind === 'key' ? runOnDraft(draft, command, program.words) : this.#runScript(program, draft),
     )
     return reply.length <= replyBytesMax ? { cell: draft.cell, reply } : { cell, reply: packReply(TOO_LARGE) }
   }

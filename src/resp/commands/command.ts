@@ -1,17 +1,18 @@
 // The types of commands. A key command only plans: it turns its words into steps, and their results into a reply. So
 // one definition serves a single command, a transaction, and either kind of bucket.
 
+import type { Programs } from '../../atomic/serial-batch.ts'
+import type { Receiver } from '../../core/receiver.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { RedisCounters } from '../../telemetry/traffic.ts'
 import type { Databases } from '../databases.ts'
 import type { Draft } from '../draft.ts'
 import type { KeyOperation, Result, Target } from '../key-operation.ts'
-import type { KeyQueues } from '../key-queues.ts'
 import type { RespLimits } from '../limits.ts'
 import type { Words } from '../parser.ts'
-import type { RedisPrograms } from '../programs.ts'
 import type { Protocol, Reply } from '../reply.ts'
+import type { ScriptCache } from '../script-cache.ts'
 
 /** All that a key command may depend on. It is minimal, because the command may run on another node. */
 export interface Context {
@@ -25,7 +26,7 @@ export interface Shared extends Context {
     NodeApi,
     'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket'
   >
-  readonly programs: RedisPrograms
+  readonly programs: Programs & { readonly scripts: ScriptCache }
   readonly counters: RedisCounters
   readonly service: KvService
   readonly databases: Databases
@@ -47,7 +48,8 @@ export interface ClientState {
 export interface Execution {
   readonly shared: Shared
   readonly target: Target
-  readonly queues: Pick<KeyQueues, 'submit'>
+  /** The connection's `KeyQueues`. */
+  readonly queues: { submit(target: Target, operation: KeyOperation, receiver: Receiver<readonly Result[]>): void }
   /** Counts bytes that the reply will contain. False if they would make it too large. */
   hold(bytes: number): boolean
 }

@@ -1,6 +1,7 @@
 // The pieces from which key commands build their plans.
 
 import { GET, type Step } from '../../core/atomic/steps.ts'
+import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import type { Words } from '../parser.ts'
 import { decodeReply, programStep } from '../program-codec.ts'
@@ -53,4 +54,13 @@ export function changing(arity: number, change: NonNullable<KeyCommand['change']
 /** The words of a key command that are keys. */
 export function keysOf({ keyStep }: KeyCommand, words: Words): readonly Buffer[] {
   return words.filter((_, at) => at > 0 && (at - 1) % (keyStep ?? Infinity) === 0)
+}
+
+/** Runs a key command on a draft, whose key must be the only one that the command names. */
+export function runOnDraft(draft: Draft, command: KeyCommand, words: Words): Reply {
+  return attempt(() => {
+    if (command.change) return command.change(words, draft)
+    const { operations, reply } = command.plan(words, draft)
+    return reply(operations.flatMap(({ steps }) => steps.map((step) => draft.apply(step))))
+  })
 }

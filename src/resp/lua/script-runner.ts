@@ -7,7 +7,7 @@ import { hash } from 'node:crypto'
 import { isInt64 } from '../../core/atomic/steps.ts'
 import { quoted, wordOf } from '../commands/arguments.ts'
 import { ping, timeOf } from '../commands/connection.ts'
-import { keysOf } from '../commands/plans.ts'
+import { keysOf, runOnDraft } from '../commands/plans.ts'
 import { keyCountOf } from '../commands/scripts.ts'
 import { hasArity } from '../commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
@@ -122,7 +122,7 @@ export class ScriptRunner {
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
     const other = keysOf(command, words).find((key) => !run.key?.equals(key))
-    if (other === undefined) return run.draft.run(command, words)
+    if (other === undefined) return runOnDraft(run.draft, command, words)
     if (run.key !== null)
       return refuse(
         `CROSSSLOT a script can use only one key, and this one uses '${quoted(run.key)}' and '${quoted(other)}'`,
