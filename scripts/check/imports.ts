@@ -1,5 +1,5 @@
 // Checks every import in `src` against the table in `modules.ts`, type imports included, and rejects cycles between
-// modules.
+// modules and between the files of one module.
 
 import { resolve, posix } from 'node:path'
 import { OPEN_TO_ALL, MODULES, type AllowedImports } from './modules.ts'
@@ -17,8 +17,13 @@ export function importViolations(
   modules: Readonly<Record<string, AllowedImports>> = MODULES,
 ): Violation[] {
   const found: Violation[] = []
-  // The first import from each module to each other one, for cycle detection.
+  // For cycle detection: the first import from each module to each other one, and from each file to another of its module.
   const edges = new Map<string, Map<string, Violation>>()
+  const addEdge = (from: string, to: string, source: Source, start: number): void => {
+    const targets = edges.get(from) ?? new Map<string, Violation>()
+    if (!targets.has(to)) targets.set(to, violation(source, start, ''))
+    edges.set(from, targets)
+  }
   for (const source of sources) {
     const from = moduleOf(source.path)
     const allowed = from === null || !Object.hasOwn(modules, from) ? undefined : modules[from]
@@ -41,12 +46,11 @@ export function importViolations(
       const target = posix.join(posix.dirname(source.path), specifier)
       const to = moduleOf(target)
       if (to === null) fail(`${from} reaches outside src: ${target}`)
-      else if (to !== from && !OPEN_TO_ALL.includes(to)) {
+      else if (to === from) addEdge(source.path, target, source, start)
+      else if (!OPEN_TO_ALL.includes(to)) {
         const refusal = refuseImport(from, allowed, to, typeOnly)
         if (refusal !== null) fail(refusal)
-        const targets = edges.get(from) ?? new Map<string, Violation>()
-        if (!targets.has(to)) targets.set(to, violation(source, start, `${from} → ${to}`))
-        edges.set(from, targets)
+        addEdge(from, to, source, start)
       }
     }
   }
@@ -72,15 +76,15 @@ function refusePackage(from: string, allowed: AllowedImports, specifier: string)
 function cycles(edges: ReadonlyMap<string, ReadonlyMap<string, Violation>>): Violation[] {
   const found: Violation[] = []
   const done = new Set<string>()
-  const walk = (moduleName: string, path: readonly string[]): void => {
-    for (const [to, place] of edges.get(moduleName) ?? []) {
+  const walk = (name: string, path: readonly string[]): void => {
+    for (const [to, place] of edges.get(name) ?? []) {
       const back = path.indexOf(to)
       if (back >= 0) found.push({ ...place, message: `import cycle: ${[...path.slice(back), to].join(' → ')}` })
       else if (!done.has(to)) walk(to, [...path, to])
     }
-    done.add(moduleName)
+    done.add(name)
   }
-  for (const moduleName of [...edges.keys()].toSorted()) if (!done.has(moduleName)) walk(moduleName, [moduleName])
+  for (const name of [...edges.keys()].toSorted()) if (!done.has(name)) walk(name, [name])
   return found
 }
 

@@ -90,6 +90,26 @@ describe('the import check', () => {
     expect(check(files, modules)).toEqual(['src/c/three.ts:1 import cycle: a → b → c → a'])
   })
 
+  test('a cycle between the files of one module is reported, also through a type import or a subfolder', () => {
+    const files = {
+      'src/core/one.ts': "import { two } from './ring/two.ts'",
+      'src/core/ring/two.ts': "import { three } from '../three.ts'",
+      'src/core/three.ts': "\nimport type { One } from './one.ts'",
+    }
+    expect(check(files)).toEqual([
+      'src/core/three.ts:2 import cycle: src/core/one.ts → src/core/ring/two.ts → src/core/three.ts → src/core/one.ts',
+    ])
+  })
+
+  test('two paths to the same file are no cycle', () => {
+    const files = {
+      'src/core/one.ts': "import { two } from './two.ts'\nimport { three } from './three.ts'",
+      'src/core/two.ts': "import { three } from './three.ts'",
+      'src/core/three.ts': '',
+    }
+    expect(check(files)).toEqual([])
+  })
+
   test('the table refers only to modules that it lists', () => {
     const named = Object.values(MODULES).flatMap(({ values, types }) => [...values, ...(types ?? [])])
     expect(named.filter((moduleName) => !Object.hasOwn(MODULES, moduleName))).toEqual([])
