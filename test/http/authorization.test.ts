@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { fastify } from 'fastify'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { hashToken } from '../../src/cli/auth-file.ts'
 import { refusalOfAccess } from '../../src/http/authorization.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
@@ -12,7 +12,7 @@ import { AccessControl } from '../../src/service/access-control.ts'
 import { AUDIT_WINDOW_MS, AuditLog } from '../../src/service/audit-log.ts'
 import { recordingLogger } from '../recording-logger.ts'
 import { exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
 /** Each scope, and the permissions that it grants on the bucket `mine`. */
 const GRANTS: Readonly<Record<string, readonly string[]>> = {
@@ -33,7 +33,7 @@ interface Route {
   readonly operation: { security: unknown; responses: object; requestBody?: object }
 }
 
-const node = new FakeNode()
+const node = await startNode({}, afterAll)
 const logger = recordingLogger()
 let server: HttpServer
 let routes: Route[]
@@ -215,7 +215,7 @@ test('a token sees only the hot keys of buckets that it may read, and monitor se
     readsPerSecond: 1,
     writesPerSecond: 0,
   }))
-  node.hotKeyReport = { keys, unreported: [] }
+  vi.spyOn(node, 'hotKeys').mockResolvedValue({ keys, unreported: [] })
   const seenBy = async (scope: string, query = ''): Promise<unknown> =>
     (JSON.parse((await ask('GET', `/v1/hot-keys${query}`, tokenOf(scope))).text) as { keys: unknown }).keys
   expect(await seenBy('admin')).toEqual(keys)
@@ -235,7 +235,7 @@ test.each(['/v1/kv/mine/k', '/v1/buckets/mine'])(
   'a token that is revoked while the body of PUT %s arrives is refused',
   async (path) => {
     const access = accessFor('admin')
-    const own = await createHttpServer({ node: new FakeNode(), host: '127.0.0.1', port: 0, logger: null, access })
+    const own = await createHttpServer({ node: await startNode(), host: '127.0.0.1', port: 0, logger: null, access })
     const socket = connect(own.port, '127.0.0.1')
     const headers = `Host: x\r\nAuthorization: Bearer ${tokenOf('admin')}\r\nContent-Length: 2\r\nExpect: 100-continue`
     socket.write(`PUT ${path} HTTP/1.1\r\n${headers}\r\n\r\n`)

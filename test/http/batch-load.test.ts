@@ -2,44 +2,39 @@
 
 import type { Socket } from 'node:net'
 import { connect } from 'node:net'
-import { afterEach, expect, test } from 'vitest'
-import type { GetOptions, GetOutcome } from '../../src/coordinator/operations.ts'
+import { afterEach, expect, test, vi } from 'vitest'
 import { BATCH_VALUE_BYTES_MAX } from '../../src/http/batch/limits.ts'
 import type { HttpLimits } from '../../src/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, type TestNode } from './in-memory-node.ts'
 
 const MIB = 2 ** 20
 const SOON = { timeout: 20_000 }
 
-/** Keys that begin with `slow` wait for the gate, and all that begin with `large` have the same large value. */
-class GatedNode extends FakeNode {
-  readonly gate: PromiseWithResolvers<void> = Promise.withResolvers()
-  reads = 0
-
-  override async get(options: GetOptions): Promise<GetOutcome> {
-    this.reads++
-    if (options.key.startsWith('slow')) await this.gate.promise
-    return super.get(options.key.startsWith('large') ? { ...options, key: 'large' } : options)
-  }
-}
-
-let node: GatedNode
+let node: TestNode
+let gate: PromiseWithResolvers<void>
 let server: HttpServer
 const sockets: Socket[] = []
 
+/** Keys that begin with `slow` wait for the gate, and all that begin with `large` have the same large value. */
 async function start(limits: Partial<HttpLimits> = {}): Promise<void> {
-  node = new GatedNode()
+  node = await startNode()
+  gate = Promise.withResolvers()
   for (const [key, bytes] of Object.entries({ large: MIB, small: 1 })) {
     const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(bytes, 'x') }
-    await node.put({ bucket: 'b', key, content, timeoutMs: 1000 })
+    await node.coordinator.put({ bucket: 'b', key, content, timeoutMs: 1000 })
   }
+  const { get: read } = node.coordinator
+  vi.spyOn(node.coordinator, 'get').mockImplementation(async (options) => {
+    if (options.key.startsWith('slow')) await gate.promise
+    return read(options.key.startsWith('large') ? { ...options, key: 'large' } : options)
+  })
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
 }
 
 afterEach(async () => {
-  node.gate.resolve()
+  gate.resolve()
   for (const socket of sockets.splice(0)) socket.destroy()
   await server.close(0)
 })
@@ -75,11 +70,11 @@ test('1000 large reads get a bounded response, and most are never carried out', 
   expect(results.filter(({ status }) => status === 200)).toHaveLength(15)
   expect(results.filter(({ code }) => code === 'result-too-large')).toHaveLength(984)
   expect(results.at(-1)?.status).toBe(204)
-  expect(node.reads).toBeLessThan(128)
+  expect(node.asked.length).toBeLessThan(128)
   // The next batch expects large values too.
-  node.reads = 0
+  node.asked.length = 0
   await batch(gets('large', 60))
-  expect(node.reads).toBeLessThan(60)
+  expect(node.asked.length).toBeLessThan(60)
 })
 
 test('a small value still fits after large ones that did not', async () => {
@@ -104,42 +99,41 @@ test('clients that do not read hold no more than the budget, and small batches a
 test('batches share a bounded number of running operations, and slow ones stop no other batch', async () => {
   await start()
   const slow = Array.from({ length: 8 }, () => batch(gets('slow', 200)))
-  await expect.poll(() => node.reads, SOON).toBe(256 + 8)
+  await expect.poll(() => node.asked.length, SOON).toBe(256 + 8)
   expect(await batch(gets('none', 50))).toHaveLength(50)
-  expect(node.reads).toBe(256 + 8 + 50)
-  node.gate.resolve()
+  expect(node.asked.length).toBe(256 + 8 + 50)
+  gate.resolve()
   expect((await Promise.all(slow)).flat().filter(({ status }) => status === 404)).toHaveLength(1600)
 })
 
 test('an operation waits for the one before it on its key, and for no other', async () => {
   await start()
   const put = (key: string): object => ({ op: 'put', bucket: 'b', key, text: 'v' })
-  node.asked.length = 0
   const results = batch([get('slow'), put('slow'), put('other')])
-  await expect.poll(() => node.asked, SOON).toMatchObject([{ key: 'other' }])
-  node.gate.resolve()
+  await expect.poll(() => node.asked, SOON).toMatchObject([{ key: 'other' }, { key: 'slow' }])
+  gate.resolve()
   expect(await results).toMatchObject([{ status: 404 }, { status: 201 }, { status: 201 }])
 })
 
 test('operations that have not started when the connection breaks are not carried out', async () => {
   await start()
   const socket = abandon([get('slow'), get('slow')])
-  await expect.poll(() => node.reads, SOON).toBe(1)
+  await expect.poll(() => node.asked.length, SOON).toBe(1)
   socket.resetAndDestroy()
   expect(await server.finish(SOON.timeout)).toBe(true)
-  node.gate.resolve()
+  gate.resolve()
   await expect.poll(metrics, SOON).toContain('{op="get",class="4xx"} 1')
-  expect(node.reads).toBe(1)
+  expect(node.asked.length).toBe(1)
 })
 
 test('a draining node finishes a batch that has arrived, and refuses a later one', async () => {
   await start()
   const early = batch([get('slow'), get('slow')])
-  await expect.poll(() => node.reads, SOON).toBe(1)
-  node.ready = { ready: false, reason: 'shutting down', finishes: true }
+  await expect.poll(() => node.asked.length, SOON).toBe(1)
+  node.lifecycle.finish()
   const finished = server.finish(SOON.timeout)
   expect((await post([get('small')])).status).toBe(503)
-  node.gate.resolve()
+  gate.resolve()
   expect(await early).toMatchObject([{ status: 404 }, { status: 404 }])
   expect(await finished).toBe(true)
 })

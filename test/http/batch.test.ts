@@ -1,4 +1,4 @@
-// POST /v1/batch against an in-memory fake node: the wire format, ordering, and what one bad operation does to the rest.
+// POST /v1/batch: the wire format, ordering, and what one bad operation does to the rest.
 
 import type { FastifyInstance } from 'fastify'
 import { Packr } from 'msgpackr'
@@ -8,18 +8,18 @@ import { QuorateError } from '../../src/errors.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
 import { AuditLog } from '../../src/service/audit-log.ts'
-import { FakeNode } from './fake-node.ts'
+import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 
 type Fields = Record<string, unknown>
 type Headers = Record<string, string>
 
 const packr = new Packr({ useRecords: false, variableMapSize: true })
 const PACKED = { 'content-type': 'application/msgpack' }
-let node: FakeNode
+let node: TestNode
 let app: FastifyInstance
 
 beforeEach(async () => {
-  node = new FakeNode()
+  node = await startNode()
   app = await buildHttpApp({ node, logger: null })
 })
 afterEach(async () => await app.close())
@@ -73,7 +73,7 @@ describe('results', () => {
     expect(read).toEqual({
       ...{ status: 200, ...identity, siblingCount: 1, receipt: headers['quorate-receipt'], text: 'héllo' },
       ...{ contentType: 'text/x', contentEncoding: 'gzip', meta: { colour: 'blü' } },
-      ...{ lastModified: new Date(node.now).toISOString(), expires: headers['quorate-expires'] },
+      ...{ lastModified: new Date(node.nowMs()).toISOString(), expires: headers['quorate-expires'] },
     })
   })
 
@@ -118,15 +118,25 @@ describe('results', () => {
 
   test('a failure has the fields of its problem, and a failed write always has an outcome', async () => {
     const failure = { type: 'quorum-not-met', required: 2, acknowledged: 1, replicas: [] } as const
-    node.nextPut = { ...failure, operation: 'write', outcome: 'unknown', receipt: node.receipt() }
-    node.nextGet = { ...failure, operation: 'read', outcome: 'not-applied', receipt: node.receipt() }
-    node.throwNext = new Error('a secret')
+    vi.spyOn(node.coordinator, 'put').mockResolvedValue({
+      ...failure,
+      operation: 'write',
+      outcome: 'unknown',
+      receipt: RECEIPT,
+    })
+    vi.spyOn(node.coordinator, 'get').mockResolvedValue({
+      ...failure,
+      operation: 'read',
+      outcome: 'not-applied',
+      receipt: RECEIPT,
+    })
+    const deleting = vi.spyOn(node.coordinator, 'delete').mockRejectedValue(new Error('a secret'))
     const [thrown, written, read] = await batch([remove('a'), put('b'), get('c')])
     expect(thrown).toEqual({ status: 500, code: 'internal', detail: 'see this node’s log', outcome: 'unknown' })
     expect(written).toMatchObject({ status: 503, code: 'quorum-not-met', acknowledged: 1, outcome: 'unknown' })
     expect(written).not.toHaveProperty('retryAfter')
     expect(read).toMatchObject({ status: 503, retryAfter: 1, receipt: expect.stringContaining('n=3') as unknown })
-    node.throwNext = new QuorateError('overloaded', 'busy')
+    deleting.mockRejectedValue(new QuorateError('overloaded', 'busy'))
     expect(await batch([remove('a')])).toMatchObject([{ status: 429, outcome: 'not-applied' }])
   })
 
@@ -159,7 +169,7 @@ describe('options', () => {
   })
 
   test('expiresAt is a time in text, in milliseconds or as a MessagePack timestamp', async () => {
-    const at = new Date(node.now + 60_001)
+    const at = new Date(node.nowMs() + 60_001)
     for (const [index, expiresAt] of [at, at.toISOString(), at.getTime()].entries()) {
       const [, read] = await packedBatch([put(`k${index}`, { expiresAt }), get(`k${index}`)])
       expect(read?.['expires']).toBe(at.toISOString())
@@ -189,8 +199,8 @@ describe('options', () => {
       [put('x', { text: '\udc00' }), 'bad-body', /Unicode/],
       [put('x', { text: 'x'.repeat(2 ** 20 + 1) }), 'value-too-large', /1048576/],
       [put('x', { ttl: -1 }), 'bad-body', /^ttl must be/],
-      [put('x', { ttl: 1, expiresAt: node.now + 5 }), 'bad-body', /not both/],
-      [put('x', { expiresAt: node.now - 5 }), 'bad-request', /future/],
+      [put('x', { ttl: 1, expiresAt: node.nowMs() + 5 }), 'bad-body', /not both/],
+      [put('x', { expiresAt: node.nowMs() - 5 }), 'bad-request', /future/],
       [put('x', { expiresAt: '2031-02-30T00:00:00Z' }), 'bad-body', /RFC 3339/],
       [put('x', { contentType: 'a\r\nb: c' }), 'bad-header', /control/],
       [put('x', { contentEncoding: 'gzpi' }), 'unsupported-encoding', /gzip/],
@@ -287,7 +297,7 @@ test('a batch passes the same guards as a single request', async () => {
   expect(await codeOf({ 'quorate-ttl': 'soon' })).toBe('bad-header')
   expect(await codeOf({ 'if-match': '"",'.repeat(400) })).toBe('bad-header')
   expect(await codeOf({}, '?timout=5')).toBe('bad-query')
-  node.ready = { ready: false, reason: 'starting' }
+  await node.lifecycle.stop()
   expect(await codeOf({})).toBe('not-ready')
   expect(node.asked).toEqual([])
 })

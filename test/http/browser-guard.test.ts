@@ -1,20 +1,24 @@
 // A web page cannot use a visitor's browser to change a node (CSRF) or to reach it under a rebound DNS name.
 
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, type MockInstance, test, vi } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { resolveListenAddresses } from '../../src/http/listeners.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, type TestNode } from './in-memory-node.ts'
 
 const BROWSER = 'User-Agent: Mozilla/5.0 (X11; Linux x86_64)'
 const OWN = 'Host: 127.0.0.1:7480'
 
-let node: FakeNode
+let node: TestNode
+let changeMembers: MockInstance<TestNode['changeMembers']>
+let setLinks: MockInstance<() => void>
 let server: HttpServer | undefined
 
 async function start(allowedHosts: readonly string[] = []): Promise<void> {
-  node = new FakeNode()
+  node = await startNode()
+  changeMembers = vi.spyOn(node, 'changeMembers')
+  vi.spyOn(node, 'devLinks', 'get').mockReturnValue((setLinks = vi.fn<() => void>()))
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, allowedHosts })
 }
 afterEach(async () => {
@@ -53,7 +57,7 @@ describe('Origin', () => {
   ])('a request with %s changes nothing', async (headers) => {
     await start()
     for (const change of CHANGES) expect(await send(change, OWN, ...headers), change).toBe('cross-origin')
-    expect([node.asked, node.changed, node.links, node.listBuckets()]).toEqual([[], [], null, []])
+    expect([node.asked, changeMembers.mock.calls, setLinks.mock.calls, node.listBuckets()]).toEqual([[], [], [], []])
     expect(await send('GET /v1/cluster', OWN, ...headers)).toBe('ok')
   })
 
@@ -65,7 +69,10 @@ describe('Origin', () => {
     [OWN, 'Origin: http://proxy.test:81', 'X-Forwarded-Host: proxy.test:81'],
   ])('the same origin may write: %s, %s', async (headers) => {
     await start()
-    for (const change of CHANGES.slice(0, 5)) expect(await send(change, BROWSER, ...headers), change).toBe('ok')
+    const answers: string[] = []
+    for (const change of CHANGES.slice(0, 5)) answers.push(await send(change, BROWSER, ...headers))
+    // The request to leave reaches the node, which refuses it because it is the last member.
+    expect(answers).toEqual(['ok', 'ok', 'ok', 'quorum-at-risk', 'ok'])
   })
 })
 
@@ -79,7 +86,7 @@ describe('Host', () => {
     await start()
     for (const request of ['GET /v1/kv/b/k', 'PUT /v1/kv/b/k', 'GET /v1/cluster', 'POST /v1/cluster/leave'])
       expect(await send(request, 'Host: rebound.test:7480', ...headers), request).toBe('host-not-allowed')
-    expect([node.asked, node.changed]).toEqual([[], []])
+    expect([node.asked, changeMembers.mock.calls]).toEqual([[], []])
   })
 
   test.for([
@@ -108,7 +115,7 @@ describe('Host', () => {
 })
 
 test('every response that shows or revalidates a value is sandboxed', async () => {
-  const app = await buildHttpApp({ node: new FakeNode(), logger: null })
+  const app = await buildHttpApp({ node: await startNode(), logger: null })
   const url = '/v1/kv/b/page'
   const headers = { 'content-type': 'text/html', prefer: 'return=representation' }
   const put = { method: 'PUT', url, headers, payload: '<script></script>' } as const

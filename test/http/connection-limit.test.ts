@@ -3,19 +3,19 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { SURPLUS_CONNECTIONS_MAX } from '../../src/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const SOON = { timeout: 10_000 }
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
 
-let node: FakeNode
+let node: TestNode
 let server: HttpServer
 let admitted: RawClient[]
 const sockets: Socket[] = []
 
 beforeEach(async () => {
-  node = new FakeNode()
+  node = await startNode()
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits: { connectionsMax: 2 } })
   admitted = await Promise.all([1, 2].map(() => rawClient(server.port, get('/readyz'), sockets)))
   await vi.waitUntil(() => admitted.every(({ text }) => isWhole(text())), SOON)

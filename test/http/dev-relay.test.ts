@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { FastifyInstance } from 'fastify'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeEach, expect, test } from 'vitest'
 import { until } from '../../scripts/torture/waiting.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { ANSWER_BYTES_MAX } from '../../src/http/member-ports.ts'
-import { FakeNode } from './fake-node.ts'
+import { startCluster, startNode } from './in-memory-node.ts'
 
 const READ = { method: 'GET', bucket: 'b', key: 'k' }
 
@@ -20,16 +20,17 @@ const member = createServer((request, response) => {
   respond(response)
 })
 
+await once(member.listen(0, '127.0.0.1'), 'listening')
+const clientAddress = `127.0.0.1:${(member.address() as AddressInfo).port}`
+const [node] = await startCluster({ clientAddress }, afterAll)
+
 beforeEach(async () => {
   received = []
   respond = (response) => response.end()
-  await once(member.listen(0, '127.0.0.1'), 'listening')
-  const node = new FakeNode()
-  node.clientAddresses = ['', `127.0.0.1:${(member.address() as AddressInfo).port}`, '']
   app = await buildHttpApp({ node, logger: null })
 })
-afterEach(async () => {
-  await app.close()
+afterEach(async () => await app.close())
+afterAll(async () => {
   member.closeAllConnections()
   await once(member.close(), 'close')
 })
@@ -52,8 +53,7 @@ test('a request goes to the member’s client port, and its response comes back 
 })
 
 test('it refuses other targets, other pages and bad input without sending anything', async () => {
-  const address = `127.0.0.1:${(member.address() as AddressInfo).port}`
-  expect(await relay(address, READ)).toMatchObject({ code: 'unknown-member' })
+  expect(await relay(clientAddress, READ)).toMatchObject({ code: 'unknown-member' })
   expect(await relay('node-1', { ...READ, path: '/metrics' })).toMatchObject({ code: 'unknown-property' })
   expect(await relay('node-1', { ...READ, key: '..' })).toMatchObject({ code: 'bad-key' })
   expect(await relay('node-1', { ...READ, context: 'a\r\nb: c' })).toMatchObject({ code: 'bad-body' })
@@ -82,9 +82,7 @@ test('at most 64 requests are relayed at a time', async () => {
 })
 
 test('the route does not exist outside dev mode', async () => {
-  const node = new FakeNode()
-  node.devLinks = null
-  const plain = await buildHttpApp({ node, logger: null })
+  const plain = await buildHttpApp({ node: await startNode({ dev: false }), logger: null })
   const answer = await plain.inject({ method: 'POST', url: '/v1/dev/relay/node-1', payload: READ })
   expect(answer.json()).toMatchObject({ code: 'unknown-route' })
   await plain.close()

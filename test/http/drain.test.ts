@@ -5,30 +5,19 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
-import type { GetOptions, GetOutcome } from '../../src/coordinator/operations.ts'
-import { FakeNode } from './fake-node.ts'
+import { slowDown, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const SOON_MS = 20_000
 const LARGE_BYTES = 16 << 20
 
-class SlowNode extends FakeNode {
-  readonly open: PromiseWithResolvers<void> = Promise.withResolvers()
-  waiting = 0
-
-  override async get(options: GetOptions): Promise<GetOutcome> {
-    if (options.key !== 'slow') return super.get(options)
-    this.waiting++
-    await this.open.promise
-    return super.get(options)
-  }
-}
-
-let node: SlowNode
+let node: TestNode
+let gate: PromiseWithResolvers<void>
 let server: HttpServer
 const sockets: Socket[] = []
 beforeEach(async () => {
-  node = new SlowNode()
+  node = await startNode()
+  gate = slowDown(node, 'get')
   server = await createHttpServer({
     node,
     host: '127.0.0.1',
@@ -48,6 +37,7 @@ async function answered({ socket, text }: RawClient): Promise<void> {
   while (!text().includes('\r\n\r\n')) await once(socket, 'data')
 }
 
+const slowReads = (): number => node.asked.filter((options) => 'key' in options && options.key === 'slow').length
 const get = (key: string): string => `GET /v1/kv/b/${key} HTTP/1.1\r\nHost: x\r\n\r\n`
 const statuses = (text: string): string[] => text.match(/HTTP\/1\.1 \d+/g) ?? []
 const connections = (text: string): string[] => text.match(/(?<=\r\nConnection: )\S+/g) ?? []
@@ -57,11 +47,11 @@ test('a request in progress is answered with Connection: close, and idle connect
   const idle = await client(get('k'))
   const silent = await client('')
   await answered(idle)
-  await expect.poll(() => node.waiting).toBe(1)
+  await expect.poll(slowReads).toBe(1)
   const finished = server.finish(SOON_MS)
   await Promise.all([idle.ended, silent.ended])
   expect(silent.text()).toBe('')
-  node.open.resolve()
+  gate.resolve()
   expect(await finished).toBe(true)
   await slow.ended
   expect([statuses(slow.text()), connections(slow.text())]).toEqual([['HTTP/1.1 404'], ['close']])
@@ -70,11 +60,11 @@ test('a request in progress is answered with Connection: close, and idle connect
 test('all pipelined requests that arrived before the drain are answered', async () => {
   const put = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx'
   const pipelining = await client(get('slow') + get('slow') + put + get('k'))
-  await expect.poll(() => node.waiting).toBe(1)
+  await expect.poll(slowReads).toBe(1)
   const finished = server.finish(SOON_MS)
   // Requests that are waiting for their turn also count as arrived before the drain.
-  node.ready = { ready: false, reason: 'ending', finishes: true }
-  node.open.resolve()
+  node.lifecycle.finish()
+  gate.resolve()
   expect(await finished).toBe(true)
   await pipelining.ended
   expect(statuses(pipelining.text())).toEqual(['HTTP/1.1 404', 'HTTP/1.1 404', 'HTTP/1.1 201', 'HTTP/1.1 200'])
@@ -82,9 +72,9 @@ test('all pipelined requests that arrived before the drain are answered', async 
 
 test('a request that arrives during the drain gets a 503 with Connection: close', async () => {
   const slow = await client(get('slow'))
-  await expect.poll(() => node.waiting).toBe(1)
+  await expect.poll(slowReads).toBe(1)
   void server.finish(SOON_MS)
-  node.ready = { ready: false, reason: 'ending', finishes: true }
+  node.lifecycle.finish()
   const late = [
     await client(get('k')),
     await client(get('%6B')),
@@ -95,7 +85,7 @@ test('a request that arrives during the drain gets a 503 with Connection: close'
   for (const { text } of late) {
     expect([statuses(text()), connections(text())]).toEqual([['HTTP/1.1 503'], ['close']])
   }
-  node.open.resolve()
+  gate.resolve()
   await slow.ended
   expect(statuses(slow.text())).toEqual(['HTTP/1.1 404'])
 })
@@ -105,7 +95,7 @@ test('an upload in progress is stored although the node is no longer ready', asy
   const uploads = [await client(`PUT /v1/kv/b/k ${head}ab`), await client(`PUT /v1/kv/b/%6C ${head}ab`)]
   await answered(await client(get('k')))
   const finished = server.finish(SOON_MS)
-  node.ready = { ready: false, reason: 'ending', finishes: true }
+  node.lifecycle.finish()
   for (const { socket } of uploads) socket.write('cd')
   expect(await finished).toBe(true)
   await Promise.all(uploads.map(({ ended }) => ended))

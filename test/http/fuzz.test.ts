@@ -6,11 +6,12 @@ import type { FastifyInstance } from 'fastify'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { PROBLEMS } from '../../src/http/problems.ts'
 import { headerName, method, oddText, path, query } from '../../scripts/fuzz/http/requests.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
+const node = await startNode({}, afterAll)
 let app: FastifyInstance
 beforeAll(async () => {
-  app = await buildHttpApp({ node: new FakeNode(), logger: null, limits: { valueBytesMax: 2048 } })
+  app = await buildHttpApp({ node, logger: null, limits: { valueBytesMax: 2048 } })
 })
 afterAll(async () => await app.close())
 

@@ -6,13 +6,13 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import fc from 'fast-check'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, halfClosed, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, type TestNode } from './in-memory-node.ts'
 
-let node: FakeNode
+let node: TestNode
 let server: HttpServer
 
 beforeEach(async () => {
-  node = new FakeNode()
+  node = await startNode()
   const limits = { valueBytesMax: 4096, requestTimeoutMs: 600, headersTimeoutMs: 300 }
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
 })
@@ -232,11 +232,11 @@ test('CONNECT gets a 405, or only closes the connection if a response is in prog
   const refused = await exchange(server.port, `${connect}bytes of the tunnel`)
   expect([statusOf(refused), codeOf(refused)]).toEqual([405, 'method-not-allowed'])
   expect(refused).toMatch(/\r\nAllow: *\r\n/)
-  const get = node.get.bind(node)
-  node.get = async (options) => {
+  const { get } = node.coordinator
+  vi.spyOn(node.coordinator, 'get').mockImplementation(async (options) => {
     await new Promise((resolve) => setImmediate(resolve))
     return await get(options)
-  }
+  })
   const behind = await exchange(server.port, `GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\n\r\n${connect}`)
   expect(behind.match(/HTTP\/1\.1 \d+/g)).toEqual(['HTTP/1.1 404'])
   expect(statusOf(await exchange(server.port, request('GET', '/healthz')))).toBe(200)
@@ -244,7 +244,7 @@ test('CONNECT gets a 405, or only closes the connection if a response is in prog
 
 test('a response that is being sent completes even if its request body turns out malformed', async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(8 << 20, 'x') }
-  await node.put({ bucket: 'b', key: 'k', content, timeoutMs: 1000 })
+  await node.coordinator.put({ bucket: 'b', key: 'k', content, timeoutMs: 1000 })
   const socket = connect(server.port, '127.0.0.1')
   const chunks: Buffer[] = []
   socket.write('GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n')
@@ -255,12 +255,12 @@ test('a response that is being sent completes even if its request body turns out
 })
 
 test('garbage after a complete write does not replace its response', async () => {
-  const put = node.put.bind(node)
-  node.put = async (options) => {
+  const { put } = node.coordinator
+  vi.spyOn(node.coordinator, 'put').mockImplementation(async (options) => {
     // The garbage came in the same segment: one turn later it has been parsed.
     await new Promise((resolve) => setImmediate(resolve))
     return await put(options)
-  }
+  })
   const write = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx'
   const text = await exchange(server.port, `${write}GARBAGE\r\n\r\n`)
   expect(text).toMatch(/^HTTP\/1\.1 201 /)

@@ -1,12 +1,11 @@
-// POST /v1/kv/{bucket}/{key}/increment, its batch operation, and the settings of atomic buckets. The fake node returns the
-// amount as the sum.
+// POST /v1/kv/{bucket}/{key}/increment, its batch operation, and the settings of atomic buckets.
 
 import type { FastifyInstance, LightMyRequestResponse } from 'fastify'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
-const node = new FakeNode()
+const node = await startNode({}, afterAll)
 let app: FastifyInstance
 beforeAll(async () => {
   app = await buildHttpApp({ node, logger: null })
@@ -31,8 +30,14 @@ test.for([
   ['{"by": "-9223372036854775808"}', '-9223372036854775808'],
 ] as const)('the body %s is exact', async ([body, value]) => {
   for (const type of ['application/json', 'application/x-www-form-urlencoded']) {
+    await app.inject({ method: 'DELETE', url: '/v1/kv/hits/home' })
     const response = await post(body, { 'content-type': type })
-    expect([response.statusCode, response.json(), response.headers['quorate-revision']]).toEqual([200, { value }, '7'])
+    const revision = (await app.inject('/v1/kv/hits/home')).headers['quorate-revision'] ?? 'none'
+    expect([response.statusCode, response.json(), response.headers['quorate-revision']]).toEqual([
+      200,
+      { value },
+      revision,
+    ])
   }
 })
 
@@ -62,9 +67,9 @@ test('a batch holds increments', async () => {
   const ops = [2, '9007199254740993', undefined, 0.5].map((by) => ({ op: 'increment', bucket: 'hits', key: 'a', by }))
   expect((await app.inject({ method: 'POST', url: '/v1/batch', payload: { ops } })).json()).toMatchObject({
     results: [
-      { status: 200, value: 2, revision: 7 },
-      { value: '9007199254740993' },
-      { value: 1 },
+      { status: 200, value: 2, revision: expect.any(Number) as number },
+      { value: '9007199254740995' },
+      { value: '9007199254740996' },
       { code: 'bad-body' },
     ],
   })

@@ -4,19 +4,19 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { FastifyInstance, onRequestAsyncHookHandler } from 'fastify'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import type { HttpLimits } from '../../src/http/limits.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, type TestNode } from './in-memory-node.ts'
 
 const LIMITS = { valueBytesMax: 2048, keepAliveMs: 65_000 }
 
-let node: FakeNode
+let node: TestNode
 let server: HttpServer
 
 beforeEach(async () => {
-  node = new FakeNode()
+  node = await startNode()
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits: LIMITS })
 })
 afterEach(async () => await server.close())
@@ -103,7 +103,7 @@ test('a bad name, or a node that is not ready, is reported before a bad header',
     return (JSON.parse(bodyOf(text)) as { code: string }).code
   }
   expect(await codeOf('k')).toBe('bad-header')
-  node.ready = { ready: false, reason: 'starting', finishes: false }
+  await node.lifecycle.stop()
   expect(await codeOf('k')).toBe('not-ready')
   expect(await codeOf('..')).toBe('bad-key')
 })
@@ -112,14 +112,14 @@ test('requests in one segment are answered in their order', async () => {
   const put = (body: string): string =>
     `PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`
   const get = 'GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\n\r\n'
-  const slow = node.get.bind(node)
+  const slow = node.coordinator.get
   let asked = 0
-  node.get = async (options) => {
+  vi.spyOn(node.coordinator, 'get').mockImplementation(async (options) => {
     // The first takes longest.
     const turns = 5 - ++asked
     for (let i = 0; i < turns; i++) await new Promise((resolve) => setImmediate(resolve))
     return await slow(options)
-  }
+  })
   const text = await exchange(server.port, put('one') + get + get + get, (all) => all.split('\r\n\r\none').length === 4)
   expect(text.match(/HTTP\/1\.1 \d+/g)).toEqual(['HTTP/1.1 201', 'HTTP/1.1 200', 'HTTP/1.1 200', 'HTTP/1.1 200'])
 })
@@ -146,14 +146,14 @@ test('a body that arrives in pieces is one value, and a truncated body is not st
 
 test('a complete write is applied even if its client leaves', async () => {
   const { promise: gone, resolve: release } = Promise.withResolvers<void>()
-  const put = node.put.bind(node)
+  const { put } = node.coordinator
   const { promise: stored, resolve: done } = Promise.withResolvers<void>()
-  node.put = async (options) => {
+  vi.spyOn(node.coordinator, 'put').mockImplementation(async (options) => {
     await gone
     const outcome = await put(options)
     setImmediate(done)
     return outcome
-  }
+  })
   const socket = connect(server.port, '127.0.0.1')
   socket.write('PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx')
   await new Promise((resolve) => setTimeout(resolve, 30))
@@ -184,8 +184,8 @@ test('each request is counted once', async () => {
 
 test('a bug is a 500 that does not reveal its message', async () => {
   for (const fail of [
-    () => void (node.throwNext = new Error('secret')),
-    () => void (node.get = () => Promise.reject(new Error('secret'))),
+    () => vi.spyOn(node.coordinator, 'get').mockRejectedValue(new Error('secret')),
+    () => vi.spyOn(node, 'readiness').mockThrow(new Error('secret')),
   ]) {
     fail()
     const text = await exchange(server.port, 'GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\n\r\n', isWhole)

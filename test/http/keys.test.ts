@@ -1,20 +1,20 @@
-// The key routes against an in-memory fake node: values round-trip, and every outcome maps to its response.
+// The key routes: values round-trip, and every outcome maps to its response.
 
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { FastifyInstance } from 'fastify'
 import { EMPTY_CONTEXT } from '../../src/core/causality/context-token.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Failure } from '../../src/coordinator/operations.ts'
 import { QuorateError } from '../../src/errors.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
-import { FakeNode } from './fake-node.ts'
+import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 
 const URL = '/v1/kv/b/k'
-let node: FakeNode
+let node: TestNode
 let app: FastifyInstance
 
 beforeEach(async () => {
-  node = new FakeNode()
+  node = await startNode()
   app = await buildHttpApp({ node, logger: null })
 })
 afterEach(async () => await app.close())
@@ -26,6 +26,7 @@ const put = (payload: string | Buffer, headers: Headers = {}, url = URL) =>
 const get = (headers: Headers = {}, url = URL) => app.inject({ method: 'GET', url, headers })
 const remove = (headers: Headers = {}, url = URL) => app.inject({ method: 'DELETE', url, headers })
 const header = (answer: Answer, name: string): string => String(answer.headers[name])
+const versionOf = (answer: Answer): string => header(answer, 'quorate-version')
 const problem = (answer: Answer): Record<string, unknown> => {
   expect(header(answer, 'content-type')).toBe('application/problem+json')
   expect(header(answer, 'cache-control')).toBe('no-store')
@@ -79,11 +80,11 @@ describe('PUT', () => {
     const first = await put('a')
     expect(first.statusCode).toBe(201)
     expect(first.headers['quorate-receipt']).toBe(
-      `n=3, required=2, replied=3, hinted=0, durable=3, guarantee="strict", node="node-0", ring=17`,
+      `n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="node-0", ring=${node.place('b', 'k').ring}`,
     )
     expect(first.headers['quorate-siblings']).toBe('1')
-    expect(first.headers['quorate-version']).toBe('0123456789abcdef-1')
-    expect(first.headers['etag']).toBe('"0123456789abcdef-1"')
+    expect(first.headers['quorate-version']).toMatch(/^[0-9a-f]{16}-1$/)
+    expect(first.headers['etag']).toBe(`"${versionOf(first)}"`)
     const second = await put('b', { 'quorate-context': header(first, 'quorate-context') })
     expect(second.statusCode).toBe(204)
     expect((await get()).body).toBe('b')
@@ -193,7 +194,7 @@ describe('PUT', () => {
     for (const [name, value, code] of bad) {
       const answer = await put('x', { [name]: value })
       expect([answer.statusCode, problem(answer)['code']], `${name}: ${value}`).toEqual([400, code])
-      expect(answer.headers['quorate-receipt']).toMatch(/^n=3, required=/)
+      expect(answer.headers['quorate-receipt']).toMatch(/^n=1, required=/)
     }
     expect((await put('x', { 'quorate-meta-': '' })).statusCode).toBe(400)
     expect((await put('x', { 'x-colour': 'red', 'idempotency-key': 'y'.repeat(64) })).statusCode).toBe(201)
@@ -214,7 +215,7 @@ describe('contexts', () => {
     expect((await put('a', { 'quorate-context': altered })).statusCode).toBe(400)
     expect((await get({ 'quorate-context': token })).statusCode).toBe(200)
     expect((await get({ 'quorate-context': 'latest' })).statusCode).toBe(400)
-    node.clusterId = 'another'
+    vi.spyOn(node, 'clusterId', 'get').mockReturnValue('another')
     expect((await put('a', { 'quorate-context': token })).statusCode).toBe(400)
     expect(node.asked).toHaveLength(2)
   })
@@ -226,7 +227,11 @@ describe('contexts', () => {
   test('that exceed the size limit are a 409', async () => {
     const seen = DotSet.empty()
     for (let i = 0; i < 400; i++) seen.add({ actor: i.toString(16).padStart(16, '0'), counter: 7 })
-    node.nextGet = { type: 'not-found', context: { ...EMPTY_CONTEXT, seen }, receipt: node.receipt() }
+    vi.spyOn(node.coordinator, 'get').mockResolvedValue({
+      type: 'not-found',
+      context: { ...EMPTY_CONTEXT, seen },
+      receipt: RECEIPT,
+    })
     const answer = await get()
     expect([answer.statusCode, problem(answer)['code']]).toEqual([409, 'context-too-large'])
   })
@@ -234,8 +239,8 @@ describe('contexts', () => {
 
 describe('GET', () => {
   test('returns siblings as a 300, and one sibling by its version', async () => {
-    await put('text', { 'quorate-meta-a': '1', 'content-type': 'text/plain' })
-    await put(Buffer.from([255, 254]), { 'quorate-ttl': '9' })
+    const text = versionOf(await put('text', { 'quorate-meta-a': '1', 'content-type': 'text/plain' }))
+    const binary = versionOf(await put(Buffer.from([255, 254]), { 'quorate-ttl': '9' }))
     const answer = await get()
     expect(answer.statusCode).toBe(300)
     expect(answer.headers['content-type']).toBe('application/json')
@@ -245,16 +250,16 @@ describe('GET', () => {
       context: header(answer, 'quorate-context'),
       siblings: [
         {
-          version: '0123456789abcdef-1',
-          href: '/v1/kv/b/k?sibling=0123456789abcdef-1',
+          version: text,
+          href: `/v1/kv/b/k?sibling=${text}`,
           contentType: 'text/plain',
           lastModified: '2030-01-02T03:04:05.678Z',
           meta: { a: '1' },
           text: 'text',
         },
         {
-          version: '0123456789abcdef-2',
-          href: '/v1/kv/b/k?sibling=0123456789abcdef-2',
+          version: binary,
+          href: `/v1/kv/b/k?sibling=${binary}`,
           contentType: 'application/octet-stream',
           lastModified: '2030-01-02T03:04:05.678Z',
           expires: '2030-01-02T03:04:14.678Z',
@@ -263,7 +268,7 @@ describe('GET', () => {
         },
       ],
     })
-    const one = await get({}, `${URL}?sibling=0123456789abcdef-2`)
+    const one = await get({}, `${URL}?sibling=${binary}`)
     expect([one.statusCode, [...one.rawPayload], one.headers['quorate-context']]).toEqual([
       200,
       [255, 254],
@@ -309,11 +314,10 @@ describe('GET', () => {
     expect((await get({ 'if-none-match': 'x' })).statusCode).toBe(400)
   })
   test('a write with a duplicate attempt matches the version of either attempt', async () => {
-    await put('a')
-    const [shown, duplicate] = ['0123456789abcdef-1', '0123456789abcdef-2']
-    const found = await node.get({ bucket: 'b', key: 'k', timeoutMs: 1 })
+    const [shown, duplicate] = [versionOf(await put('a')), '0123456789abcdef-2']
+    const found = await node.coordinator.get({ bucket: 'b', key: 'k', timeoutMs: 5000 })
     if (found.type !== 'found') throw new Error('the key must be found')
-    node.nextGet = { ...found, aliases: new Map([[duplicate, shown]]) }
+    vi.spyOn(node.coordinator, 'get').mockResolvedValue({ ...found, aliases: new Map([[duplicate, shown]]) })
     const statuses = async (name: string): Promise<number[]> => [
       (await get({ 'if-match': `"${name}"` })).statusCode,
       (await get({ 'if-none-match': `"${name}"` })).statusCode,
@@ -332,7 +336,7 @@ describe('GET', () => {
     expect([unseen.statusCode, unseen.headers['quorate-context']]).toEqual([304, undefined])
   })
   test('a response that does not show the current value has no context', async () => {
-    await put('a')
+    const { etag } = (await put('a')).headers
     for (const [headers, url, status] of [
       [{ 'if-match': '"x"' }, URL, 412],
       [{ 'if-none-match': 'x' }, URL, 400],
@@ -340,7 +344,7 @@ describe('GET', () => {
     ] as const) {
       const answer = await get(headers, url)
       expect(answer.statusCode).toBe(status)
-      expect(answer.headers['etag']).toBe(status === 412 ? '"0123456789abcdef-1"' : undefined)
+      expect(answer.headers['etag']).toBe(status === 412 ? etag : undefined)
       for (const name of ['quorate-context', 'quorate-siblings', 'last-modified'])
         expect(answer.headers[name], `${status} ${name}`).toBeUndefined()
     }
@@ -352,7 +356,7 @@ describe('GET', () => {
       'not-found',
       undefined,
     ])
-    expect(never.headers['quorate-receipt']).toContain('n=3')
+    expect(never.headers['quorate-receipt']).toContain('n=1')
     await put('a')
     await remove()
     const gone = await get()
@@ -362,24 +366,16 @@ describe('GET', () => {
     await put('a')
     const answer = await get({}, `${URL}?explain=1`)
     expect(answer.headers['quorate-explain']).toMatch(
-      /^"node-0";role="home";answer="stored";versions="[^"]*";ms=0.25, "node-1"/,
+      /^"node-0";role="home";answer="answered";versions="[^"]+";ms=[\d.]+$/,
     )
     expect((await get({}, `${URL}?explain=0`)).headers['quorate-explain']).toBeUndefined()
     expect((await get({}, `${URL}?explain=yes`)).statusCode).toBe(400)
-    node.nextGet = {
-      type: 'not-found',
-      context: null,
-      receipt: node.receipt(),
-      explain: Array.from({ length: 90 }, (_, i) => ({
-        node: `node-${i}`,
-        role: 'home',
-        answer: 'same',
-        versions: ['x'.repeat(40)],
-        elapsedMs: 1,
-      })),
-    }
+    const entry = { node: 'node-0', role: 'home', answer: 'same', versions: ['x'.repeat(40)], elapsedMs: 1 } as const
+    const missing = { type: 'not-found', context: null, receipt: RECEIPT } as const
+    const reading = vi.spyOn(node.coordinator, 'get')
+    reading.mockResolvedValue({ ...missing, explain: Array.from({ length: 90 }, () => entry) })
     expect(header(await get({}, `${URL}?explain=1`), 'quorate-explain').length).toBeLessThanOrEqual(4096)
-    node.nextGet = { ...node.nextGet, explain: [] }
+    reading.mockResolvedValue({ ...missing, explain: [] })
     expect((await get({}, `${URL}?explain=1`)).headers).not.toHaveProperty('quorate-explain')
   })
   test('explain also lists the replicas that have not responded', async () => {
@@ -393,9 +389,14 @@ describe('GET', () => {
     const before = { node: 'node-0', role: 'home', answer: 'same', versions: [], elapsedMs: 1 } as const
     const noted = { node: 'node-2', role: 'home', answer: 'unreachable', versions: [], elapsedMs: 0 } as const
     const lost = { type: 'quorum-not-met', required: 2, acknowledged: 1, replicas, outcome: 'unknown' } as const
-    node.nextPut = { ...lost, operation: 'write', receipt: node.receipt(), explain: [before, noted] }
-    const place = node.place.bind(node)
-    node.place = (bucket, key) => ({ ...place(bucket, key), fallbacks: ['node-1'] })
+    vi.spyOn(node.coordinator, 'put').mockResolvedValue({
+      ...lost,
+      operation: 'write',
+      receipt: RECEIPT,
+      explain: [before, noted],
+    })
+    const placement = node.place('b', 'k')
+    vi.spyOn(node, 'place').mockReturnValue({ ...placement, fallbacks: ['node-1'] })
     expect(header(await put('a', {}, `${URL}?explain=1`), 'quorate-explain')).toBe(
       [
         '"node-0";role="home";answer="same";versions="";ms=1',
@@ -439,7 +440,6 @@ test('writes refuse ?sibling, because the context selects what they supersede', 
 })
 
 describe('failures', () => {
-  const receipt = (): Pick<Failure, 'receipt'> => ({ receipt: node.receipt({ replied: 1, guarantee: 'eventual' }) })
   const unmet = (outcome: 'unknown' | 'not-applied'): Failure => ({
     type: 'quorum-not-met',
     operation: 'write',
@@ -447,33 +447,32 @@ describe('failures', () => {
     acknowledged: 1,
     replicas: [{ node: 'node-1', answer: 'unreachable' }],
     outcome,
-    ...receipt(),
+    receipt: RECEIPT,
   })
   test('each has its status, its problem and its receipt', async () => {
     const expected: [Failure, number, string | undefined][] = [
-      [{ type: 'bad-quorum', detail: 'W=4 of 3', ...receipt() }, 400, undefined],
+      [{ type: 'bad-quorum', detail: 'W=4 of 3', receipt: RECEIPT }, 400, undefined],
       [unmet('unknown'), 503, undefined],
       [unmet('not-applied'), 503, '1'],
-      [{ type: 'context-not-reached', ...receipt() }, 503, undefined],
-      [{ type: 'precondition-failed', etag: 'x', ...receipt() }, 412, undefined],
-      [{ type: 'too-many-siblings', ...receipt() }, 409, undefined],
-      [{ type: 'idempotency-mismatch', ...receipt() }, 422, undefined],
-      [{ type: 'context-too-large', ...receipt() }, 409, undefined],
-      [{ type: 'storage-full', outcome: 'unknown', ...receipt() }, 507, undefined],
-      [{ type: 'clock-ahead', ...receipt() }, 503, '1'],
-      [{ type: 'not-serving', detail: 'draining', ...receipt() }, 503, '1'],
+      [{ type: 'context-not-reached', receipt: RECEIPT }, 503, undefined],
+      [{ type: 'precondition-failed', etag: 'x', receipt: RECEIPT }, 412, undefined],
+      [{ type: 'too-many-siblings', receipt: RECEIPT }, 409, undefined],
+      [{ type: 'idempotency-mismatch', receipt: RECEIPT }, 422, undefined],
+      [{ type: 'context-too-large', receipt: RECEIPT }, 409, undefined],
+      [{ type: 'storage-full', outcome: 'unknown', receipt: RECEIPT }, 507, undefined],
+      [{ type: 'clock-ahead', receipt: RECEIPT }, 503, '1'],
+      [{ type: 'not-serving', detail: 'draining', receipt: RECEIPT }, 503, '1'],
     ]
     for (const [failure, status, retryAfter] of expected) {
-      node.nextPut = failure
-      node.nextGet = failure
-      node.nextDelete = failure
+      for (const method of ['put', 'get', 'delete'] as const)
+        vi.spyOn(node.coordinator, method).mockResolvedValue(failure)
       for (const answer of [await put('x'), await get(), await remove()]) {
         expect([answer.statusCode, answer.headers['retry-after']], failure.type).toEqual([status, retryAfter])
         expect(problem(answer)['code']).toBe(failure.type === 'not-serving' ? 'not-ready' : failure.type)
         expect(answer.headers['quorate-receipt']).toContain('replied=1')
       }
     }
-    node.nextPut = unmet('unknown')
+    vi.spyOn(node.coordinator, 'put').mockResolvedValue(unmet('unknown'))
     expect(problem(await put('x'))).toMatchObject({
       required: 2,
       acknowledged: 1,
@@ -491,17 +490,22 @@ describe('failures', () => {
       [['failed', 'unreachable'], '1 of 2 required answers came in time'],
     ] as const) {
       const replicas = others.map((answer, i) => ({ node: `node-${i}`, answer }))
-      node.nextGet = { ...lost, operation: 'read', outcome: 'not-applied', replicas }
+      vi.spyOn(node.coordinator, 'get').mockResolvedValue({
+        ...lost,
+        operation: 'read',
+        outcome: 'not-applied',
+        replicas,
+      })
       expect(problem(await get())['detail']).toBe(words)
     }
   })
   test('a node that is not ready returns 503 with Retry-After, without calling the coordinator', async () => {
-    node.ready = { ready: false, reason: 'joining' }
+    await node.lifecycle.stop()
     for (const answer of [await put('x'), await get(), await remove(), await get({}, '/v1/kv/b')]) {
       expect([answer.statusCode, answer.headers['retry-after'], problem(answer)['reason']]).toEqual([
         503,
         '1',
-        'joining',
+        'this node is shutting down',
       ])
     }
     expect(node.asked).toHaveLength(0)
@@ -515,23 +519,22 @@ describe('failures', () => {
       await get({}, `/v1/kv/b/${'x'.repeat(1025)}`),
       await app.inject({ method: 'POST', url: `/v1/kv/b/${'x'.repeat(1025)}` }),
     ]
-    node.ready = { ready: false, reason: 'joining' }
-    refused.push(await get(), await put('x'), await remove(), await app.inject({ method: 'POST', url: URL }))
-    node.ready = { ready: true }
-    node.throwNext = new Error('a bug')
+    vi.spyOn(node.coordinator, 'get').mockRejectedValue(new Error('a bug'))
     refused.push(await get())
-    expect(refused.map((answer) => answer.statusCode)).toEqual([400, 400, 400, 414, 405, 503, 503, 503, 405, 500])
+    await node.lifecycle.stop()
+    refused.push(await get(), await put('x'), await remove(), await app.inject({ method: 'POST', url: URL }))
+    expect(refused.map((answer) => answer.statusCode)).toEqual([400, 400, 400, 414, 405, 500, 503, 503, 503, 405])
     for (const answer of refused) expect(answer.headers['quorate-receipt'], answer.body).toBe(nothing)
     for (const url of ['/v1/kv/b', '/v1/kv/%zz', '/v1/ring/b/..'])
       expect((await get({}, url)).headers['quorate-receipt'], url).toBeUndefined()
   })
   test('a bug is a 500 without its message; coded errors keep their own status', async () => {
-    node.throwNext = new Error('secret detail')
+    const reading = vi.spyOn(node.coordinator, 'get').mockRejectedValue(new Error('secret detail'))
     const bug = await get()
     expect([bug.statusCode, bug.body.includes('secret')]).toEqual([500, false])
-    node.throwNext = new QuorateError('closed', 'shutting down')
+    reading.mockRejectedValue(new QuorateError('closed', 'shutting down'))
     expect((await get()).statusCode).toBe(503)
-    node.throwNext = new QuorateError('storage-full', 'full')
+    vi.spyOn(node.coordinator, 'put').mockRejectedValue(new QuorateError('storage-full', 'full'))
     expect((await put('x')).statusCode).toBe(507)
   })
 })

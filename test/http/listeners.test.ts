@@ -4,12 +4,11 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import type { PutOptions, PutOutcome } from '../../src/coordinator/operations.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { listen } from '../../src/http/listeners.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { slowDown, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'))
@@ -21,27 +20,18 @@ vi.mock('node:dns/promises', () => ({
   lookup: () => Promise.resolve(['127.0.0.1', '127.0.0.1', SECOND].map((address) => ({ address }))),
 }))
 
-class GatedNode extends FakeNode {
-  readonly gate: PromiseWithResolvers<void> = Promise.withResolvers()
-  readonly begun: PromiseWithResolvers<void> = Promise.withResolvers()
-
-  override async put(options: PutOptions): Promise<PutOutcome> {
-    this.begun.resolve()
-    await this.gate.promise
-    return super.put(options)
-  }
-}
-
-const PUT = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx'
-const GET = 'GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\n\r\n'
+const PUT = 'PUT /v1/kv/b/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx'
+const GET = 'GET /v1/kv/b/slow HTTP/1.1\r\nHost: x\r\n\r\n'
 const statuses = ({ text }: RawClient): string[] => text().match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
 
 describe.runIf(hasIpv6 || process.platform === 'linux')('on the second address of localhost', () => {
-  let node: GatedNode
+  let node: TestNode
+  let gate: PromiseWithResolvers<void>
   let server: HttpServer
   const sockets: Socket[] = []
   const start = async (connectionsMax = 10): Promise<void> => {
-    node = new GatedNode()
+    node = await startNode()
+    gate = slowDown(node, 'put')
     server = await createHttpServer({ node, host: 'localhost', port: 0, logger: null, limits: { connectionsMax } })
   }
   const client = (sent: string): Promise<RawClient> => rawClient(server.port, sent, sockets, SECOND)
@@ -53,8 +43,8 @@ describe.runIf(hasIpv6 || process.platform === 'linux')('on the second address o
   test('pipelined requests run in order', async () => {
     await start()
     const both = await client(PUT + GET)
-    await node.begun.promise
-    node.gate.resolve()
+    await expect.poll(() => node.asked, SOON).toHaveLength(1)
+    gate.resolve()
     await expect.poll(() => statuses(both), SOON).toEqual(['201', '200'])
   })
 
@@ -68,9 +58,9 @@ describe.runIf(hasIpv6 || process.platform === 'linux')('on the second address o
   test('closing waits for a request in progress, then stops listening', async () => {
     await start()
     const writer = await client(PUT)
-    await node.begun.promise
+    await expect.poll(() => node.asked, SOON).toHaveLength(1)
     const closed = server.close()
-    node.gate.resolve()
+    gate.resolve()
     await Promise.all([closed, writer.ended])
     expect(writer.text()).toMatch(/^HTTP\/1\.1 201[^]*\r\nconnection: close\r\n/i)
     await expect(client('')).rejects.toThrow('ECONNREFUSED')
@@ -78,7 +68,7 @@ describe.runIf(hasIpv6 || process.platform === 'linux')('on the second address o
 })
 
 test('a failure to accept is reported, and the server keeps running', async () => {
-  const app = await buildHttpApp({ node: new FakeNode(), logger: null })
+  const app = await buildHttpApp({ node: await startNode(), logger: null })
   const errors: unknown[] = []
   const addresses = { first: '127.0.0.1', others: [], isLoopback: true }
   const { port } = await listen(app, addresses, 0, (error) => errors.push(error))

@@ -1,20 +1,10 @@
-// Listings with values against an in-memory fake node: pages are bounded in bytes, and no cursor skips a key.
+// Listings with values: pages are bounded in bytes, and no cursor skips a key.
 
 import type { FastifyInstance } from 'fastify'
-import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { GetOptions, GetOutcome } from '../../src/coordinator/operations.ts'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { PAGE_BYTES_MAX } from '../../src/http/limits.ts'
-import { FakeNode } from './fake-node.ts'
-
-class FaultyNode extends FakeNode {
-  readonly faults: Map<string, GetOutcome> = new Map()
-
-  override get(options: GetOptions): Promise<GetOutcome> {
-    const fault = this.faults.get(options.key)
-    return fault === undefined ? super.get(options) : Promise.resolve(fault)
-  }
-}
+import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 
 interface Page {
   readonly keys: string[]
@@ -23,11 +13,11 @@ interface Page {
   readonly items: { readonly key: string; readonly siblings: { readonly text?: string }[] }[]
 }
 
-let node: FaultyNode
+let node: TestNode
 let app: FastifyInstance
 
 beforeEach(async () => {
-  node = new FaultyNode()
+  node = await startNode()
   app = await buildHttpApp({ node, logger: null })
 })
 afterEach(async () => await app.close())
@@ -62,21 +52,26 @@ test('pages are bounded in bytes as encoded, and together hold every key once', 
     items.push(...page.items)
     cursor = page.cursor
   }
+  items.sort((a, b) => a.key.localeCompare(b.key))
   expect(items.map(({ key }) => key)).toEqual(keys)
   expect(items.every(({ siblings }, index) => siblings[0]?.text === valueOf(index))).toBe(true)
 })
 
 test('a page ends before a key that cannot be read, and leaves out one that is gone', async () => {
-  for (const key of ['a', 'b', 'c', 'd']) await put(key, key)
-  node.faults.set('b', { type: 'not-found', context: null, receipt: node.receipt() })
-  node.faults.set('c', { type: 'not-serving', detail: 'the disk failed', receipt: node.receipt() })
+  for (const key of ['w', 'x', 'y', 'z']) await put(key, key)
+  const [a, b, c, d] = (await list()).json<Page>().keys
+  const { get } = node.coordinator
+  const failing = vi.spyOn(node.coordinator, 'get').mockImplementation(async (options) => {
+    if (options.key === b) await node.coordinator.delete({ bucket: 'b', key: b, timeoutMs: 5000 })
+    return options.key === c ? { type: 'not-serving', detail: 'the disk failed', receipt: RECEIPT } : get(options)
+  })
   const first = (await list()).json<Page>()
-  expect(first).toMatchObject({ keys: ['a'], more: true })
+  expect(first).toMatchObject({ keys: [a], more: true })
   const failed = (await list(first.cursor)).json<{ cursorAfterKey: string }>()
-  expect(failed).toMatchObject({ status: 503, key: 'c', cursor: first.cursor })
-  expect((await list(failed.cursorAfterKey)).json()).toMatchObject({ keys: ['d'], more: false })
-  node.faults.clear()
-  expect((await list(first.cursor)).json()).toMatchObject({ keys: ['c', 'd'], more: false })
+  expect(failed).toMatchObject({ status: 503, key: c, cursor: first.cursor })
+  expect((await list(failed.cursorAfterKey)).json()).toMatchObject({ keys: [d], more: false })
+  failing.mockRestore()
+  expect((await list(first.cursor)).json()).toMatchObject({ keys: [c, d], more: false })
 })
 
 test('a node without room for the first item answers 429', async () => {

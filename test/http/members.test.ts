@@ -1,19 +1,30 @@
 // The membership routes: the changes that they pass to the node, and the requests that they refuse.
 
-import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { FastifyInstance, InjectOptions } from 'fastify'
+import { afterAll, beforeEach, expect, test, vi } from 'vitest'
+import type { InjectOptions } from 'fastify'
 import { Value } from 'typebox/value'
 import { SETTINGS } from '../../src/config/settings.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
-import { FakeNode } from './fake-node.ts'
+import { startCluster } from './in-memory-node.ts'
 
-let node: FakeNode
-let app: FastifyInstance
-beforeEach(async () => {
-  node = new FakeNode()
-  app = await buildHttpApp({ node, logger: null })
+const [node, , down] = await startCluster({}, afterAll)
+const app = await buildHttpApp({ node, logger: null })
+afterAll(async () => await app.close())
+await down.lifecycle.stop()
+await vi.waitUntil(() => node.cluster().members[2]?.reachableFrom === 'nowhere', { timeout: 20_000 })
+
+const changeMembers = node.changeMembers.bind(node)
+/** The changes that the node has accepted. Each entry starts with whether it was to be made or only planned. */
+let changed: unknown[][]
+// The tests share the cluster, so it only plans the changes.
+beforeEach(() => {
+  changed = []
+  vi.spyOn(node, 'changeMembers').mockImplementation(async (changes, isMade) => {
+    const outcome = await changeMembers(changes, false)
+    if (outcome.type === 'ok') changed.push([isMade, ...changes])
+    return outcome
+  })
 })
-afterEach(async () => await app.close())
 
 async function ask(
   method: 'POST' | 'PATCH',
@@ -30,9 +41,9 @@ test('a plan changes nothing, and says what would move', async () => {
   const [status, plan] = await ask('POST', '/plan', { join, leave: ['node-1'], remove: ['node-2'] })
   expect([status, plan]).toMatchObject([
     200,
-    { replicationFactors: [3], homesMoved: 48, members: [{ name: 'node-0', before: 64 }, {}, {}] },
+    { replicationFactors: [3], homesMoved: 16, members: [{ name: 'node-0', before: 16 }, {}, {}, { after: 16 }] },
   ])
-  expect(node.changed).toEqual([
+  expect(changed).toEqual([
     [
       false,
       { type: 'join', name: 'node-9', weight: 1, zone: 'a' },
@@ -43,40 +54,37 @@ test('a plan changes nothing, and says what would move', async () => {
 })
 
 test('a member can be told to leave through another, unless it is unreachable', async () => {
-  const [up, down] = ['node-1', 'node-2']
-  node.away.add(down)
-  expect(await ask('POST', `/members/${down}/leave`)).toMatchObject([503, { code: 'members-unreachable' }])
-  expect((await ask('POST', `/members/${up}/leave`))[0]).toBe(200)
-  expect(node.changed).toEqual([[true, { type: 'leave', name: up }]])
+  expect(await ask('POST', '/members/node-2/leave')).toMatchObject([503, { code: 'members-unreachable' }])
+  expect((await ask('POST', '/members/node-1/leave'))[0]).toBe(200)
+  expect(changed).toEqual([[true, { type: 'leave', name: 'node-1' }]])
 })
 
 test('leave applies to the node that receives the request', async () => {
   expect((await ask('POST', '/leave'))[0]).toBe(200)
-  expect(node.changed).toEqual([[true, { type: 'leave', name: 'node-0' }]])
+  expect(changed).toEqual([[true, { type: 'leave', name: 'node-0' }]])
 })
 
 test('removing a member requires force if quorums are at risk', async () => {
+  vi.mocked(node).changeMembers.mockImplementationOnce(changeMembers).mockImplementationOnce(changeMembers)
   const [status, problem] = await ask('POST', '/members/node-1/remove')
-  expect([status, problem]).toMatchObject([409, { code: 'quorum-at-risk', partitions: 7 }])
+  expect([status, problem]).toMatchObject([409, { code: 'quorum-at-risk', partitions: 16 }])
   // The detail also names the flag, because the CLI prints it.
   expect(problem['detail']).toContain('"force": true (--force)')
   expect(await ask('POST', '/members/node-1/remove', { force: false })).toMatchObject([409, {}])
   expect((await ask('POST', '/members/node-1/remove', { force: true }))[0]).toBe(200)
-  expect(node.changed).toEqual([[true, { type: 'remove', name: 'node-1', isForced: true }]])
+  expect(changed).toEqual([[true, { type: 'remove', name: 'node-1', isForced: true }]])
 })
 
 test('replace makes a reachable member leave, and removes an unreachable one', async () => {
-  node.away.add('node-2')
   expect((await ask('POST', '/members/node-1/replace', { with: 'node-9' }))[0]).toBe(200)
   expect((await ask('POST', '/members/node-2/replace', { with: 'node-9', force: true }))[0]).toBe(200)
-  expect(node.changed).toEqual([
+  expect(changed).toEqual([
     [true, { type: 'leave', name: 'node-1', replacement: 'node-9' }],
     [true, { type: 'remove', name: 'node-2', isForced: true, replacement: 'node-9' }],
   ])
 })
 
 test('transfers reports the progress of each reachable member', async () => {
-  node.away.add('node-2')
   const { statusCode, body } = await app.inject({ url: '/v1/transfers' })
   const { nodes } = JSON.parse(body) as { nodes: { progress: object | null }[] }
   expect([statusCode, nodes.map(({ progress }) => progress !== null)]).toEqual([200, [true, true, false]])
@@ -84,13 +92,13 @@ test('transfers reports the progress of each reachable member', async () => {
 
 test('an omitted weight or zone keeps its value', async () => {
   expect((await ask('PATCH', '/members/node-1', { weight: 2.5 }))[0]).toBe(200)
-  expect(node.changed).toEqual([[true, { type: 'set', name: 'node-1', weight: 2.5, zone: '' }]])
+  expect(changed).toEqual([[true, { type: 'set', name: 'node-1', weight: 2.5, zone: '' }]])
 })
 
 test('a weight change alone can be planned, and a null zone means no zone', async () => {
   expect((await ask('POST', '/plan', { set: [{ name: 'node-1', weight: 2 }] }))[0]).toBe(200)
   expect((await ask('PATCH', '/members/node-1', { zone: null }))[0]).toBe(200)
-  expect(node.changed).toEqual([
+  expect(changed).toEqual([
     [false, { type: 'set', name: 'node-1', weight: 2, zone: '' }],
     [true, { type: 'set', name: 'node-1', weight: 1, zone: '' }],
   ])
@@ -123,7 +131,7 @@ test.for([
   ['POST', '/plan', { set: [{ name: 'node-7', weight: 2 }] }, 404, 'unknown-member'],
 ] as const)('%s %s %j is refused', async ([method, url, body, status, code]) => {
   expect(await ask(method, url, body)).toMatchObject([status, { code }])
-  expect(node.changed).toEqual([])
+  expect(changed).toEqual([])
 })
 
 test('names, zones and weights are accepted exactly where the flags accept them', async () => {

@@ -1,15 +1,11 @@
 // A refusal names the field, the cause, the valid values and what was given.
 
-import type { FastifyInstance } from 'fastify'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterAll, expect, test } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
-let app: FastifyInstance
-beforeEach(async () => {
-  app = await buildHttpApp({ node: new FakeNode(), logger: null })
-})
-afterEach(async () => await app.close())
+const app = await buildHttpApp({ node: await startNode({}, afterAll), logger: null })
+afterAll(async () => await app.close())
 
 async function detailOf(request: string, payload?: string, headers: Record<string, string> = {}): Promise<string> {
   const [method, url] = request.split(' ') as ['GET', string]

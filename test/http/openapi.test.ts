@@ -1,12 +1,12 @@
 // The OpenAPI document is generated from the routes. These tests check it against the problem table and actual
 // responses.
 
-import { expect, test } from 'vitest'
+import { afterAll, expect, test } from 'vitest'
 import { Compile } from 'typebox/compile'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { HEADERS } from '../../src/http/header-schemas.ts'
 import { PROBLEMS } from '../../src/http/problems.ts'
-import { FakeNode } from './fake-node.ts'
+import { startCluster } from './in-memory-node.ts'
 
 interface Operation {
   readonly operationId: string
@@ -24,10 +24,12 @@ interface Document {
   }
 }
 
+const [node, , third] = await startCluster({}, afterAll)
+const app = await buildHttpApp({ node, logger: null })
+afterAll(async () => await app.close())
+
 async function openApi(): Promise<Document> {
-  const app = await buildHttpApp({ node: new FakeNode(), logger: null })
   const answer = await app.inject({ method: 'GET', url: '/openapi.json' })
-  await app.close()
   expect(answer.headers['content-type']).toBe('application/json')
   return answer.json<Document>()
 }
@@ -191,8 +193,14 @@ function unmentioned(value: unknown, schema: FieldsSchema | undefined, at: strin
 }
 
 test('every field of a status response is documented, and additional fields are allowed', async () => {
+  // The lists of hints, hot keys and repair rounds must not be empty.
+  await third.lifecycle.stop()
+  await app.inject({ method: 'PUT', url: '/v1/kv/b/hot' })
+  await Promise.all(Array.from({ length: 200 }, () => app.inject('/v1/kv/b/hot')))
+  await node.repairNow()
+  await expect.poll(() => node.hints().targets, { timeout: 20_000 }).not.toEqual([])
+  await expect.poll(async () => (await node.hotKeys()).keys, { timeout: 20_000 }).not.toEqual([])
   const { paths } = await openApi()
-  const app = await buildHttpApp({ node: new FakeNode(), logger: null })
   for (const [method, path, url] of [
     ['get', '/v1/cluster', '/v1/cluster'],
     ['get', '/v1/ring', '/v1/ring'],
@@ -206,7 +214,7 @@ test('every field of a status response is documented, and additional fields are 
     ['get', '/readyz', '/readyz'],
     ['put', '/v1/dev/links', '/v1/dev/links'],
   ] as const) {
-    const payload = method === 'put' ? { payload: { cut: [['node-0', 'node-1']] } } : {}
+    const payload = method === 'put' ? { payload: { cut: [['node-1', 'node-2']] } } : {}
     const answer = await app.inject({ method: method.toUpperCase() as 'GET', url, ...payload })
     expect(answer.statusCode, path).toBe(200)
     const { content } = paths[path]?.[method]?.responses['200'] ?? {}
@@ -217,12 +225,10 @@ test('every field of a status response is documented, and additional fields are 
     expect([...check.Errors(answer.json())], path).toEqual([])
     expect(check.Check({ ...answer.json<object>(), more: 1 }), path).toBe(true)
   }
-  await app.close()
 })
 
 test('no response for a key has an undocumented header', async () => {
   const { paths } = await openApi()
-  const app = await buildHttpApp({ node: new FakeNode(), logger: null })
   const url = '/v1/kv/b/k'
   const seen = new Set<string>()
   const ask = async (
@@ -257,7 +263,6 @@ test('no response for a key has an undocumented header', async () => {
   }
   await ask('DELETE', {}, '?explain=1')
   await ask('GET')
-  await app.close()
   expect([...seen].sort()).toEqual([
     'DELETE 204',
     'DELETE 400',

@@ -7,10 +7,10 @@ import { buildHttpApp } from '../../src/http/app.ts'
 import { parseDurationMs } from '../../src/http/option-values.ts'
 import { createHttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, isWhole } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
 const KEY = '/v1/kv/b/k'
-const node = new FakeNode()
+const node = await startNode({}, afterAll)
 let app: FastifyInstance
 beforeAll(async () => {
   app = await buildHttpApp({ node, logger: null })

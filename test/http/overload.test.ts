@@ -7,12 +7,13 @@ import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
 import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
 import { STARTS_INITIAL, STARTS_MAX } from '../../src/service/turn-budget.ts'
 import { QUEUE_INTERVAL_MS } from '../../src/service/wait-queue.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, StoppedClock, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const SOON = { timeout: 20_000 }
 
-let node: FakeNode
+let node: TestNode
+let clock: StoppedClock
 let server: HttpServer
 let admission: Admission
 let nowMs: number
@@ -20,7 +21,8 @@ let turns: (() => void)[]
 const sockets: Socket[] = []
 
 beforeEach(async () => {
-  node = new FakeNode()
+  clock = new StoppedClock()
+  node = await startNode({ clock })
   nowMs = 0
   turns = []
   admission = new Admission({ monotonic: () => nowMs, after: () => {}, nextTurn: (turn) => void turns.push(turn) })
@@ -62,7 +64,7 @@ const batch = (...keys: string[]): Promise<Response> => {
 }
 
 test('an overloaded node refuses requests on keys unapplied, and still answers probes and operators', async () => {
-  const put = vi.spyOn(node, 'put')
+  const put = vi.spyOn(node.coordinator, 'put')
   overload()
   const refusals = [
     await call('/v1/kv/b/k', { method: 'PUT', body: 'v'.repeat(200_000) }),
@@ -98,7 +100,7 @@ test('a refusal keeps the connection usable, and does not ask for a body', async
 })
 
 test('the operations of a batch wait for admission one by one, and are refused one by one', async () => {
-  const put = vi.spyOn(node, 'put')
+  const put = vi.spyOn(node.coordinator, 'put')
   occupy(STARTS_INITIAL)
   const response = batch('k', 'k')
   await waiting(1)
@@ -111,7 +113,7 @@ test('the operations of a batch wait for admission one by one, and are refused o
 })
 
 test('a waiting write is not carried out once its client has gone or its deadline has passed', async () => {
-  const put = vi.spyOn(node, 'put')
+  const put = vi.spyOn(node.coordinator, 'put')
   occupy(STARTS_INITIAL)
   const gone = await rawClient(
     server.port,
@@ -121,9 +123,13 @@ test('a waiting write is not carried out once its client has gone or its deadlin
   await waiting(1)
   gone.socket.resetAndDestroy()
   await gone.ended
-  const late = call('/v1/kv/b/k', { method: 'PUT', body: 'v', headers: { 'quorate-deadline': String(node.now + 10) } })
+  const late = call('/v1/kv/b/k', {
+    method: 'PUT',
+    body: 'v',
+    headers: { 'quorate-deadline': String(node.nowMs() + 10) },
+  })
   await waiting(2)
-  node.now += 10
+  clock.nowMs += 10
   await drain()
   expect(await (await late).json()).toMatchObject({ code: 'deadline-passed', outcome: 'not-applied' })
   expect(admission.stats().shed.gone).toBe(1)
@@ -150,7 +156,7 @@ async function pausedClient(next: string): Promise<RawClient> {
 }
 
 test('a connection is not read until its turn, while probes are answered on new and kept connections', async () => {
-  const put = vi.spyOn(node, 'put')
+  const put = vi.spyOn(node.coordinator, 'put')
   crowd(3)
   const client = await pausedClient(RETRY + GET)
   const pausedBy = performance.now()
@@ -169,7 +175,7 @@ test('a connection is not read until its turn, while probes are answered on new 
 })
 
 test('a request that has waited too long is refused, but not a later one, nor a probe', async () => {
-  const put = vi.spyOn(node, 'put')
+  const put = vi.spyOn(node.coordinator, 'put')
   crowd(MODEST_CALLERS + 20)
   const [writer, prober, idle] = [await pausedClient(RETRY), await pausedClient(PROBE), await pausedClient('')]
   for (; nowMs <= READ_WAIT_MS_MAX; nowMs += 100) turns.shift()?.()

@@ -8,16 +8,17 @@ import { buildHttpApp } from '../../src/http/app.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
 import { AuditLog } from '../../src/service/audit-log.ts'
 import { recordingLogger } from '../recording-logger.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
 const BROWSER = {
   accept: 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8',
   'user-agent': 'Mozilla/5.0',
 }
 
+const node = await startNode({}, afterAll)
 let app: FastifyInstance
 beforeAll(async () => {
-  app = await buildHttpApp({ node: new FakeNode(), logger: null, allowedHosts: [] })
+  app = await buildHttpApp({ node, logger: null, allowedHosts: [] })
   // The first request may have to build the pages.
   await app.inject('/console')
 }, 150_000)
@@ -45,7 +46,7 @@ test('a browser is sent from / to the console, and every other client gets the 4
 
 test('the pages need no token, but a host name that is not allowed gets none of them', async () => {
   const access = new AccessControl({ hash: hashToken, audit: new AuditLog(recordingLogger(), () => 0) })
-  const guarded = await buildHttpApp({ node: new FakeNode(), logger: null, access, allowedHosts: [] })
+  const guarded = await buildHttpApp({ node, logger: null, access, allowedHosts: [] })
   for (const [url, status] of Object.entries({ '/': 302, '/console': 200, '/docs': 200 })) {
     expect((await guarded.inject({ url, headers: BROWSER })).statusCode, url).toBe(status)
     expect((await app.inject({ url, headers: { ...BROWSER, host: 'rebound.example' } })).statusCode, url).toBe(403)
@@ -85,7 +86,7 @@ test('only built files are served', async () => {
 
 test('a node without the files says so, and serves its API', async () => {
   for (const pages of [() => Promise.resolve(import.meta.dirname), () => Promise.reject(new Error('no bundler'))]) {
-    const bare = await buildHttpApp({ node: new FakeNode(), logger: null, pages })
+    const bare = await buildHttpApp({ node, logger: null, pages })
     expect((await bare.inject('/console')).body).toContain('npm run build')
     expect((await bare.inject('/v1/cluster')).statusCode).toBe(200)
     await bare.close()

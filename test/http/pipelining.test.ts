@@ -3,42 +3,29 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
-import type { GetOptions, GetOutcome, PutOptions, PutOutcome } from '../../src/coordinator/operations.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { slowDown, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const LARGE_BYTES = 1 << 19
 const FLOOD_BYTES = 24 << 20
 
-/** Operations on the key "slow" wait for the gate; a write of any other key takes a few turns. */
-class SlowNode extends FakeNode {
-  readonly gate: PromiseWithResolvers<void> = Promise.withResolvers()
-  begun = 0
-  onGet = (): void => {}
-
-  override async get(options: GetOptions): Promise<GetOutcome> {
-    this.begun++
-    this.onGet()
-    if (options.key === 'slow') await this.gate.promise
-    return super.get(options)
-  }
-
-  override async put(options: PutOptions): Promise<PutOutcome> {
-    this.begun++
-    if (options.key === 'slow') await this.gate.promise
-    else for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve))
-    return super.put(options)
-  }
-}
-
-let node: SlowNode
+let node: TestNode
+let gate: PromiseWithResolvers<void>
 let server: HttpServer
 const sockets: Socket[] = []
 beforeEach(async () => {
-  node = new SlowNode()
+  node = await startNode()
+  // A write takes a few turns, so that a request that did not wait for it would overtake it.
+  const { put: write } = node.coordinator
+  vi.spyOn(node.coordinator, 'put').mockImplementation(async (options) => {
+    if (options.key === 'slow') await gate.promise
+    for (let i = 0; i < 5; i++) await new Promise(setImmediate)
+    return write(options)
+  })
+  gate = slowDown(node, 'get')
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null })
 })
 afterEach(async () => {
@@ -78,7 +65,8 @@ describe('requests on a key', () => {
     const turns: number[] = []
     const tick = (): void => void (turn++, (ticking = setImmediate(tick)))
     let ticking = setImmediate(tick)
-    node.onGet = () => void turns.push(turn)
+    const { run } = node.coordinator
+    vi.spyOn(node.coordinator, 'run').mockImplementation((calls) => (turns.push(turn), run(calls)))
     const { text } = await client(get(key).repeat(50))
     await expect.poll(() => statuses(text()).length).toBe(50)
     clearImmediate(ticking)
@@ -94,12 +82,12 @@ describe('requests on a key', () => {
       `${get('slow')}PUT /v1/kv/b/${key}c HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}`,
     )
     const pieces = await client(get('slow') + put(`${key}p`, value).slice(0, -9))
-    await expect.poll(() => node.begun).toBe(4)
+    await expect.poll(() => node.asked.length).toBe(4)
     await aTurnLater()
     pieces.socket.write(value.slice(-9, -5))
     await aTurnLater()
-    expect(node.begun).toBe(6)
-    node.gate.resolve()
+    expect(node.asked.length).toBe(6)
+    gate.resolve()
     pieces.socket.write(value.slice(-5))
     await expect.poll(() => statuses(small.text())).toEqual([404, 201, 204])
     for (const { text } of [whole, chunked, pieces]) await expect.poll(() => statuses(text())).toEqual([404, 201])
@@ -117,11 +105,11 @@ describe('requests on a key', () => {
 
   test('a waiting request is not executed if its client disconnects', async () => {
     const { socket } = await client(get('slow') + put(key, 'x') + remove(key))
-    await expect.poll(() => node.begun).toBe(1)
+    await expect.poll(() => node.asked.length).toBe(1)
     await aTurnLater()
     socket.resetAndDestroy()
     await aTurnLater()
-    node.gate.resolve()
+    gate.resolve()
     await aTurnLater()
     expect(statusOf(await exchange(server.port, get(key), isWhole))).toBe(404)
     expect(node.asked.filter((options) => 'key' in options && options.key === 'k')).toHaveLength(1)
@@ -129,10 +117,10 @@ describe('requests on a key', () => {
 
   test("100 Continue is sent only when the request's turn comes", async () => {
     const { socket, text } = await client(get('slow') + put(key, 'tea', 'Expect: 100-continue\r\n').slice(0, -3))
-    await expect.poll(() => node.begun).toBe(1)
+    await expect.poll(() => node.asked.length).toBe(1)
     await aTurnLater()
     expect(text()).toBe('')
-    node.gate.resolve()
+    gate.resolve()
     await expect.poll(() => statuses(text())).toEqual([404, 100])
     socket.write('tea')
     await expect.poll(() => statuses(text())).toEqual([404, 100, 201])
@@ -149,21 +137,21 @@ test('a half-closed connection is closed after the last response, even if that i
   const refused = (bytes: number): string => put('x', 'x'.repeat(bytes)).replace('/b/x', '/a%/x')
   socket.write(refused(20_000).slice(0, 15_000))
   socket.end(refused(20_000).slice(15_000) + get('slow') + refused(50))
-  await expect.poll(() => node.begun).toBe(1)
+  await expect.poll(() => node.asked.length).toBe(1)
   // Wait until the server has also received the client's FIN.
   for (let i = 0; i < 200; i++) await new Promise((turn) => setImmediate(turn))
-  node.gate.resolve()
+  gate.resolve()
   await closed
   expect(statuses(text)).toEqual([400, 404, 400])
 })
 
 test('a request that arrives during the drain is refused, after the earlier ones are answered', async () => {
   const { socket, text } = await client(put('slow', 'a') + get('slow'))
-  await expect.poll(() => node.begun).toBe(1)
+  await expect.poll(() => node.asked.length).toBe(1)
   const finished = server.finish(20_000)
-  node.ready = { ready: false, reason: 'ending', finishes: true }
+  node.lifecycle.finish()
   socket.write(get('late'))
-  node.gate.resolve()
+  gate.resolve()
   expect(await finished).toBe(true)
   expect(statuses(text()).slice(0, 2)).toEqual([201, 200])
   expect([[], [503]]).toContainEqual(statuses(text()).slice(2))
@@ -172,7 +160,7 @@ test('a request that arrives during the drain is refused, after the earlier ones
 test('the server stops reading a flood of requests while one is pending', async () => {
   const flood = get('flood').repeat(1000)
   const { socket } = await client(get('slow'))
-  await expect.poll(() => node.begun).toBe(1)
+  await expect.poll(() => node.asked.length).toBe(1)
   for (let sent = 0; sent < FLOOD_BYTES; sent += flood.length) socket.write(flood)
   for (let i = 0; i < 100; i++) await aTurnLater()
   expect(socket.writableLength).toBeGreaterThan(FLOOD_BYTES / 2)
@@ -181,7 +169,7 @@ test('the server stops reading a flood of requests while one is pending', async 
 test('the server does not read the body of a waiting request, even after a large response', async () => {
   const head = `PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: ${FLOOD_BYTES}\r\n\r\n`
   const { socket } = await client(`GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\n${get('slow')}${head}`)
-  await expect.poll(() => node.begun).toBe(1)
+  await expect.poll(() => node.asked.length).toBe(1)
   socket.write(Buffer.alloc(FLOOD_BYTES))
   for (let i = 0; i < 100; i++) await aTurnLater()
   expect(socket.writableLength).toBeGreaterThan(FLOOD_BYTES / 2)
@@ -201,7 +189,7 @@ test('the server stops reading complete requests with bodies that arrive one by 
     await aTurnLater()
   }
   expect(came).toBeLessThan(5)
-  node.gate.resolve()
+  gate.resolve()
   await expect.poll(() => statuses(text()).length).toBe(21)
 })
 

@@ -2,16 +2,18 @@
 
 import { gzipSync } from 'node:zlib'
 import type { FastifyInstance } from 'fastify'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, StoppedClock, type TestNode } from './in-memory-node.ts'
 
 const URL = '/v1/kv/b/k'
-let node: FakeNode
+let node: TestNode
+let clock: StoppedClock
 let app: FastifyInstance
 
 beforeEach(async () => {
-  node = new FakeNode()
+  clock = new StoppedClock()
+  node = await startNode({ clock })
   app = await buildHttpApp({ node, logger: null })
 })
 afterEach(async () => await app.close())
@@ -24,10 +26,10 @@ const get = (headers: Headers = {}, query = '') => app.inject({ url: URL + query
 describe('Quorate-Resolve', () => {
   test('returns the sibling with the greatest timestamp and the context of all, and changes nothing', async () => {
     for (const value of ['a', 'b', 'c']) await put(value, { 'quorate-meta-value': value })
-    const found = await node.get({ bucket: 'b', key: 'k', timeoutMs: 1 })
+    const found = await node.coordinator.get({ bucket: 'b', key: 'k', timeoutMs: 5000 })
     if (found.type !== 'found') throw new Error('the key has siblings')
     const versions = found.versions.map((version, index) => ({ ...version, timestamp: [5, 9, 7][index] ?? 0 }))
-    node.nextGet = { ...found, versions }
+    const reordered = vi.spyOn(node.coordinator, 'get').mockResolvedValue({ ...found, versions })
     const all = await get()
     for (const newest of [await get({ 'quorate-resolve': 'Newest' }), await get({}, '?resolve=newest')]) {
       expect([newest.statusCode, newest.body]).toEqual([200, 'b'])
@@ -36,7 +38,7 @@ describe('Quorate-Resolve', () => {
       expect(newest.headers).toMatchObject({ 'quorate-meta-value': 'b', etag: all.headers.etag })
     }
     expect((await get({ 'if-none-match': String(all.headers.etag) }, '?resolve=newest')).statusCode).toBe(304)
-    node.nextGet = null
+    reordered.mockRestore()
     expect((await get()).statusCode).toBe(300)
   })
 
@@ -88,7 +90,7 @@ describe('Range', () => {
     const statusIf = async (validator: string): Promise<number> =>
       (await get({ range: 'bytes=1-2', 'if-range': validator })).statusCode
     expect([await statusIf(etag), await statusIf(date), await statusIf(`W/${etag}`)]).toEqual([206, 206, 200])
-    node.now += 5000
+    clock.nowMs += 5000
     await put('second', { 'quorate-context': 'latest' })
     expect([await statusIf(etag), await statusIf(date)]).toEqual([200, 200])
   })

@@ -1,15 +1,15 @@
 // Requests that are refused by their head alone, over a real socket: the client gets a problem, and nothing is stored.
 
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, type TestNode } from './in-memory-node.ts'
 
-let node: FakeNode
+let node: TestNode
 let server: HttpServer
 
 beforeEach(async () => {
-  node = new FakeNode()
+  node = await startNode()
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits: { valueBytesMax: 4096 } })
 })
 afterEach(async () => await server.close())
@@ -121,12 +121,12 @@ test('refusing an Expect: 100-continue request closes the connection', async () 
 test('refusals for a key carry a receipt even if no route handled the request', async () => {
   const teapot = await send('PUT', '/v1/kv/b/k', ['Host: x', 'Expect: tea', 'Content-Length: 1'], 'x')
   expect(statusAndCode(teapot)).toEqual([417, 'expectation-failed'])
-  expect(receiptOf(teapot)).toContain('n=3, required=0, replied=0')
+  expect(receiptOf(teapot)).toContain('n=1, required=0, replied=0')
   for (const target of [...KEYS, '/v1/kv/b/k?x=1', 'http://x/v1/kv/b/k', '/v1/%6Bv/b/k', '/%761/kv/b/%6b']) {
     const text = await send('POST', target, ['Host: x', 'Content-Length: 1'], 'x')
     expect(statusAndCode(text)).toEqual([405, 'method-not-allowed'])
     expect(text).toMatch(/\r\nallow: DELETE, GET, HEAD, PUT\r\n/i)
-    expect(receiptOf(text), target).toContain('n=3, required=0, replied=0')
+    expect(receiptOf(text), target).toContain('n=1, required=0, replied=0')
   }
   for (const target of ['/v1/kv/b/..', '/v1/kv/b/%ff', '/v1/%6Bv/b/%ff', `/v1/kv/b/${'k'.repeat(1025)}`])
     expect(receiptOf(await send('POST', target, ['Host: x'])), target).toContain('n=0, required=0, replied=0')
@@ -160,6 +160,7 @@ test('responses that no route handled are counted in the metrics', async () => {
 
 // A browser sends a bodiless POST without a preflight, so without this check any page could make a node leave.
 test('a cross-site request may read, but not change anything', async () => {
+  const changeMembers = vi.spyOn(node, 'changeMembers')
   const foreign = ['Host: localhost', 'Sec-Fetch-Site: cross-site', 'Content-Length: 0']
   for (const [method, target] of [
     ['POST', '/v1/cluster/leave'],
@@ -168,7 +169,7 @@ test('a cross-site request may read, but not change anything', async () => {
     ['PUT', '/v1/kv/b/%6b'],
   ] as const)
     expect(statusAndCode(await send(method, target, foreign)), target).toEqual([400, 'bad-header'])
-  expect([node.changed, node.asked]).toEqual([[], []])
+  expect([changeMembers.mock.calls, node.asked]).toEqual([[], []])
   expect(statusOf(await send('GET', '/healthz', foreign))).toBe(200)
   expect(
     statusOf(await send('PUT', '/v1/kv/b/k', ['Host: localhost', 'Sec-Fetch-Site: same-origin', 'Content-Length: 0'])),

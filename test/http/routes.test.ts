@@ -1,20 +1,30 @@
 // The routes other than those for one key (listing, buckets, cluster, process), and the responses for unknown routes.
 
+import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import type { AddressInfo } from 'node:net'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { FastifyInstance, InjectOptions } from 'fastify'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { createHttpServer } from '../../src/http/server.ts'
-import { FakeNode } from './fake-node.ts'
+import { startCluster, startNode, type TestNode } from './in-memory-node.ts'
 
-let node: FakeNode
+let node: TestNode
 let app: FastifyInstance
 
 beforeEach(async () => {
-  node = new FakeNode()
+  node = await startNode()
   app = await buildHttpApp({ node, logger: null })
 })
 afterEach(async () => await app.close())
+
+/** Serves the first node of a cluster of three instead of the single node. */
+async function useCluster(): Promise<TestNode[]> {
+  const nodes = await startCluster()
+  await app.close()
+  app = await buildHttpApp({ node: (node = nodes[0]), logger: null })
+  return nodes
+}
 
 const ask = async (
   method: InjectOptions['method'],
@@ -32,17 +42,11 @@ test('listing pages through a bucket', async () => {
   for (const key of ['a1', 'a2', 'a3', 'b1'])
     await app.inject({ method: 'PUT', url: `/v1/kv/list/${key}`, payload: 'x' })
   const first = await ask('GET', '/v1/kv/list?prefix=a&limit=2')
-  expect(first).toMatchObject({
-    status: 200,
-    type: 'application/json',
-    body: { keys: ['a1', 'a2'], cursor: '2', more: true },
-  })
+  expect(first).toMatchObject({ status: 200, type: 'application/json', body: { keys: { length: 2 }, more: true } })
   expect(first.headers['cache-control']).toBe('no-store')
-  expect((await ask('GET', '/v1/kv/list?prefix=a&limit=2&cursor=2')).body).toEqual({
-    keys: ['a3'],
-    cursor: null,
-    more: false,
-  })
+  const second = await ask('GET', `/v1/kv/list?prefix=a&limit=2&cursor=${String(first.body['cursor'])}`)
+  expect(second.body).toMatchObject({ cursor: null, more: false })
+  expect([first, second].flatMap(({ body }) => body['keys'] as string[]).sort()).toEqual(['a1', 'a2', 'a3'])
   expect((await ask('GET', '/v1/kv/list', undefined, { 'quorate-r': 'all' })).status).toBe(200)
   expect(node.asked[0]).toMatchObject({ prefix: '', limit: 100, r: 'all' })
   await ask('GET', '/v1/kv/list?prefix=%C3%A4')
@@ -74,7 +78,13 @@ test('listing refuses invalid parameters', async () => {
   expect((await ask('GET', '/v1/kv/b?prefix=%ff')).body['code']).toBe('bad-url')
   expect((await ask('GET', '/v1/kv/b?cursor=nonsense')).body['code']).toBe('bad-cursor')
   expect((await ask('GET', `/v1/kv/b?cursor=${'a'.repeat(8193)}`)).status).toBe(400)
-  node.nextList = { type: 'quorum-not-met', partition: 7, required: 2, acknowledged: 1, cursor: 'c' }
+  vi.spyOn(node.coordinator, 'list').mockResolvedValue({
+    type: 'quorum-not-met',
+    partition: 7,
+    required: 2,
+    acknowledged: 1,
+    cursor: 'c',
+  })
   expect((await ask('GET', '/v1/kv/b')).body).toMatchObject({
     code: 'quorum-not-met',
     partition: 7,
@@ -144,7 +154,7 @@ test('buckets have defaults, accept changes, and refuse changes to fixed propert
   expect(
     (await ask('PUT', '/v1/buckets/b', 'n=1', { 'content-type': 'application/x-www-form-urlencoded' })).status,
   ).toBe(415)
-  node.nextBucket = { type: 'members-unreachable', members: ['node-2'] }
+  vi.spyOn(node, 'putBucket').mockResolvedValue({ type: 'members-unreachable', members: ['node-2'] })
   expect((await ask('PUT', '/v1/buckets/b', {})).body).toMatchObject({ status: 503, members: ['node-2'] })
 })
 
@@ -221,33 +231,35 @@ test.each([
 })
 
 test("the cluster, ring, hints, repair and stats routes return the node's status", async () => {
+  await useCluster()
   expect((await ask('GET', '/v1/cluster')).body).toMatchObject({
-    partitions: 64,
+    partitions: 16,
     members: [{ name: 'node-0', status: 'self' }, {}, {}],
   })
-  expect((await ask('GET', '/v1/ring')).body).toMatchObject({ partitions: 64, n: 3 })
+  expect((await ask('GET', '/v1/ring')).body).toMatchObject({ partitions: 16, n: 3 })
   expect((await ask('GET', '/v1/ring?n=2')).body).toMatchObject({ n: 2 })
   expect((await ask('GET', '/v1/ring?n=16')).status).toBe(400)
-  expect((await ask('GET', '/v1/ring/b/a%2Fb')).body).toMatchObject({
-    preferenceList: ['node-0', 'node-1', 'node-2'],
-    partition: node.place('b', 'a/b').partition,
-  })
-  expect((await ask('GET', '/v1/hints')).body).toMatchObject({ hints: 2 })
-  expect((await ask('GET', '/v1/repair')).body).toMatchObject({ rounds: 4 })
-  expect((await ask('POST', '/v1/repair')).body).toMatchObject({ rounds: 5 })
+  const { hash, partition, preferenceList } = node.place('b', 'a/b')
+  expect((await ask('GET', '/v1/ring/b/a%2Fb')).body).toMatchObject({ hash, partition, preferenceList })
+  expect((await ask('GET', '/v1/hints')).body).toMatchObject({ hints: 0, targets: [] })
+  const { rounds } = (await ask('GET', '/v1/repair')).body
+  expect((await ask('POST', '/v1/repair')).body['rounds']).toBeGreaterThan(rounds as number)
   const { body: stats } = await ask('GET', '/v1/stats')
-  expect(stats).toMatchObject({ coordinator: { getsTotal: 7 }, process: { eventLoopDelaySeconds: {} } })
+  expect(stats).toMatchObject({
+    ...Object.fromEntries(Object.keys(node.stats()).map((area) => [area, {}])),
+    process: { eventLoopDelaySeconds: {} },
+  })
   for (const name of ['heapUsedBytes', 'externalBytes', 'arrayBuffersBytes'])
     expect(stats).toHaveProperty(`process.${name}`)
 })
 
 test('dev links are set in dev, and absent elsewhere', async () => {
+  await useCluster()
   const cut = [['node-0', 'node-1']]
   const alone = { 'quorate-forwarded': '?1' }
   const set = await ask('PUT', '/v1/dev/links', { cut, dropRate: 0.5 }, alone)
   expect(set.body).toEqual({ cut, delayMs: 0, dropRate: 0.5, unreached: [] })
-  expect(node.links).toEqual({ cut, delayMs: 0, dropRate: 0.5 })
-  node.links = null
+  await expect.poll(() => node.peers()).toContainEqual({ name: 'node-1', reachable: false })
   for (const bad of [
     [['node-0']],
     [['node-0', 'node-1', 'node-2']],
@@ -264,54 +276,58 @@ test('dev links are set in dev, and absent elsewhere', async () => {
     })
   expect((await ask('PUT', '/v1/dev/links', {}, { 'quorate-forwarded': 'x' })).body['code']).toBe('bad-header')
   expect((await ask('PUT', '/v1/dev/links', { speed: 1 })).status).toBe(422)
-  expect(node.links).toBeNull()
-  node.devLinks = null
-  const outside = await buildHttpApp({ node, logger: null })
+  expect((await ask('GET', '/v1/dev/links')).body).toMatchObject({ members: [{ cut: ['node-1'], dropRate: 0.5 }] })
+  const outside = await buildHttpApp({ node: await startNode({ dev: false }), logger: null })
   expect((await outside.inject({ method: 'PUT', url: '/v1/dev/links', payload: {} })).statusCode).toBe(404)
   await outside.close()
 })
 
 test('the receiving node forwards dev links to every member', async () => {
-  const others = [new FakeNode(), new FakeNode()]
+  const [, ...others] = await useCluster()
   const servers = await Promise.all(
-    others.map((other) => createHttpServer({ node: other, host: '127.0.0.1', port: 0, logger: null })),
+    [...others, await startNode({ dev: false })].map((other) =>
+      createHttpServer({ node: other, host: '127.0.0.1', port: 0, logger: null }),
+    ),
   )
   const never = createServer(() => {})
-  await new Promise<void>((resolve) => never.listen(0, '127.0.0.1', resolve))
-  const silent = never.address()
-  try {
-    const addresses = servers.map(({ port }) => `127.0.0.1:${port}`)
-    node.clientAddresses = ['never contacted:0', ...addresses]
-    for (const other of others) other.clientAddresses = addresses
-    const cut = [['node-1', 'node-2']]
-    const links = { cut, delayMs: 5, dropRate: 0 }
-    const set = await ask('PUT', '/v1/dev/links', { cut, delayMs: 5 })
-    expect(set.body).toEqual({ ...links, unreached: [] })
-    expect([node, ...others].map((one) => one.links)).toEqual([links, links, links])
-    // One member has no valid address, and the other never responds.
-    node.clientAddresses = ['', '', `127.0.0.1:${typeof silent === 'object' ? silent?.port : 0}`]
-    expect((await ask('PUT', '/v1/dev/links', {})).body['unreached']).toEqual(['node-1', 'node-2'])
-    expect([node, ...others].map((one) => one.links?.delayMs)).toEqual([0, 5, 5])
-    // A member that is not in dev mode.
-    const plain = new FakeNode()
-    plain.devLinks = null
-    const outside = await createHttpServer({ node: plain, host: '127.0.0.1', port: 0, logger: null })
-    servers.push(outside)
-    node.clientAddresses = ['', addresses[0] ?? '', `127.0.0.1:${outside.port}`]
-    expect((await ask('PUT', '/v1/dev/links', {})).body['unreached']).toEqual(['node-2'])
-  } finally {
+  await once(never.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(async () => {
     never.closeAllConnections()
     never.close()
     await Promise.all(servers.map((one) => one.close(0)))
+  })
+  const [second = '', third = '', outsideDevMode = ''] = servers.map(({ address }) => address)
+  const cluster = node.cluster()
+  const advertise = (...urls: string[]): void => {
+    const members = cluster.members.map((member, at) => ({ ...member, clientUrl: urls[at - 1] ?? '' }))
+    vi.spyOn(node, 'cluster').mockReturnValue({ ...cluster, members })
   }
+  const links = async (): Promise<unknown> => {
+    advertise(second, third)
+    return (await ask('GET', '/v1/dev/links')).body['members']
+  }
+  advertise(second, third)
+  const cut = [['node-1', 'node-2']]
+  const set = await ask('PUT', '/v1/dev/links', { cut, delayMs: 5 })
+  expect(set.body).toEqual({ cut, delayMs: 5, dropRate: 0, unreached: [] })
+  expect(await links()).toMatchObject([[], ['node-2'], ['node-1']].map((own) => ({ cut: own, delayMs: 5 })))
+  // One member has no valid address, and the other never responds.
+  advertise('', `http://127.0.0.1:${(never.address() as AddressInfo).port}`)
+  expect((await ask('PUT', '/v1/dev/links', {})).body['unreached']).toEqual(['node-1', 'node-2'])
+  expect(await links()).toMatchObject([{ delayMs: 0 }, { delayMs: 5 }, { delayMs: 5 }])
+  advertise(second, outsideDevMode)
+  expect((await ask('PUT', '/v1/dev/links', {})).body['unreached']).toEqual(['node-2'])
 })
 
 test('health, readiness and metrics', async () => {
   expect(await ask('GET', '/healthz')).toMatchObject({ status: 200, body: { status: 'alive', recovered: true } })
   expect((await ask('GET', '/readyz')).status).toBe(200)
-  node.ready = { ready: false, reason: 'draining' }
+  await node.lifecycle.stop()
   expect((await ask('GET', '/healthz')).status).toBe(200)
-  expect(await ask('GET', '/readyz')).toMatchObject({ status: 503, body: { code: 'not-ready', reason: 'draining' } })
+  expect(await ask('GET', '/readyz')).toMatchObject({
+    status: 503,
+    body: { code: 'not-ready', reason: 'this node is shutting down' },
+  })
   await app.inject({ method: 'GET', url: '/v1/kv/b/very-secret-key' })
   const metrics = await ask('GET', '/metrics')
   expect(metrics.type).toMatch(/^text\/plain; version=0\.0\.4/)
@@ -359,7 +375,7 @@ test('JSON is read as curl -d sends it, and with the spellings of request option
     const { body } = await ask('PUT', '/v1/buckets/b', '\uFEFF {"w": "ALL", "ttlSeconds": "1h"}', headers)
     expect(body).toMatchObject({ w: 'all', ttlSeconds: 3600 })
     expect((await ask('PUT', '/v1/buckets/b', '{"ttlSeconds": "none"}', headers)).body['ttlSeconds']).toBeNull()
-    expect((await ask('PATCH', '/v1/cluster/members/node-1', '{"weight": 2}', headers)).status).toBe(200)
+    expect((await ask('PATCH', '/v1/cluster/members/node-0', '{"weight": 2}', headers)).status).toBe(200)
   }
   expect((await ask('PUT', '/v1/buckets/b', '{}', { 'content-type': 'text/xml' })).status).toBe(415)
 })
@@ -407,7 +423,7 @@ test('a failed deletion of a bucket says whether it has begun', async () => {
     [{ type: 'upgrade-required', feature: 'f', members }, { status: 409, code: 'upgrade-required' }, undefined],
     [{ type: 'deletion-limit', of: 'names', limit: 5 }, { status: 409, code: 'too-many-deletions' }, undefined],
   ] as const) {
-    node.nextBucketDeletion = outcome
+    vi.spyOn(node, 'deleteBucket').mockResolvedValue(outcome)
     const { body, headers } = await ask('DELETE', '/v1/buckets/b')
     expect([body, headers['retry-after']]).toMatchObject([problem, retryAfter])
   }

@@ -3,41 +3,30 @@
 
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { PutOptions, PutOutcome } from '../../src/coordinator/operations.ts'
 import { HTTP_LIMITS, type HttpLimits, SMALL_BODY_BYTES } from '../../src/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { slowDown, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const SPACE = 200_000
 const LIMITS = { bodyBytesMax: SPACE, smallBodyBytesMax: 0, valueBytesMax: SPACE }
 const SOON = { timeout: 10_000 }
 
-/** Writes of the key "slow" wait for the gate. */
-class SlowNode extends FakeNode {
-  readonly gate: PromiseWithResolvers<void> = Promise.withResolvers()
-  begun = 0
-
-  override async put(options: PutOptions): Promise<PutOutcome> {
-    this.begun++
-    if (options.key.startsWith('slow')) await this.gate.promise
-    return super.put(options)
-  }
-}
-
-let node: SlowNode
+let node: TestNode
+let gate: PromiseWithResolvers<void>
 let server: HttpServer
 const sockets: Socket[] = []
 const start = async (limits: Partial<HttpLimits>): Promise<void> => {
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
 }
 beforeEach(async () => {
-  node = new SlowNode()
+  node = await startNode()
+  gate = slowDown(node, 'put')
   await start(LIMITS)
 })
 afterEach(async () => {
-  node.gate.resolve()
+  gate.resolve()
   for (const socket of sockets.splice(0)) socket.destroy()
   await server.close(0)
 })
@@ -89,7 +78,7 @@ describe('requests on a key', () => {
     expect(statusOf(refused)).toBe(429)
     expect(refused).toMatch(/\r\nretry-after: 1\r\n/i)
     expect(refused).toMatch(/\r\ncontent-type: application\/problem\+json\r\n/i)
-    expect(refused).toMatch(/\r\nquorate-receipt: n=3, required=0, replied=0, /i)
+    expect(refused).toMatch(/\r\nquorate-receipt: n=1, required=0, replied=0, /i)
     expect(JSON.parse(bodyOf(refused))).toMatchObject({ code: 'overloaded', status: 429 })
     expect(await statusTo(head('GET', `/v1/kv/b/${key}`))).toBe(404)
     expect(await statusTo(put(key, 1000))).toBe(201)
@@ -165,18 +154,18 @@ describe('requests on a key', () => {
       'abandoned before its response',
       async () => {
         const gone = await client(put(`slow${key}`, SPACE))
-        await expect.poll(() => node.begun).toBe(1)
+        await expect.poll(() => node.asked.length).toBe(1)
         await leave(gone)
-        node.gate.resolve()
+        gate.resolve()
       },
     ],
     [
       'abandoned while it waits for its turn',
       async () => {
         const gone = await client(put('slow', 1) + put(key, SPACE))
-        await expect.poll(() => node.begun).toBe(1)
+        await expect.poll(() => node.asked.length).toBe(1)
         gone.socket.resetAndDestroy()
-        node.gate.resolve()
+        gate.resolve()
       },
     ],
     [

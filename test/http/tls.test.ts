@@ -17,7 +17,7 @@ import { runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory, WITHIN_MS } from '../cli/started-node.ts'
 import { recordingLogger } from '../recording-logger.ts'
 import { exchange } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
 let authority: KeyPair
 let pair: KeyPair
@@ -34,7 +34,7 @@ async function start(given: { pair?: KeyPair; allowsPlainHttp?: boolean; limits?
   writeFileSync(caFile, authority.cert)
   const logger = recordingLogger()
   const security = await loadSecurity({ authFile: null, tlsCert, tlsKey }, logger, 5)
-  const node = new FakeNode()
+  const node = await startNode()
   const tls = { certificate: security.certificate!, allowsPlainHttp: given.allowsPlainHttp ?? false }
   const server = await createHttpServer({
     node,

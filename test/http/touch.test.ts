@@ -3,9 +3,9 @@
 import type { FastifyInstance, LightMyRequestResponse } from 'fastify'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode } from './in-memory-node.ts'
 
-const node = new FakeNode()
+const node = await startNode({}, afterAll)
 let app: FastifyInstance
 beforeAll(async () => {
   app = await buildHttpApp({ node, logger: null })
@@ -22,7 +22,7 @@ test('a touch answers 204 with the new expiry, and `none` removes it', async () 
   const { etag } = (await put('a')).headers
   const touched = await post('prefs/a/touch', { 'quorate-ttl': '1h', 'content-type': 'application/json' })
   expect(touched.statusCode).toBe(204)
-  expect(touched.headers).toMatchObject({ etag, 'quorate-expires': new Date(node.now + 3_600_000).toISOString() })
+  expect(touched.headers).toMatchObject({ etag, 'quorate-expires': new Date(node.nowMs() + 3_600_000).toISOString() })
   expect(touched.headers).toHaveProperty('quorate-receipt')
   const kept = await post('prefs/a/touch?ttl=none')
   expect([kept.statusCode, kept.headers['quorate-expires']]).toEqual([204, undefined])
@@ -58,7 +58,7 @@ test.for(['touch', 'a%2Ftouch', 'a%2Fb%2Ftouch%2Ftouch'])(
 
 test('a batch touches keys in order, each with its own status', async () => {
   const on = (op: string, more: object = {}): object => ({ op, bucket: 'prefs', key: 'c', ...more })
-  const expires = new Date(node.now + 60_000).toISOString()
+  const expires = new Date(node.nowMs() + 60_000).toISOString()
   const ops = [
     on('touch', { ttl: 1 }),
     on('put', { text: 'v' }),

@@ -4,40 +4,27 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
-import type { RepairOutcome } from '../../src/schemas/status.ts'
-import { FakeNode } from './fake-node.ts'
+import { startNode, type TestNode } from './in-memory-node.ts'
 
 const LARGE_BYTES = 16 << 20
 const SOON = { timeout: 10_000 }
 
-class SlowNode extends FakeNode {
-  readonly gate: PromiseWithResolvers<void> = Promise.withResolvers()
-  isRepairing = false
-
-  override async repairNow(): Promise<RepairOutcome> {
-    this.isRepairing = true
-    await this.gate.promise
-    return super.repairNow()
-  }
-}
-
-let node: SlowNode
+let node: TestNode
 let server: HttpServer
 /** The server's ends of the connections. */
 const accepted: Socket[] = []
 const onAccept = (message: unknown): void => void accepted.push((message as { socket: Socket }).socket)
 const sockets: Socket[] = []
 beforeEach(async () => {
-  node = new SlowNode()
+  node = await startNode()
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(LARGE_BYTES, 'x') }
-  await node.put({ bucket: 'b', key: 'large', content, timeoutMs: 1000 })
+  await node.coordinator.put({ bucket: 'b', key: 'large', content, timeoutMs: 1000 })
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits: { unreadMs: 100 } })
   subscribe('net.server.socket', onAccept)
 })
 afterEach(async () => {
-  node.gate.resolve()
   for (const socket of sockets.splice(0)) socket.destroy()
   unsubscribe('net.server.socket', onAccept)
   await server.close(0)
@@ -69,11 +56,14 @@ test('it is also closed if a CONNECT follows, after which Node stops managing th
 })
 
 test('a slow response is waited for, and the timeout applies again afterwards', async () => {
+  const outcome = await node.repairNow()
+  const repair = Promise.withResolvers<typeof outcome>()
+  const repairNow = vi.spyOn(node, 'repairNow').mockReturnValue(repair.promise)
   const slow = await client('POST /v1/repair HTTP/1.1\r\nHost: x\r\n\r\n')
-  await expect.poll(() => node.isRepairing).toBe(true)
+  await expect.poll(() => repairNow).toHaveBeenCalled()
   await client(LARGE)
   await expect.poll(connections, SOON).toBe(1)
-  node.gate.resolve()
+  repair.resolve(outcome)
   const [answer] = (await once(slow, 'data')) as [Buffer]
   expect(answer.toString()).toMatch(/^HTTP\/1\.1 200 /)
   slow.pause()

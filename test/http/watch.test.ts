@@ -1,19 +1,20 @@
-// Long polls and event streams, of keys and of change feeds, on a listening server in front of the fake node.
+// Long polls and event streams, of keys and of change feeds, on a listening server.
 
 import type { Socket } from 'node:net'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { hashToken } from '../../src/cli/auth-file.ts'
 import type { HttpLimits } from '../../src/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
+import type { WatchListener } from '../../src/node/api.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
 import { AuditLog } from '../../src/service/audit-log.ts'
 import { FEED_READERS_MAX } from '../../src/service/limits.ts'
 import { TrafficMeter } from '../../src/telemetry/traffic.ts'
 import { recordingLogger } from '../recording-logger.ts'
 import { bodyOf, halfClosed, statusOf } from './exchange.ts'
-import { FakeNode } from './fake-node.ts'
+import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const SOON = { timeout: 30_000, interval: 10 }
@@ -22,7 +23,7 @@ const WATCH = '/v1/kv/b/k/watch'
 const FEED = '/v1/changes/b'
 const NO_QUORUM = {
   ...({ type: 'quorum-not-met', operation: 'read', outcome: 'not-applied' } as const),
-  ...{ required: 2, acknowledged: 1, replicas: [], receipt: new FakeNode().receipt() },
+  ...{ required: 2, acknowledged: 1, replicas: [], receipt: RECEIPT },
 }
 
 /** A page, an item or a problem. */
@@ -42,16 +43,46 @@ interface Event {
   readonly data?: Json | undefined
 }
 
-let node: FakeNode
+let node: TestNode
+/** The listeners of the node's open watches, and the number of its calls of `changes` that wait. */
+let listeners: Set<WatchListener>
+let waitingFeeds: number
 let server: HttpServer
 let traffic: TrafficMeter
 const sockets: Socket[] = []
 
 async function start(limits: Partial<HttpLimits> = {}, access?: AccessControl): Promise<void> {
-  node = new FakeNode()
+  node = await startNode()
+  countWatchers()
   traffic = new TrafficMeter()
   await node.putBucket('b', { changesSeconds: 60 })
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits, access, traffic })
+}
+
+function countWatchers(): void {
+  const [watch, follow] = [node.watch.bind(node), node.changes.bind(node)]
+  listeners = new Set()
+  waitingFeeds = 0
+  // A spy would keep the arguments of every call, which would count as the memory of the watchers.
+  node.watch = (subject, listener) => {
+    const stop = watch(subject, listener)
+    listeners.add(listener)
+    return () => (listeners.delete(listener), stop())
+  }
+  vi.spyOn(node, 'changes').mockImplementation((options) => {
+    if (options.waitMs === 0) return follow(options)
+    waitingFeeds++
+    return follow(options).finally(() => waitingFeeds--)
+  })
+}
+
+/** Gives the outcome to the open watches and to all later ones. */
+function answerWatches(outcome: Parameters<WatchListener>[0]): void {
+  for (const listener of listeners) listener(outcome)
+  vi.spyOn(node, 'watch').mockImplementation((_subject, listener) => {
+    setImmediate(listener, outcome)
+    return () => {}
+  })
 }
 
 afterEach(async () => {
@@ -66,7 +97,7 @@ const changes = (body: object, path = FEED): Promise<Json> =>
   json(ask(path, { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }))
 
 async function watchers(count: number): Promise<void> {
-  await expect.poll(() => node.watchers, SOON).toBe(count)
+  await expect.poll(() => listeners.size + waitingFeeds, SOON).toBe(count)
 }
 
 /** HTTP/1.0 has no chunks, so the text of a stream is its events. */
@@ -127,8 +158,8 @@ describe('a long poll', () => {
     await start()
     expect((await ask(`${WATCH}?after=none&wait=0`)).status).toBe(304)
     const etag = await put('k', 'one')
-    const found = await node.get({ bucket: 'b', key: 'k', timeoutMs: 1 })
-    if (found.type === 'found') node.nextGet = { ...found, aliases: new Map([['alias', etag]]) }
+    const found = await node.coordinator.get({ bucket: 'b', key: 'k', timeoutMs: 5000 })
+    if (found.type === 'found') answerWatches({ ...found, aliases: new Map([['alias', etag]]) })
     for (const after of [etag, `W/"${etag}"`, 'alias']) {
       const { status, headers } = await ask(`${WATCH}?after=${after}&wait=20ms`)
       expect([status, headers.get('etag')]).toEqual([304, `"${etag}"`])
@@ -140,8 +171,7 @@ describe('a long poll', () => {
     expect(statusOf(await halfClosed(server.port, `GET ${WATCH} HTTP/1.1\r\nHost: x\r\n\r\n`))).toBe(404)
     const waiting = json(ask(`${WATCH}?after=none`))
     await watchers(1)
-    node.nextGet = NO_QUORUM
-    node.notify('b', 'k')
+    answerWatches(NO_QUORUM)
     expect(await waiting).toMatchObject({ status: 503, code: 'quorum-not-met' })
   })
 })
@@ -159,8 +189,7 @@ test('the stream of a key has each state, resumes from Last-Event-ID, and ends w
   ])
   const resumed = await open(`${WATCH}?after=none`, `${SSE}Last-Event-ID: ${etag}\r\n`)
   await expect.poll(resumed.text, SOON).toMatch(/content-type: text\/event-stream/)
-  node.nextGet = NO_QUORUM
-  node.notify('b', 'k')
+  answerWatches(NO_QUORUM)
   await resumed.ended
   expect(eventsOf(resumed)).toMatchObject([{ event: 'error', data: { code: 'quorum-not-met' } }])
   expect((await ask(WATCH, { headers: { accept: 'text/event-stream' } })).status).toBe(503)
@@ -171,15 +200,25 @@ describe('a change feed', () => {
     await start({ valueBytesMax: 100 })
     for (const key of ['a', 'b', 'c']) await put(key, key)
     const first = await changes({ limit: 2, cursor: null })
-    expect(first).toMatchObject({ changes: [{ key: 'a' }, { key: 'b' }], more: true })
+    expect(first).toMatchObject({ changes: { length: 2 }, more: true })
     const second = await json(ask(`${FEED}?cursor=${first.cursor}`))
-    expect(second).toMatchObject({ changes: [{ key: 'c', siblings: [{ text: 'c' }] }], more: false })
+    expect(second).toMatchObject({ more: false })
+    const all = [...first.changes, ...second.changes].sort((a, b) => a.key.localeCompare(b.key))
+    expect(all).toMatchObject(['a', 'b', 'c'].map((key) => ({ key, siblings: [{ text: key }] })))
     expect((await json(ask(FEED, { method: 'POST' }))).changes).toHaveLength(3)
-    const waiting = changes({ cursor: second.cursor.padStart(100_000, '0'), wait: '1m', prefix: 'a', shard: '3/16' })
+    const [index, count] = [node.place('b', 'a').partition % 4, 4]
+    const question = { prefix: 'a', shard: `${index}/${count}` }
+    const { cursor } = await changes({ ...question, cursor: 'now' })
+    const waiting = changes({ ...question, cursor, wait: '1m' })
     await watchers(1)
-    expect(node.lastChanges).toMatchObject({ waitMs: 60_000, prefix: 'a', shard: { index: 3, count: 16 } })
+    expect(vi.mocked(node).changes.mock.lastCall).toMatchObject([
+      { waitMs: 60_000, prefix: 'a', shard: { index, count } },
+    ])
     await ask('/v1/kv/b/a', { method: 'DELETE' })
     expect((await waiting).changes).toEqual([{ key: 'a', deleted: true }])
+    // The cursor of a large cluster is long, and neither the limit for values nor that for headers applies to it.
+    await changes({ cursor: '0'.repeat(100_000) })
+    expect(vi.mocked(node).changes.mock.lastCall?.[0].cursor).toHaveLength(100_000)
   })
 
   test('has all that a copy needs in each item', async () => {
@@ -190,7 +229,7 @@ describe('a change feed', () => {
     const [first = {}, second = {}] = (await changes({})).changes[0]?.siblings ?? []
     expect(first).toMatchObject({ base64: '/w==', contentType: 'a/b', contentEncoding: 'gzip' })
     expect([first.meta, first.metaBase64]).toEqual([{ latin: 'é', utf: 'é' }, { latin: '6Q==' }])
-    expect(Date.parse(String(first.expires))).toBe(node.now + 1500)
+    expect(Date.parse(String(first.expires))).toBe(node.nowMs() + 1500)
     expect(second.text).toHaveLength(1 << 20)
   })
 
@@ -199,14 +238,19 @@ describe('a change feed', () => {
     for (const key of ['a', 'b', 'c']) await put(key, key)
     const client = await open(`${FEED}?limit=2`, SSE)
     await expect.poll(() => eventsOf(client).length, SOON).toBeGreaterThan(3)
-    const events = eventsOf(client).map(({ id, data }) => `${id} ${data?.key}`)
-    expect(events.slice(0, 4)).toEqual(['undefined a', '2 b', '3 c', '3 undefined'])
-    const resumed = await open(`${FEED}?cursor=now`, `${SSE}Last-Event-ID: 2\r\n`)
-    expect(await dataOf(resumed, 1)).toMatchObject([{ key: 'c' }])
-    node.nextChanges = { type: 'cursor-expired' }
+    const [first, second, third, idle] = eventsOf(client)
+    expect([first, second, third, idle].map((event) => [event?.id !== undefined, event?.data !== undefined])).toEqual([
+      [false, true],
+      [true, true],
+      [true, true],
+      [true, false],
+    ])
+    const resumed = await open(`${FEED}?cursor=now`, `${SSE}Last-Event-ID: ${second?.id}\r\n`)
+    expect(await dataOf(resumed, 1)).toEqual([third?.data])
+    await node.clearBucket('b')
     await client.ended
     expect(eventsOf(client).at(-1)).toMatchObject({ event: 'error', data: { status: 410, code: 'cursor-expired' } })
-    expect((await ask(FEED, { headers: { accept: 'text/event-stream' } })).status).toBe(410)
+    expect((await ask(`${FEED}?cursor=${idle?.id}`, { headers: { accept: 'text/event-stream' } })).status).toBe(410)
   })
 })
 
@@ -244,7 +288,7 @@ test('keys, values and metadata cannot forge events', async () => {
 
 /** One watcher of each kind, none of which has anything to report. */
 async function openAll(headers = ''): Promise<RawClient[]> {
-  const before = node.watchers
+  const before = listeners.size + waitingFeeds
   const paths = [`${WATCH}?after=none&wait=10m`, `${FEED}?cursor=now&wait=10m`]
   const clients = await Promise.all(paths.flatMap((path) => ['', SSE].map((accept) => open(path, headers + accept))))
   await watchers(before + 4)

@@ -1,4 +1,4 @@
-// The limits of the Redis port as a whole, and outcomes that a real cluster rarely has, with a fake node.
+// The limits of the Redis port as a whole, and outcomes that a real cluster rarely has.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
@@ -11,11 +11,11 @@ import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
 import { STARTS_MAX } from '../../src/service/turn-budget.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
 import { RedisCounters } from '../../src/telemetry/traffic.ts'
-import { FakeNode } from '../http/fake-node.ts'
+import { startNode } from '../http/in-memory-node.ts'
 import { CLOSED, RawClient } from './raw-client.ts'
 
 async function serve(limits: Partial<RespLimits> = {}, loop = NODE_EVENT_LOOP) {
-  const node = new FakeNode()
+  const node = await startNode()
   await node.putBucket('redis-0', { conflict: 'lww' })
   const admission = new Admission(loop)
   const server = await createRespServer({
@@ -61,10 +61,10 @@ it('closes a connection that stalls inside a command', async () => {
 
 it('runs other keys while one waits, replies in order, and finishes them in a drain', async () => {
   const { node, server, connect } = await serve()
-  const put = node.put.bind(node)
+  const { put } = node.coordinator
   const gate = Promise.withResolvers<void>()
   const started: string[] = []
-  vi.spyOn(node, 'put').mockImplementation(async (options) => {
+  vi.spyOn(node.coordinator, 'put').mockImplementation(async (options) => {
     started.push(options.key)
     if (options.key === 'slow') await gate.promise
     return put(options)
@@ -79,8 +79,7 @@ it('runs other keys while one waits, replies in order, and finishes them in a dr
 
 it('has a whole pipeline of GETs in progress, however large a value may be', async () => {
   const { node, connect } = await serve({ valueBytesMax: 16 << 20 })
-  Object.assign(node, { largestValueBytes: 64 << 10 })
-  const get = vi.spyOn(node, 'get').mockReturnValue(new Promise(() => {}))
+  const get = vi.spyOn(node.coordinator, 'get').mockReturnValue(new Promise(() => {}))
   using client = await connect()
   client.socket.write(Array.from({ length: 200 }, (_, at) => `*2\r\n$3\r\nGET\r\n$4\r\n${1000 + at}\r\n`).join(''))
   await expect.poll(() => get.mock.calls.length).toBe(200)
@@ -94,16 +93,16 @@ it('says whether a failed write may have taken effect', async () => {
   const refusing = vi.spyOn(admission, 'run').mockImplementation((work) => work.refuse())
   expect(await client.send('MSET', 'a', 1, 'b', 2)).toMatch(/^-TRYAGAIN .*not carried out/)
   refusing.mockRestore()
-  vi.spyOn(node, 'put').mockResolvedValueOnce({ type: 'not-serving', detail: 'starting' } as never)
+  vi.spyOn(node.coordinator, 'put').mockResolvedValueOnce({ type: 'not-serving', detail: 'starting' } as never)
   expect(await client.send('MSET', 'a', 1, 'b', 2)).toMatch(/^-UNKNOWN .*some of its keys/)
-  vi.spyOn(node, 'put').mockResolvedValueOnce({
+  vi.spyOn(node.coordinator, 'put').mockResolvedValueOnce({
     type: 'quorum-not-met',
     outcome: 'unknown',
     required: 2,
     acknowledged: 1,
   } as never)
   expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*1 of 2/)
-  vi.spyOn(node, 'put').mockRejectedValueOnce(new QuorateError('closed', 'the node has stopped'))
+  vi.spyOn(node.coordinator, 'put').mockRejectedValueOnce(new QuorateError('closed', 'the node has stopped'))
   expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*has stopped/)
 })
 

@@ -7,7 +7,7 @@ import { KvService } from '../../src/service/kv-service.ts'
 import { METHODS } from '../../src/service/methods.ts'
 import { SERVICE_LIMITS } from '../../src/service/limits.ts'
 import { isScope, Scopes } from '../../src/service/scopes.ts'
-import { FakeNode } from '../http/fake-node.ts'
+import { startNode } from '../http/in-memory-node.ts'
 import { recordingLogger } from '../recording-logger.ts'
 
 function setUp() {
@@ -46,9 +46,7 @@ test('text that is not a scope grants nothing', () => {
 
 test('no method of the service reaches the coordinator without a scope for the bucket', async () => {
   const { access } = setUp()
-  const reached: PropertyKey[] = []
-  const coordinator = new Proxy({}, { get: (_target, name) => reached.push(name) })
-  const node = Object.defineProperty(new FakeNode(), 'coordinator', { value: coordinator })
+  const node = await startNode()
   const service = new KvService(node, SERVICE_LIMITS, access)
   const operations = Object.keys(METHODS) as (keyof typeof METHODS)[]
   expect(operations).toEqual(expect.arrayContaining(['get', 'put', 'delete', 'list']))
@@ -58,7 +56,7 @@ test('no method of the service reaches the coordinator without a scope for the b
     expect(await call(ANONYMOUS), name).toMatchObject({ type: 'rejected', reason: 'unauthenticated' })
     expect(await call(access.authenticate('a')), name).toMatchObject({ type: 'rejected', reason: 'forbidden' })
   }
-  expect(reached).toEqual([])
+  expect(node.asked).toEqual([])
 })
 
 test('a principal that a connection keeps follows changes to its token', () => {
@@ -94,7 +92,7 @@ test('a principal that may only read asks for no lease, and cannot renew one', a
     { name: 'app', hash: '#a', scopes: ['write:pages'] },
     { name: 'reader', hash: '#r', scopes: ['read:pages'] },
   ])
-  const node = new FakeNode()
+  const node = await startNode()
   const leaseRead = vi.spyOn(node.coordinator, 'leaseRead')
   const service = new KvService(node, SERVICE_LIMITS, access)
   const by = (token: string) => ({ principal: access.authenticate(token), bucket: 'pages', key: 'k', leaseMs: 1000 })

@@ -6,37 +6,37 @@ import { AccessControl, ANONYMOUS } from '../../src/service/access-control.ts'
 import { Admission } from '../../src/service/admission.ts'
 import { KvService } from '../../src/service/kv-service.ts'
 import { SERVICE_LIMITS } from '../../src/service/limits.ts'
-import { FakeNode } from '../http/fake-node.ts'
+import { startNode, type TestNode } from '../http/in-memory-node.ts'
 
 const content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.from('v') }
 const request = { principal: ANONYMOUS, bucket: 'b', key: 'k' }
 
-function setUp(): { node: FakeNode; admission: Admission; service: KvService } {
-  const node = new FakeNode()
+async function setUp(): Promise<{ node: TestNode; admission: Admission; service: KvService }> {
+  const node = await startNode()
   const admission = new Admission({ monotonic: () => 0, after: () => {}, nextTurn: () => {} })
   return { node, admission, service: new KvService(node, SERVICE_LIMITS, new AccessControl(null), admission) }
 }
 
 test('the requests of one turn make one batch for each bucket', async () => {
-  const { node, service } = setUp()
-  const run = vi.spyOn(node, 'run' as never) as unknown as { mock: { calls: unknown[][][] } }
+  const { node, service } = await setUp()
+  const run = vi.spyOn(node.coordinator, 'run')
   await Promise.all([
     service.call('get', request),
     service.call('get', { ...request, bucket: 'other' }),
     service.call('put', { ...request, content }),
   ])
-  expect(run.mock.calls.map(([calls]) => calls?.length)).toEqual([2, 1])
+  expect(run.mock.calls.map(([calls]) => calls.length)).toEqual([2, 1])
 })
 
 test('an operation that throws gives its slot back', async () => {
-  const { node, admission, service } = setUp()
-  vi.spyOn(node, 'get').mockRejectedValueOnce(new Error('a bug'))
+  const { node, admission, service } = await setUp()
+  vi.spyOn(node.coordinator, 'get').mockRejectedValueOnce(new Error('a bug'))
   await expect(service.call('get', request)).rejects.toThrow('a bug')
   expect(admission.stats()).toMatchObject({ running: 0, waiting: 0 })
 })
 
 test('an invalid item is refused alone', async () => {
-  const { admission, service } = setUp()
+  const { admission, service } = await setUp()
   const items = ['k', '..', 'l'].map((key) => ({ key, content }))
   const types: string[] = []
   const receiver = { resolve: ({ type }: { type: string }, at = 0) => void (types[at] = type), reject: () => {} }

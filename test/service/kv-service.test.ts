@@ -1,11 +1,11 @@
 // The service without any front end: what it rejects never reaches the coordinator.
 
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Content } from '../../src/core/causality/version.ts'
 import { KvService } from '../../src/service/kv-service.ts'
 import type { ListRequest, PutRequest, RejectReason } from '../../src/service/requests.ts'
-import { FakeNode } from '../http/fake-node.ts'
+import { RECEIPT, startNode, type TestNode } from '../http/in-memory-node.ts'
 
 const A_TOKEN: unknown = expect.any(String)
 const KEY = { bucket: 'b', key: 'k' }
@@ -16,10 +16,10 @@ const content = (more: Partial<Content> = {}): Content => ({
   ...more,
 })
 
-let node: FakeNode
+let node: TestNode
 let service: KvService
-beforeEach(() => {
-  node = new FakeNode()
+beforeEach(async () => {
+  node = await startNode()
   service = new KvService(node, { valueBytesMax: 10, metaBytesMax: 8 })
 })
 
@@ -116,22 +116,29 @@ test('a token is valid only for its key, and `latest` only on writes', async () 
 })
 
 test('a draining node serves only what arrived before the drain', async () => {
-  const notReady = { type: 'rejected', reason: 'not-ready', detail: 'draining' }
-  node.ready = { ready: false, reason: 'draining', finishes: true }
+  const notReady = { type: 'rejected', reason: 'not-ready', detail: 'this node is shutting down' }
+  node.lifecycle.finish()
   expect(await service.call('get', KEY)).toEqual(notReady)
   expect(await service.call('list', { bucket: 'b' })).toEqual(notReady)
   expect(await service.call('get', { ...KEY, arrivedBeforeDrain: true })).toMatchObject({ type: 'not-found' })
-  node.ready = { ready: false, reason: 'draining', finishes: false }
+  await node.lifecycle.stop()
   expect(await service.call('get', { ...KEY, arrivedBeforeDrain: true })).toEqual(notReady)
 })
 
 test('a context that is too large to seal fails a read but not a write', async () => {
   const seen = DotSet.empty()
   for (let i = 0; i < 1000; i++) seen.add({ actor: i.toString(16).padStart(16, 'a'), counter: 1 })
-  const reported = { context: { seen, timestamp: 0, tokenTombstones: [] }, receipt: node.receipt() }
-  node.nextGet = { type: 'not-found', ...reported }
+  const reported = { context: { seen, timestamp: 0, tokenTombstones: [] }, receipt: RECEIPT }
+  vi.spyOn(node.coordinator, 'get').mockResolvedValue({ type: 'not-found', ...reported })
   const version = { actor: 'a'.repeat(16), counter: 1 }
-  node.nextPut = { type: 'stored', created: true, version, siblings: 1, etag: null, ...reported }
+  vi.spyOn(node.coordinator, 'put').mockResolvedValue({
+    type: 'stored',
+    created: true,
+    version,
+    siblings: 1,
+    etag: null,
+    ...reported,
+  })
   expect(await service.call('get', KEY)).toEqual({ type: 'context-too-large', receipt: reported.receipt })
   expect(await service.call('put', { ...KEY, content: content() })).toMatchObject({ type: 'stored', context: null })
 })
