@@ -156,8 +156,9 @@ export async function composeNode(
         await explainingListen(peers, node.lifecycle.start())
         if (shared === null) return
         if (!shared.listensAtOnce) await share(shared)
-        // A leaving member refuses requests while it hands over its data, so the other processes take its clients.
-        node.lifecycle.onLeaving(() => {
+        // A leaving member refuses requests at the end of its handover, so the other processes take its clients.
+        // If they all leave, the port stays open for liveness probes.
+        node.lifecycle.onLeavingSiblings(() => {
           http.unshare()
           void resp?.finish(0)
         })

@@ -9,6 +9,7 @@ import { TIME_AHEAD_BOUNDS } from '../cluster/peer-clocks.ts'
 import { Pauses } from '../coordinator/pauses.ts'
 import { MalformedBytes } from '../core/bytes.ts'
 import { HybridClock } from '../core/causality/hybrid-clock.ts'
+import { nodeNameOf } from '../core/ring/hosts.ts'
 import { rememberPlacement } from '../core/ring/placement.ts'
 import { codeOf, QuorateError } from '../errors.ts'
 import { sleep } from '../ports/clock.ts'
@@ -59,17 +60,20 @@ export class NodeLifecycle implements LifecycleState {
     if (this.#failure) listener(this.#failure)
   }
 
-  /** Calls `listener`, possibly several times, once this node is leaving the cluster. The node must have started. */
-  onLeaving(listener: () => void): void {
+  /**
+   * Calls `listener`, possibly several times, once this member is leaving the cluster and another process of its node
+   * is not. The node must have started.
+   */
+  onLeavingSiblings(listener: () => void): void {
+    const { name } = this.#options
     const check = (): void => {
-      if (this.#isLeaving) listener()
+      const table = this.#components?.membership.table
+      const isSibling = (member: string): boolean => nodeNameOf(member) === nodeNameOf(name)
+      if (!table?.transitions.isLeaving(name)) return
+      if (table.names.some((member) => isSibling(member) && !table.transitions.leaving.includes(member))) listener()
     }
     this.#components?.membership.onChange(check)
     check()
-  }
-
-  get #isLeaving(): boolean {
-    return this.#components?.membership.table?.transitions.isLeaving(this.#options.name) === true
   }
 
   /** Resolves once the node is serving. Rejects with a `QuorateError` if it never can. */
@@ -266,7 +270,8 @@ export class NodeLifecycle implements LifecycleState {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
     if (this.#components?.lostCluster.reason) return this.#components.lostCluster.reason
-    if (this.#isLeaving) return 'this node is leaving the cluster'
+    if (this.#components?.membership.table?.transitions.isLeaving(this.#options.name))
+      return 'this node is leaving the cluster'
     if (this.#isRemoved) return 'another node runs under this name'
     if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
     if (this.clockWatch.isOff)

@@ -77,6 +77,16 @@ test('leave --wait succeeds when the named member is the node at --url and exits
   expect((await runCli(['cluster', 'leave', 'b', '--wait', '--url', leaver.url])).status).toBe(0)
 })
 
+test.for(['leave', 'remove'])('%s of a first member names the other members of its host', async (command) => {
+  const server = await fakeNode(({ method }) => {
+    const members = ['a', 'a.p2', 'b'].map((name) => ({ name, clientUrl: server.url }))
+    return { status: 200, body: method === 'GET' ? { ...settled, members } : plan }
+  })
+  node = server
+  expect((await runCli(['cluster', command, 'a', '--url', server.url])).stderr).toContain('also runs a.p2; to retire')
+  expect((await runCli(['cluster', command, 'a.p2', '--url', server.url])).stderr).not.toContain('also runs')
+})
+
 test('leave --wait fails if the node at --url goes down and is not the leaving member', async () => {
   const leaver = await fakeNode(({ method, url }) => {
     if (url === '/v1/transfers') setImmediate(() => void leaver.close())

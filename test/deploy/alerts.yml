@@ -48,6 +48,7 @@ tests:
     input_series:
       - { series: 'quorate_peer_reachable{instance="a", peer="b"}', values: 1x4 0x40 }
       - { series: 'quorate_peer_reachable{instance="a", peer="c"}', values: 1x24 0x20 }
+      - { series: 'quorate_peer_reachable{instance="a", peer="b.p2"}', values: 1x14 0x30 }
       - { series: 'quorate_ready{instance="a"}', values: 1x50 }
     alert_rule_test:
       - { alertname: QuorateMemberAway, eval_time: 10m }
@@ -64,7 +65,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: '2 members are unreachable from every node; some keys may have lost most of their replicas'
+              summary: '2 hosts have members that no node reaches; some keys may have lost most of their replicas'
               do: Bring one of them back first. Do not remove or wipe a member while others are down.
 
   - name: a full node is reported by name

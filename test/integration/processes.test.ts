@@ -162,6 +162,19 @@ test('a node whose members have all left exits', WITHIN, async () => {
   await settled(staying, ['a'])
 })
 
+test('a node whose first member has left starts with the others', WITHIN, async () => {
+  const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
+  const node = new StartedNode(flags)
+  const url = await node.ready()
+  await settled(url, ['n', 'n.p2'])
+  expect(await put(url, 'kept', 'value')).toBe(201)
+  expect((await runCli(['cluster', 'leave', '--url', url])).stderr).toContain('one must stay')
+  expect(await runCli(['cluster', 'leave', 'n', '--url', url])).toMatchObject({ status: 0 })
+  await until('the first member has exited', () => !pidsOf(node, 'n').some(isRunning), WITHIN_MS)
+  await node.terminate()
+  expect(await read(await new StartedNode(flags).ready(), '/v1/kv/b/kept')).toEqual({ status: 200, text: 'value' })
+})
+
 test('a node does not start if a member cannot, or its port is taken', WITHIN, async () => {
   const missing = join(scratchDirectory(), 'tokens')
   const broken = new StartedNode({ processes: 2, memory: true, 'auth-file': missing, 'log-format': 'text' })

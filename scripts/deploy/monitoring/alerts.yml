@@ -132,12 +132,13 @@ groups:
           summary: 'Prometheus cannot scrape any Quorate node'
           do: 'Check that the nodes run (docker service ps) and read the log of one.'
       - alert: QuorateSeveralMembersAway
+        # The processes of one node (db1, db1.p2, …) count once, because they hold different partitions.
         expr: >-
-          count(max by (peer) (quorate_peer_reachable) == 0) > 1
+          count(count by (node) (label_replace(max by (peer) (quorate_peer_reachable) == 0, "node", "$1", "peer", "(.+?)([.]p[0-9]+)?"))) > 1
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: '{{ $value }} members are unreachable from every node; some keys may have lost most of their replicas'
+          summary: '{{ $value }} hosts have members that no node reaches; some keys may have lost most of their replicas'
           do: 'Bring one of them back first. Do not remove or wipe a member while others are down.'
       - alert: QuorateMemberAway
         expr: >-

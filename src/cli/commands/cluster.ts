@@ -131,7 +131,9 @@ function weightOf(flag: string, text: string): number {
 
 /** Removal skips the handover, so a member that still runs should leave instead. Throws if the user declines. */
 async function confirmRemoval(node: NodeClient, io: CommandIo, name: string, yes: boolean): Promise<void> {
-  const member = findMember(await readCluster(node), name)
+  const cluster = await readCluster(node)
+  warnOfSiblings(io, cluster, [name], 'remove')
+  const member = findMember(cluster, name)
   if (member === undefined || !isReachable(member)) return
   warn(
     io,
@@ -139,6 +141,18 @@ async function confirmRemoval(node: NodeClient, io: CommandIo, name: string, yes
   )
   if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
   throw new CommandError(`${escapeText(name)} was not removed`)
+}
+
+/** A node's name also names its first member, so the user may have meant all of its processes. */
+function warnOfSiblings(io: CommandIo, cluster: JsonObject, named: readonly string[], command: string): void {
+  const others = objectsAt(cluster, 'members')
+    .map((member) => textAt(member, 'name') ?? '')
+    .filter((name) => named.includes(nodeNameOf(name)) && !named.includes(name))
+  if (others.length > 0)
+    warn(
+      io,
+      `the same host also runs ${others.join(', ')}; to retire it, run "quorate cluster ${command}" for each member`,
+    )
 }
 
 function readCluster(node: NodeClient): Promise<JsonObject> {
@@ -213,7 +227,12 @@ async function locateMembers(flags: NodeFlags, io: CommandIo, named: readonly st
   const all = objectsAt(cluster, 'members')
   const asked = nodeNameOf(nameOf(all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isAsked)))
   const processes = all.map(nameOf).filter((name) => nodeNameOf(name) === asked)
-  return (named.length > 0 || processes.length < 2 ? named : processes).map((name) => {
+  warnOfSiblings(io, cluster, named, 'leave')
+  const names = named.length > 0 || processes.length < 2 ? named : processes
+  // The cluster would refuse only the last of them.
+  if (names.length > 1 && all.every((member) => names.includes(nameOf(member))))
+    throw new CommandError('these are all the members, and one must stay to hold the data')
+  return names.map((name) => {
     const member = findMember(cluster, name)
     if (member === undefined) throw unknownMember(cluster, name)
     const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`

@@ -24,6 +24,9 @@ export interface MemberPlan {
   readonly peerAddress: string
 }
 
+/** The file in the data directory that marks the first member as having left the cluster. */
+export const FIRST_HAS_LEFT = '.left'
+
 const MIB = 2 ** 20
 /** `auto` leaves each process at least this much memory, since about a fifth of it is needed before any data. */
 const AUTO_MEMORY_BYTES_MIN = 512 * MIB
@@ -109,5 +112,8 @@ export async function planHost(node: Settings, count: number): Promise<HostPlan>
     }
     members.push({ settings, peerAddress })
   }
-  return { sharedPort: clients.port, members }
+  // A first member that has left cannot start, and must not keep the others from starting.
+  const remaining = members.slice(1).filter(({ settings }) => hasData(settings.data))
+  const hasLeft = remaining.length > 0 && existsSync(join(node.data ?? '', FIRST_HAS_LEFT))
+  return { sharedPort: clients.port, members: hasLeft ? remaining : members }
 }

@@ -4,10 +4,12 @@
 // A member that fails before it has ever served has wrong settings or data, so the whole node stops, as a single
 // process would. Later failures concern one member only, and the others go on serving.
 
-import { rename, rm } from 'node:fs/promises'
+import { rename, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { formatAddress } from '../../config/address.ts'
 import type { Settings } from '../../config/settings.ts'
+import { nodeNameOf } from '../../core/ring/hosts.ts'
 import { messageOf, QuorateError } from '../../errors.ts'
 import type { LineWriter, StandardOutputs } from '../../io/line-writer.ts'
 import { requireFreePort } from '../../io/listen-address.ts'
@@ -15,7 +17,7 @@ import type { Logger } from '../../telemetry/log.ts'
 import type { CommandIo } from '../command-io.ts'
 import { openLog } from '../readable-log.ts'
 import { type MemberExit, type MemberProcess, type MemberReport, spawnMember } from './member-process.ts'
-import { hasData, type HostPlan, type MemberPlan, planHost } from './plan.ts'
+import { FIRST_HAS_LEFT, hasData, type HostPlan, type MemberPlan, planHost } from './plan.ts'
 
 /** The pause before a restart doubles from the minimum to the maximum, until a member has run for `STABLE_MS`. */
 const RESTART_MS_MIN = 250
@@ -95,7 +97,7 @@ class Supervisor {
     for (let pauseMs = RESTART_MS_MIN; !signal.aborted; pauseMs = Math.min(2 * pauseMs, RESTART_MS_MAX)) {
       const startedAt = performance.now()
       const { code, how, hasLeft } = await this.#runOnce(member, isFirst)
-      if (hasLeft) return isFirst || data === null ? undefined : setAside(data, logger)
+      if (hasLeft) return noteDeparture(member.settings, logger)
       if (code !== null && code !== 0 && (signal.aborted || !this.#hasServed.has(member))) {
         const where = data === null ? '' : `, with its data in ${data},`
         this.#failure ??= new QuorateError('config', `${name}${where} has failed (${how}); the cause is logged above`)
@@ -122,6 +124,8 @@ class Supervisor {
     const report = (what: MemberReport): void => {
       if (what === 'left') return void (hasLeft = true)
       this.#serving.add(member)
+      // A member that serves despite this mark has joined again, after its files were deleted.
+      if (settings.data !== null) void rm(join(settings.data, FIRST_HAS_LEFT), { force: true }).catch(() => {})
       if (isFirst) this.#firstReady.resolve()
       if (!this.#hasServed.has(member) && this.#hasServed.add(member).size === plan.members.length) onReady()
     }
@@ -137,14 +141,19 @@ class Supervisor {
   }
 }
 
-/** Frees the directory of a member that has left, so that the node can start with fewer processes, or join it anew. */
-async function setAside(data: string, logger: Logger): Promise<void> {
+/**
+ * Frees the directory of a member that has left, so that the node can start with fewer processes, or the member join
+ * anew. The first member's directory holds those of the others, so it only gets a mark.
+ */
+async function noteDeparture({ name, data }: Settings, logger: Logger): Promise<void> {
+  if (data === null) return
   const directory = `${data}.left`
   try {
+    if (name === nodeNameOf(name)) return await writeFile(join(data, FIRST_HAS_LEFT), '')
     await rm(directory, { recursive: true, force: true })
     await rename(data, directory)
-    logger.info({ directory }, 'a member has left the cluster; its directory can be deleted')
+    logger.info({ member: name, directory }, 'a member has left the cluster; its directory can be deleted')
   } catch (error) {
-    logger.warn({ directory: data, error: messageOf(error) }, 'a member has left the cluster; delete its directory')
+    logger.warn({ member: name, directory: data, error: messageOf(error) }, 'cannot record that a member has left')
   }
 }
