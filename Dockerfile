@@ -27,7 +27,7 @@ ENV NODE_ENV=production \
 WORKDIR /app
 COPY --from=dependencies /app/node_modules ./node_modules
 COPY --from=build /app/dist ./dist
-COPY package.json LICENSE ./
+COPY package.json LICENSE scripts/deploy/health-check.js ./
 # Before VOLUME, so that a new volume inherits the owner.
 RUN mkdir /data && chown node:node /data
 USER node
@@ -35,12 +35,8 @@ VOLUME /data
 # 7480: clients (HTTP or HTTPS). 7481: peers; never expose it to the internet. 7482: Redis clients, with QUORATE_RESP_PORT=7482.
 EXPOSE 7480 7481 7482
 STOPSIGNAL SIGTERM
-# Healthy means that the node is alive and has replayed its write-ahead log, so peers can reach it. It must not mean "has joined": a
-# scheduler that publishes a node only once it is healthy would wait forever. The start period covers the longest recovery (about 200,000
-# keys per second) and ends at the first success. After that it takes a minute of failures, so that a busy machine does not lose its node.
-# The check reads QUORATE_PORT, so change the port with that variable. Like the node, it skips quotes and ignores a tcp:// service link.
-# If the node asks for TLS, the check repeats the request with it. It sends nothing secret and stays on loopback, so it accepts any certificate.
-HEALTHCHECK --interval=5s --timeout=10s --start-period=30m --retries=12 \
-  CMD ["node", "--no-warnings", "-e", "process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0'; const signal = AbortSignal.timeout(9000); const ask = (scheme) => fetch(`${scheme}://127.0.0.1:${/^[^0-9a-z]*([0-9]+)/.exec(process.env.QUORATE_PORT)?.[1] ?? 7480}/healthz`, { signal }).then((r) => r.json()); ask('http').then((health) => (health.code === 'tls-required' ? ask('https') : health)).then((health) => process.exit(health.recovered ? 0 : 1), () => process.exit(1))"]
+# The start period covers the longest recovery (about 200,000 keys per second) and ends at the first success. After that it takes a minute of
+# failures, so that a busy machine does not lose its node. The check reads QUORATE_PORT and QUORATE_PROCESSES, so use those instead of the flags.
+HEALTHCHECK --interval=5s --timeout=10s --start-period=30m --retries=12 CMD ["node", "--no-warnings", "/app/health-check.js"]
 ENTRYPOINT ["node", "/app/dist/main.js"]
 CMD ["start", "--data", "/data"]

@@ -25,7 +25,7 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
 
   test('contains the runtime but no build tools, and is read-only except for the volume', () => {
     expect(image.run(['ls', '-A', '/app']).output.split('\n').sort().join(' ').trim()).toBe(
-      'LICENSE dist node_modules package.json',
+      'LICENSE dist health-check.js node_modules package.json',
     )
     expect(image.run(['ls', 'node_modules/typescript']).status).not.toBe(0)
     expect(image.run(['id', '-u']).output).toBe('1000\n')

@@ -11,6 +11,9 @@ import { expect, onTestFinished, test } from 'vitest'
 const FUNCTIONS = fileURLToPath(new URL('../../scripts/deploy/swarm/quorate.sh', import.meta.url))
 const OUT_OF_SEQUENCE = 'Error response from daemon: rpc error: code = Unknown desc = update out of sequence'
 
+const MEMBERS = ['a.1', 'a.1.p10', 'a.1.p2', 'a.10', 'a.10.p2', 'ax1']
+const CLUSTER = JSON.stringify({ name: 'b', members: MEMBERS.map((name) => ({ name })) }, null, 2)
+
 /** The first $FAILURES changes fail with $ERROR. An update of the service $ROLLS_BACK keeps its old image. */
 const FAKE_DOCKER = String.raw`
   set -euo pipefail
@@ -23,6 +26,8 @@ const FAKE_DOCKER = String.raw`
     local last
     for last; do :; done
     case "$*" in
+      run*'cluster --json') echo "$CLUSTER" ;;
+      run*' cluster '[lr]*) sed 's/.* cluster //' <<<"$*" >>changes ;;
       run*) ;;
       'secret inspect'*) [[ -e $last ]] ;;
       'secret create'*) cat >"$3" ;;
@@ -48,7 +53,7 @@ interface Outcome {
 function run(commands: string, settings: Readonly<Record<string, string>> = {}): Outcome {
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-swarm-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
-  const defaults = { FUNCTIONS, QUORATE_IMAGE: 'new', FAILURES: '0', ERROR: OUT_OF_SEQUENCE, ROLLS_BACK: '' }
+  const defaults = { FUNCTIONS, CLUSTER, QUORATE_IMAGE: 'new', FAILURES: '0', ERROR: OUT_OF_SEQUENCE, ROLLS_BACK: '' }
   const env = { PATH: process.env['PATH'], ...defaults, ...settings }
   const { status, stderr } = spawnSync('bash', ['--norc', '-c', FAKE_DOCKER + commands], { cwd, env, encoding: 'utf8' })
   const changes = readFileSync(join(cwd, 'changes'), 'utf8').split('\n').filter(Boolean)
@@ -107,4 +112,17 @@ test('deploy makes a secret of each version of a file, and deploys nothing if on
 
 test('a redeployment stops at a zone whose update is paused', () => {
   expect(run('echo paused >quorate-a_node.state; redeploy')).toMatchObject({ status: 1, targets: ['quorate-a'] })
+})
+
+test('leave, replace and remove act on every member of a host, and on no other', () => {
+  const ends = ['', '.p10', '.p2']
+  expect(run('leave a.1').changes).toEqual(['leave a.1 a.1.p10 a.1.p2 --wait', 'node update --label-rm quorate a.1'])
+  expect(run('replace a.1 c --force').changes).toEqual(ends.map((end) => `replace a.1${end} --with c${end} --force`))
+  expect(run('remove a.1 --force').changes).toEqual(ends.map((end) => `remove a.1${end} --force`))
+})
+
+test('a host without members keeps its label', () => {
+  const { status, stderr, changes } = run('leave b')
+  expect([status, changes]).toEqual([1, []])
+  expect(stderr).toContain('no member on the host b')
 })

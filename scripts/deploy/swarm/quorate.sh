@@ -1,4 +1,4 @@
-# Bash functions for running Quorate on Docker Swarm; docs/operations/swarm.md explains them, and try.sh runs them. Source this file on a manager.
+# Bash functions for running Quorate on Docker Swarm; docs/operations/swarm.md uses them, and try.sh runs them. Source this file on a manager.
 #
 #   QUORATE_IMAGE        the image of the nodes and of the `quorate` command
 #   QUORATE_ZONES        the zones, separated by spaces (default: a b c)
@@ -59,6 +59,7 @@ certificate() (
 )
 
 # deploy ZONE [OPTION…]: creates or updates the stack of one zone, without waiting. The options go to `docker stack deploy`.
+# It turns the credentials into Docker secrets, and hands your registry login to the hosts, which need it to pull a private image.
 deploy() {
   local zone=${1:?name a zone} auth cert key
   shift
@@ -97,6 +98,38 @@ upgrade() {
     { [[ $state == *completed ]] && _quorate_has_image "$zone" "$target"; } || _quorate_report_failure "$zone" "$state" || return
     quorate cluster --wait || return
   done
+}
+
+# members HOST: prints the members on a host: HOST itself and, with QUORATE_PROCESSES, HOST.p2 and so on.
+members() {
+  local host=${1:?name a host} cluster
+  cluster=$(quorate cluster --json </dev/null) || return
+  # The cluster has a name too, which comes before the members.
+  grep -Eo "\"name\": ?\"${host//./\\.}(\.p[0-9]+)?\"" <<<"${cluster#*'"members"'}" | cut -d '"' -f 4 | grep . ||
+    { echo "The cluster has no member on the host $host. Run \`quorate cluster\` to list the members." >&2 && return 1; }
+}
+
+# leave HOST: makes the members on a host hand over their data, and then removes the host's label. Until then Swarm may
+# restart a node that has left, which exits again and does no harm.
+leave() {
+  local names
+  names=$(members "$@") && quorate cluster leave $names --wait || return
+  retry docker node update --label-rm quorate "$1"
+}
+
+# replace HOST NEW [OPTION…]: lets each member on the host NEW take the place of its counterpart on HOST. Label NEW afterwards.
+replace() {
+  local new=${2:?name the old and the new host} names name
+  names=$(members "$1") || return
+  for name in $names; do quorate cluster replace "$name" --with "$new${name#"$1"}" "${@:3}" || return; done
+}
+
+# remove HOST [OPTION…]: drops the members of a dead host. It does not wait between them, because a change waits for every dead member
+# that is still in the cluster.
+remove() {
+  local names name
+  names=$(members "$@") || return
+  for name in $names; do quorate cluster remove "$name" "${@:2}" || return; done
 }
 
 # Prints the name of the secret that holds a file of the credentials, and creates the secret if the file has changed.

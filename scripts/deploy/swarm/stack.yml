@@ -1,5 +1,8 @@
 # The nodes of one zone: one on each host whose label `quorate` names the zone. See docs/operations/swarm.md.
 #
+# Swarm knows nothing about data or quorums, so this file leaves it no choice of placement. Each zone is a stack of its own, because a task
+# cannot read its host's labels, but a placement constraint can select by them.
+#
 #   source quorate.sh && QUORATE_EXPECT=5 deploy a
 
 services:
@@ -15,7 +18,7 @@ services:
       QUORATE_ZONE: ${QUORATE_ZONE:-a}
       # Resolves to the healthy nodes of all zones, and is looked up repeatedly.
       QUORATE_JOIN: tasks.quorate
-      # The number of initial members, for the first start only. Without it a node can only join.
+      # The number of initial hosts, for the first start only. Without it a node can only join.
       QUORATE_EXPECT: ${QUORATE_EXPECT:-}
       QUORATE_SECRET_FILE: /run/secrets/quorate
       QUORATE_PEER_ENCRYPTION: ${QUORATE_PEER_ENCRYPTION:-required}
@@ -28,6 +31,8 @@ services:
       QUORATE_RESP_DATABASES: ${QUORATE_RESP_DATABASES:-}
       QUORATE_RESP_CACHE: ${QUORATE_RESP_CACHE:-}
       QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
+      # The members on each host. They share the volume, the client ports and the memory budget.
+      QUORATE_PROCESSES: ${QUORATE_PROCESSES:-}
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-4GiB}
     secrets: [quorate, auth, tls-cert, tls-key]
     volumes:
@@ -41,7 +46,7 @@ services:
       driver: json-file
       options: { max-size: 20m, max-file: '5' }
     deploy:
-      # One task per host. With replicas, Swarm would choose which node to stop, and every deployment would reset their number.
+      # One task per host. With replicas, Swarm would stop nodes of its own choice without a leave, and every deployment would reset their number.
       mode: global
       # Names resolve to the nodes themselves. A virtual IP would drop idle connections.
       endpoint_mode: dnsrr

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Follows docs/operations/swarm.md on five hosts with the functions of quorate.sh: it forms a cluster of three nodes, grows it to five, upgrades it and
-# shrinks it to three, while a client keeps writing with a token over TLS. It passes if every acknowledged write can be read at the end, and
-# removes what it made.
+# Follows docs/operations/swarm.md on five hosts with the functions of quorate.sh: it forms a cluster of three hosts, gives each a second
+# process, grows it to five, upgrades it, replaces one host and removes another, while a client keeps writing with a token over TLS. It passes
+# if every acknowledged write can be read at the end, and removes what it made.
 #
 # By default the hosts are privileged docker:dind containers on the local engine; without an engine the script is skipped.
 #
@@ -19,8 +19,8 @@ if [ ${#engines[@]} -eq 0 ] && ! docker info >/dev/null 2>&1; then
 fi
 [ ${#engines[@]} -eq 0 ] || [ ${#engines[@]} -eq 5 ] || { echo 'TRY_HOSTS must name five engines' >&2; exit 2; }
 
-export QUORATE_IMAGE=quorate:try QUORATE_MEMORY_BYTES_MAX=512MiB QUORATE_MEMORY_LIMIT=1G
-unset QUORATE_ZONES QUORATE_STACK_FILE QUORATE_CREDENTIALS QUORATE_URL QUORATE_PEER_ENCRYPTION QUORATE_ALLOW_PLAIN_HTTP
+export QUORATE_IMAGE=quorate:try QUORATE_MEMORY_BYTES_MAX=1GiB QUORATE_MEMORY_LIMIT=2G
+unset QUORATE_PROCESSES QUORATE_ZONES QUORATE_STACK_FILE QUORATE_CREDENTIALS QUORATE_URL QUORATE_PEER_ENCRYPTION QUORATE_ALLOW_PLAIN_HTTP
 source ./quorate.sh
 
 # on N ARGUMENT…: runs the docker client of host N.
@@ -31,7 +31,7 @@ on() {
     command docker -H "${engines[n - 1]}" "$@"
   else
     command docker exec -i -e QUORATE_ZONE -e QUORATE_EXPECT -e QUORATE_IMAGE -e QUORATE_MEMORY_BYTES_MAX -e QUORATE_MEMORY_LIMIT \
-      -e QUORATE_TOKEN -e QUORATE_AUTH_SECRET -e QUORATE_CERT_SECRET -e QUORATE_KEY_SECRET "quorate-try-$n" docker "$@"
+      -e QUORATE_PROCESSES -e QUORATE_TOKEN -e QUORATE_AUTH_SECRET -e QUORATE_CERT_SECRET -e QUORATE_KEY_SECRET "quorate-try-$n" docker "$@"
   fi
 }
 # From here on, and in quorate.sh, `docker` is the manager and `command docker` is the local engine.
@@ -134,16 +134,16 @@ QUORATE_TOKEN=$load_token docker run -d --name quorate-load --no-healthcheck --n
   -e QUORATE_TLS_CA="$(cat "$QUORATE_CREDENTIALS/ca.pem")" --entrypoint node quorate:try \
   --disable-warning=ExperimentalWarning --input-type=module-typescript -e "$(cat load.ts)" >/dev/null
 
-QUORATE_EXPECT='' redeploy --resolve-image never >/dev/null || fail 'removing QUORATE_EXPECT'
-until_true 300 'three nodes run without QUORATE_EXPECT' has_members 3
+QUORATE_EXPECT='' QUORATE_PROCESSES=2 redeploy --resolve-image never >/dev/null || fail 'the redeployment'
+until_true 300 'three hosts run two processes each, without QUORATE_EXPECT' has_members 6
 
-# ── five nodes, an upgrade, three nodes ───────────────────────────────────────────────────────────────────────────────
+# ── five hosts, an upgrade, three hosts ───────────────────────────────────────────────────────────────────────────────
 for n in 4 5; do label "$n"; done
-until_true 300 'the cluster has five nodes' has_members 5
+until_true 300 'the cluster has five hosts' has_members 10
 
 QUORATE_IMAGE=quorate:next
 upgrade --no-resolve-image >/dev/null || fail 'the upgrade'
-until_true 300 'five nodes are upgraded' has_members 5
+until_true 300 'five hosts are upgraded' has_members 10
 
 upgrade --no-resolve-image >/dev/null || fail 'repeating the upgrade'
 for zone in a b c; do
@@ -152,11 +152,30 @@ for zone in a b c; do
 done
 say 'repeating the upgrade keeps the rollback target'
 
-for n in 5 4; do
-  quorate cluster leave "${hosts[n - 1]}" --wait
-  retry docker node update --label-rm quorate "${hosts[n - 1]}" >/dev/null
-done
-until_true 300 'the cluster has three nodes again' has_members 3
+leave "${hosts[4]}" >/dev/null || fail 'leaving'
+until_true 300 'a host has left' has_members 8
+
+is_stopped() { [ -z "$(on "$1" ps -q --filter volume=quorate-data)" ]; }
+# stop N: stops the node of a host without a handover.
+stop() {
+  retry docker node update --label-rm quorate "${hosts[$1 - 1]}" >/dev/null
+  until_true 120 "${hosts[$1 - 1]} has stopped" is_stopped "$1"
+}
+wipe() {
+  local container
+  for container in $(on "$1" ps -aq --filter volume=quorate-data); do on "$1" rm "$container"; done
+  on "$1" volume rm quorate-data
+}
+
+until_true 120 "${hosts[4]} is empty" wipe 5
+stop 2
+replace "${hosts[1]}" "${hosts[4]}" >/dev/null || fail 'replacing a host'
+label 5
+until_true 300 'a dead host is replaced' has_members 8
+
+stop 4
+remove "${hosts[3]}" >/dev/null || fail 'removing a host'
+until_true 300 'a dead host is removed' has_members 6
 
 docker stop -t 600 quorate-load >/dev/null
 docker logs quorate-load
