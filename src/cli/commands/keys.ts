@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { expectJson } from '../answers.ts'
 import { print, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { counted } from '../display.ts'
 import { CommandError, UsageError } from '../exit-status.ts'
 import { integer, oneOf } from '../flag-values.ts'
 import { flagAt, textAt, textsAt } from '../json-object.ts'
@@ -50,7 +51,7 @@ export function register(command: Command, io: CommandIo): void {
           const query = { prefix, order, start, end, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
           const answer = await node.ask('GET', path, { query })
           if (answer.status !== 200 && count > 0 && !flags.quiet)
-            printStatus(io, `${count} keys so far; resume with --cursor ${cursor ?? ''}`)
+            printStatus(io, `${counted(count, 'key')} so far; resume with --cursor ${cursor ?? ''}`)
           const page = expectJson(answer, 'keys', json)
           const keys = textsAt(page, 'keys')
           if (!isInOrder(keys)) throw new CommandError(ORDER_IGNORED)
@@ -68,7 +69,10 @@ export function register(command: Command, io: CommandIo): void {
           left -= keys.length
           if (!more || left <= 0) {
             if (!flags.quiet)
-              printStatus(io, more ? `${count} keys; there are more: --cursor ${cursor ?? ''}` : `${count} keys`)
+              printStatus(
+                io,
+                more ? `${counted(count, 'key')}; there are more: --cursor ${cursor ?? ''}` : counted(count, 'key'),
+              )
             return
           }
         }
