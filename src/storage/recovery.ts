@@ -111,11 +111,11 @@ class Recovery {
       return own.sort((a, b) => a.number - b.number)
     }
     this.#progress.bytesTotal = files.reduce((sum, { bytes }) => sum + bytes, 0)
-    const unusedSegments = await this.#findUnusedSegments(files, keys, manifest)
+    const unusedSegment = await this.#findUnusedSegment(files, keys, manifest)
     // The unused segment is about to be removed, so it must not make any other obsolete. If it counted as the first
     // needed segment, the one that the manifest names would be removed too.
     const places = placesOf(
-      files.filter((file) => file !== unusedSegments),
+      files.filter((file) => file !== unusedSegment),
       keys,
     )
     const loaded = await loadCheckpoints({
@@ -129,7 +129,7 @@ class Recovery {
     })
     const { state } = loaded
     const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
-    const wal = await this.#readWal(mine('segment', from), unusedSegments, loaded, keys, manifest)
+    const wal = await this.#readWal(mine('segment', from), unusedSegment, loaded, keys, manifest)
 
     const corrupted = this.#corrupted.length > 0
     const wasClean = wal.wasClosed && !corrupted && manifest?.batch === wal.expected - 1
@@ -137,7 +137,7 @@ class Recovery {
     if (corrupted) await markCorrupted(this.#disk, toQuarantine)
     // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
     // power loss.
-    const removed = unusedSegments && (unusedSegments.header === null || !corrupted) ? unusedSegments : null
+    const removed = unusedSegment && (unusedSegment.header === null || !corrupted) ? unusedSegment : null
     if (removed) await this.#removeTorn(removed)
     // Obsolete files remain if a crash came between publishing a checkpoint and removing what it replaced.
     const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
@@ -179,7 +179,7 @@ class Recovery {
    * Finds an unused last segment: one that the manifest does not name, and that holds only its header and perhaps a
    * repeated batch.
    */
-  async #findUnusedSegments(
+  async #findUnusedSegment(
     files: readonly StoredFile[],
     keys: StorageKeys,
     manifest: FileHeader | null,
@@ -193,13 +193,13 @@ class Recovery {
 
   async #readWal(
     files: readonly StoredFile[],
-    unusedSegments: StoredFile | null,
+    unusedSegment: StoredFile | null,
     loaded: Loaded,
     keys: StorageKeys,
     manifest: FileHeader | null,
   ): Promise<WalReader> {
     const { state, layers, batch, isWhole } = loaded
-    const segments = files.filter((file) => file !== unusedSegments)
+    const segments = files.filter((file) => file !== unusedSegment)
     // The first segment may start before the first needed batch. The WAL must be contiguous from the start of that
     // segment.
     const first = segments[0]?.header?.batch ?? (isWhole ? batch : 0)
@@ -216,7 +216,7 @@ class Recovery {
       state.noteLoss(to - 1, (partition) => loaded.throughOf(partition) < Math.max(from, loaded.lsnOf(partition)))
     const wal = new WalReader(this.#disk, saltChecksum(keys), start, target, this.#corruption, lost)
     const gap = await this.#readSegments(segments, wal, state)
-    if (unusedSegments) await this.#readUnusedSegments(unusedSegments, wal, state)
+    if (unusedSegment) await this.#readUnusedSegment(unusedSegment, wal, state)
     const corruptions = this.#corrupted.length
     await this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
     if (this.#corrupted.length > corruptions || wal.isLoose) lost(wal.applied, Infinity)
@@ -244,7 +244,7 @@ class Recovery {
    * Replays the unused segment, whose repeated batch may be the only copy. That batch was not known to be durable, so
    * if both copies are lost it is a torn tail. Every other batch before the segment was synced and must be present.
    */
-  async #readUnusedSegments({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
+  async #readUnusedSegment({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
     await wal.read(name, header, header ? header.batch - Number(header.repeats) : 0)
     this.#progress.read(bytes, state)
   }

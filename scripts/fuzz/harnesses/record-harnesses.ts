@@ -180,20 +180,20 @@ const recordEntry: fc.Arbitrary<Draft> = fc
   .tuple(fc.nat(RECORD.all), partition, bucket, fc.string({ unit: 'grapheme' }), recordGrammar, keyStateDraft)
   .map(([flags, where, name, key, record, { actors }], i = 0): Draft => (builder) => {
     // Keep the flags valid: a removed record has no dot of its own.
-    const decodeBatch = flags & RECORD.removed ? flags & ~RECORD.ownDot : flags
-    builder.u8(CODE.record | decodeBatch)
-    if (!(decodeBatch & RECORD.samePartition)) builder.varint(where)
-    if (!(decodeBatch & RECORD.sameBucket)) builder.text(name)
+    const validFlags = flags & RECORD.removed ? flags & ~RECORD.ownDot : flags
+    builder.u8(CODE.record | validFlags)
+    if (!(validFlags & RECORD.samePartition)) builder.varint(where)
+    if (!(validFlags & RECORD.sameBucket)) builder.text(name)
     builder.text(`${key}${i}`)
-    if (decodeBatch & RECORD.received) {
+    if (validFlags & RECORD.received) {
       builder.varint(actors.length)
       for (const { actor, intervals } of actors) {
         builder.hex(actor)
         builder.varint(intervals[0]?.[0] ?? 1)
       }
     }
-    if (!(decodeBatch & RECORD.removed)) builder.bytes(InputBuilder.render(record, []).bytes)
-    if (decodeBatch & RECORD.seen)
+    if (!(validFlags & RECORD.removed)) builder.bytes(InputBuilder.render(record, []).bytes)
+    if (validFlags & RECORD.seen)
       builder.bytes(encodeDotSet(DotSet.of(...actors.map(({ actor }) => ({ actor, counter: 1 })))))
   })
 

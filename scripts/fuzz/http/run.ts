@@ -126,11 +126,11 @@ class HttpFuzz {
     await Promise.all(Array.from({ length: CONCURRENCY }, one))
   }
 
-  async #conversation(reportedAt: Conversation): Promise<void> {
-    this.#recent.push(reportedAt)
+  async #conversation(sent: Conversation): Promise<void> {
+    this.#recent.push(sent)
     this.#conversations++
-    const { kinds, wrong } = await this.#judge(reportedAt)
-    this.#executions += reportedAt.methods?.length ?? 1
+    const { kinds, wrong } = await this.#judge(sent)
+    this.#executions += sent.methods?.length ?? 1
     let isNew = false
     for (const kind of kinds) {
       const times = this.#statuses.get(kind) ?? 0
@@ -138,16 +138,16 @@ class HttpFuzz {
       isNew ||= times < 20
     }
     if (isNew || this.#rng.chance(0.01)) {
-      if (this.#pool.length < POOL_MAX) this.#pool.push(reportedAt.bytes)
-      else this.#pool[this.#rng.below(POOL_MAX)] = reportedAt.bytes
+      if (this.#pool.length < POOL_MAX) this.#pool.push(sent.bytes)
+      else this.#pool[this.#rng.below(POOL_MAX)] = sent.bytes
     }
     if (wrong === null || this.#failures.size >= FAILURES_MAX || this.#failures.has(shapeOf(wrong))) return
     // If the node has died, `run` reports that once instead of once per unanswered conversation.
     if ((await this.#node.watched()) === null) return
-    this.#fail(wrong, wrong, reportedAt.bytes)
+    this.#fail(wrong, wrong, sent.bytes)
     const again = async (bytes: Buffer): Promise<boolean> =>
       this.#node.exit === null && shapeOf((await this.#judge({ bytes, methods: null })).wrong ?? '') === shapeOf(wrong)
-    if (await again(reportedAt.bytes)) this.#fail(wrong, wrong, await minimised(reportedAt.bytes, again))
+    if (await again(sent.bytes)) this.#fail(wrong, wrong, await minimised(sent.bytes, again))
   }
 
   async #judge({
@@ -184,18 +184,18 @@ class HttpFuzz {
       return
     }
     // Replay the suspects one at a time. Only a stall that repeats on every try is a failure.
-    for (const reportedAt of recent) {
+    for (const sent of recent) {
       let least = Infinity
       for (let again = 0; again < STALL_TRIES && least > CPU_MS_MAX; again++) {
-        this.#recent = [reportedAt]
-        await conversation(this.#node.port, [reportedAt.bytes])
+        this.#recent = [sent]
+        await conversation(this.#node.port, [sent.bytes])
         const then = await this.#node.watched()
         if (then === null) return
         least = Math.min(least, then.worstMs)
       }
       this.#worstStallMs = Math.max(this.#worstStallMs, least === Infinity ? 0 : least)
       if (least > CPU_MS_MAX)
-        return this.#fail('stalls the event loop', `${least.toFixed(0)} ms of CPU time in one turn`, reportedAt.bytes)
+        return this.#fail('stalls the event loop', `${least.toFixed(0)} ms of CPU time in one turn`, sent.bytes)
     }
     this.#unconfirmed++
   }
