@@ -113,6 +113,7 @@ export async function composeNode(
       logger,
       ...(tracer !== null && { tracer }),
       traffic,
+      eventCheckMs: 1000,
       schedule: endOfTurn,
       processMemory: memoryOfProcess,
       processCpuMs: () => {

@@ -29,7 +29,7 @@ export interface NotServing {
   readonly detail: string
 }
 
-export type MembersOverview = Pick<Overview, 'cluster' | 'reports'>
+export type MembersOverview = Pick<Overview, 'cluster' | 'reports' | 'events'>
 
 export type MembersOutcome =
   | { readonly type: 'ok'; readonly plan: MemberPlan }

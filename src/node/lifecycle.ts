@@ -34,6 +34,7 @@ export class NodeLifecycle implements LifecycleState {
   inFlight = 0
   readonly #options: NodeOptions
   readonly #fatalListeners: ((error: QuorateError) => void)[] = []
+  readonly #servingListeners: ((components: Components) => void)[] = []
   #components: Components | null = null
   #state: 'starting' | 'serving' | 'finishing' | 'draining' | 'stopped' = 'starting'
   #failure: QuorateError | null = null
@@ -74,6 +75,11 @@ export class NodeLifecycle implements LifecycleState {
     }
     this.#components?.membership.onChange(check)
     check()
+  }
+
+  /** Calls `listener` when the node starts to serve. It must be registered before that. */
+  onServing(listener: (components: Components) => void): void {
+    this.#servingListeners.push(listener)
   }
 
   /** Resolves once the node is serving. Rejects with a `QuorateError` if it never can. */
@@ -144,6 +150,7 @@ export class NodeLifecycle implements LifecycleState {
       for (const [bucket, { generation }] of components.buckets.configured)
         if (generation > 0 && !signal.aborted) await components.atomic.learnFloor(bucket)
     })
+    for (const listener of this.#servingListeners) listener(components)
     logger.info({ filling: bootstrap.isActive, keys: storage.memtable.totalKeys }, 'serving')
   }
 

@@ -46,6 +46,7 @@ import type {
   WatchListener,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
+import { EventLog } from './event-log.ts'
 import { hotKeyReport } from './hot-key-report.ts'
 import { estimateKeys } from './key-estimate.ts'
 import { NodeLifecycle } from './lifecycle.ts'
@@ -71,6 +72,7 @@ export class QuorateNode implements NodeApi {
   readonly sealer: Sealer
   readonly lifecycle: NodeLifecycle
   readonly #options: NodeOptions
+  #eventLog: EventLog | null = null
   #traced: Coordinator | null = null
   #hotKeyPoll: Promise<HotKeyReport> | null = null
   #overviewPoll: Promise<MembersOverview> | null = null
@@ -81,6 +83,12 @@ export class QuorateNode implements NodeApi {
     this.version = options.version
     this.lifecycle = new NodeLifecycle(options)
     this.sealer = createSealer(() => this.clusterId ?? '', options.secrets)
+    this.lifecycle.onServing((components) => {
+      const { clock, eventCheckMs } = options
+      if (eventCheckMs === undefined) return
+      const log = (this.#eventLog = new EventLog(components, clock, () => this.cluster()))
+      this.lifecycle.background.every('events', eventCheckMs, () => log.check())
+    })
   }
 
   get coordinator(): Coordinator {
@@ -255,7 +263,11 @@ export class QuorateNode implements NodeApi {
 
   /** Shares its poll, like `hotKeys`. */
   overview(): Promise<MembersOverview> {
-    return (this.#overviewPoll ??= overviewOf(this.#joined(), () => this.cluster()).finally(() => {
+    const own = (): Omit<MembersOverview, 'reports'> => ({
+      cluster: this.cluster(),
+      events: this.#eventLog?.events ?? [],
+    })
+    return (this.#overviewPoll ??= overviewOf(this.#joined(), own).finally(() => {
       this.#overviewPoll = null
     }))
   }

@@ -61,6 +61,8 @@ export interface NodeOptions {
   readonly tracer?: Tracer
   /** Counts the requests of the node's front ends. If omitted, the node reports no traffic. */
   readonly traffic?: TrafficMeter
+  /** How often the event log checks for alerts. If omitted, the node keeps no event log. */
+  readonly eventCheckMs?: number
   /** Schedules the write that batches the frames of one event loop turn. The default uses no timers. */
   readonly schedule?: Schedule
   /** Reports the process's memory use in bytes. If omitted, only live data is counted. */

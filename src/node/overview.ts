@@ -1,7 +1,7 @@
 // Collects the vital signs of every member with one peer request each. A member that is known to be unreachable is not
 // asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
 
-import type { ClusterStatus, MemberReport } from '../schemas/status.ts'
+import type { MemberReport } from '../schemas/status.ts'
 import type { VitalsReply } from '../protocol/vitals-messages.ts'
 import type { MembersOverview } from './api.ts'
 import type { Components } from './components.ts'
@@ -10,19 +10,22 @@ import { poll } from './poll.ts'
 
 const BUDGET_MS = 750
 
-/** `cluster` is read after the replies, so that it is the newest part of the report. */
-export async function overviewOf(components: Components, cluster: () => ClusterStatus): Promise<MembersOverview> {
+/** `own` is read after the replies, so that it is the newest part of the report. */
+export async function overviewOf(
+  components: Components,
+  own: () => Omit<MembersOverview, 'reports'>,
+): Promise<MembersOverview> {
+  const names = components.membership.table?.names ?? []
+  const reports = await Promise.all(names.map((name) => reportOf(components, name)))
+  return { ...own(), reports }
+}
+
+export async function reportOf(components: Components, name: string): Promise<MemberReport> {
   const { links, featureLevels } = components
-  const { self } = components.clusterView()
-  const ask = async (name: string): Promise<MemberReport> => {
-    const reported = ({ vitals, progress }: VitalsReply): MemberReport => ({ name, vitals, progress })
-    if (name === self) return reported(components.vitals())
-    if (!links.reachable(name)) return { name, vitals: null, progress: null }
-    if (featureLevels.of(name) < 1)
-      return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
-    const reply = await poll(links, name, { type: 'vitals' }, BUDGET_MS)
-    return reply ? reported(reply) : { name, vitals: null, progress: null }
-  }
-  const reports = await Promise.all((components.membership.table?.names ?? []).map(ask))
-  return { cluster: cluster(), reports }
+  const reported = ({ vitals, progress }: VitalsReply): MemberReport => ({ name, vitals, progress })
+  if (name === components.clusterView().self) return reported(components.vitals())
+  if (!links.reachable(name)) return { name, vitals: null, progress: null }
+  if (featureLevels.of(name) < 1) return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
+  const reply = await poll(links, name, { type: 'vitals' }, BUDGET_MS)
+  return reply ? reported(reply) : { name, vitals: null, progress: null }
 }

@@ -181,7 +181,7 @@ const processJson = Type.Object(
 )
 
 export const StatsJson = Type.Object(
-  { process: processJson },
+  { node: text('The node that answered.'), process: processJson },
   {
     additionalProperties: Type.Unknown(),
     description: 'Gauges and counters by area (storage, links, repair, …). Their names may change between releases.',
@@ -258,6 +258,15 @@ export const OverviewJson = Type.Object({
     vitals: orNull(vitalsJson, 'Null if the member did not answer, or is below feature level 1.'),
     progress: orNull(ProgressJson, 'As in /v1/transfers. Null if the member did not answer.'),
   }),
+  events: rows(
+    {
+      atMs: count('When the node noticed the event, in milliseconds since the Unix epoch.'),
+      kind: oneOf(['started', 'down', 'up', 'membership', 'bucket', 'alert', 'cleared']),
+      member: orNull(text(), 'The member that the event is about, or null.'),
+      text: text('For people; its wording may change. A `cleared` event repeats the text of its `alert`.'),
+    },
+    'The latest 200 events that the answering node has seen since it started, oldest first.',
+  ),
 })
 
 export const HotKeysJson = Type.Object({
@@ -306,6 +315,7 @@ export type ProcessMetrics = Shape<typeof processJson>
 export type Vitals = Shape<typeof vitalsJson>
 export type Overview = Shape<typeof OverviewJson>
 export type MemberReport = Overview['reports'][number]
+export type ClusterEvent = Overview['events'][number]
 export type HotKeyReport = Shape<typeof HotKeysJson>
 export type Identity = Shape<typeof WhoamiJson>
 export type Links = Shape<typeof LinksJson>

@@ -116,6 +116,56 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     expect(slowestMs).toBeLessThanOrEqual(SHOWN_WITHIN_MS)
   })
 
+  test('a page that is opened after an incident shows its events', async () => {
+    await createBucket('late', { w: 1 })
+    await cluster.kill(3)
+    await rowOf('node-3').getByText('Unreachable').waitFor()
+    await cluster.restart(3)
+    await using late = await openTab(browser, `${cluster.urls[1]}/console`)
+    const events = late.page.getByRole('region', { name: 'Recent events' })
+    await events.getByText('node-3 is reachable again').waitFor()
+    expect(await events.innerText()).toMatch(
+      /node-3 is reachable again.*node-3 became unreachable.*"late" was configured/s,
+    )
+    expect(await events.getByRole('listitem').count()).toBeLessThanOrEqual(8)
+    expect(late.incidents).toEqual([])
+  })
+
+  test('a member has a page with its details, traffic, alerts and events, which a link opens', async () => {
+    await rowOf('node-2').getByRole('link').click()
+    await page.getByRole('heading', { level: 1, name: 'node-2' }).waitFor()
+    await page.reload()
+    const region = (name: string) => page.getByRole('region', { name })
+    const details = await region('Details').innerText()
+    for (const fact of [cluster.urls[2], 'zone-2', 'Reachable from node-0', 'of 64 partitions'])
+      expect(details).toContain(fact)
+    await region('Resources').getByRole('meter', { name: 'Disk of node-2' }).waitFor()
+    expect(await region('Storage').getByRole('link').getAttribute('href')).toBe(
+      `${cluster.urls[2]}/console#/members?member=node-2`,
+    )
+    const isShown = async (): Promise<boolean> => {
+      await (await fetch(`${cluster.urls[2]}/v1/kv/pages/home`)).text()
+      await put('kv/pages/other', '1')
+      return /Reads [1-9].*Writes 0/s.test(await region('Requests').innerText())
+    }
+    await until('only the requests of node-2 are shown', isShown, WAIT_MS)
+    await press(page, 'Leave node-2')
+    await shows(page, 'partition replicas will move')
+    await press(page, 'Cancel')
+
+    await cluster.kill(2)
+    await page.getByRole('list', { name: 'Alerts' }).getByText('node-2 is unreachable').waitFor()
+    await region('Recent events').getByText('node-2 became unreachable').first().waitFor()
+    expect(await region('Recent events').innerText()).not.toContain('node-3')
+    await cluster.restart(2)
+
+    await page.goto(`${cluster.urls[0]}/console#/members?member=node-0`)
+    await region('Storage').getByText('Values on disk', { exact: true }).waitFor()
+    await page.goto(`${cluster.urls[0]}/console#/members?member=%3Cb%3Enobody`)
+    await shows(page, 'The cluster has no member of this name')
+    await goTo('Overview')
+  })
+
   test('the guided walk runs from start to end by keyboard', async () => {
     await goTo('Playground')
     await page.getByRole('button', { name: 'Start the walk' }).focus()
@@ -131,7 +181,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await shows(page, /6 links cut, [1-9] hints? waiting/)
     await step('the phone reads “milk, eggs”, and the laptop “milk, bread”')
     await step('This is hinted handoff')
-    await step('returns 2 siblings')
+    await step('Neither write overwrote the other. The read returns 2 siblings')
+    await shows(page, 'Siblings (HTTP 300)')
     await step('The walk is complete')
     const key = await page.getByLabel('Key', { exact: true }).inputValue()
     const cart = await fetch(`${cluster.urls[2]}/v1/kv/playground/${key}?r=all`)
@@ -157,7 +208,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await until('node-2 is isolated', isIsolated, WAIT_MS)
     await page.getByLabel('Key', { exact: true }).fill('alone')
     await press(page, 'Write')
-    await shows(page, '503 Failed')
+    await shows(page, 'Failed (HTTP 503)')
     await page.getByLabel('W', { exact: true }).selectOption('one')
     await press(page, 'Write')
     await page.locator('.exchange', { hasText: /alone through node-2.*20[14]/ }).waitFor()
@@ -193,6 +244,9 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await page.getByLabel('Type node-4 to confirm').fill('node-4')
     await press(page, 'Confirm and start')
     await shows(page, 'node-4 has been removed')
+    await page.goto(`${cluster.urls[0]}/console#/members?member=node-4`)
+    await shows(page, 'node-4 was removed from the cluster')
+    await goTo('Members')
 
     await press(page, 'Leave node-2')
     await shows(page, 'its keys will have fewer copies')

@@ -1,12 +1,13 @@
-// The console's decisions that need no browser: the health verdict, rates, value formats and scopes.
+// The console's decisions that need no browser: the health verdict, events, rates, value formats and scopes.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { mayRead, mayWrite } from '../../src/console/api/scopes.ts'
 import type { Member, Vitals } from '../../src/console/api/types.ts'
 import { fromEditable, indented, textOf, toEditable } from '../../src/console/data/bytes.ts'
-import { type Facts, findingsOf } from '../../src/console/overview/health.ts'
+import { type Facts, findingsAbout, findingsOf } from '../../src/console/overview/health.ts'
 import { extended } from '../../src/console/overview/rates.ts'
+import { EVENTS_MAX, merged } from '../../src/console/state/events.ts'
 import { Scopes } from '../../src/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -48,6 +49,7 @@ function facts(members: Record<string, Partial<Member>>, vitals: Record<string, 
       preferenceLists: [[0, 1, 2]],
     },
     history: [],
+    events: [],
   }
 }
 
@@ -99,6 +101,35 @@ test.for<[string, string, Facts]>([
   ['warn', 'Requests are failing, at 4 a second.', { ...facts({}), history: [{ atMs: 1, failed: 4 }] }],
 ])('the verdict is %s: %s', ([tone, what, given]) => {
   expect(findingsOf(given)[0]).toMatchObject({ tone, what })
+})
+
+test('a member has the findings that name it, and the errors of its own traffic', () => {
+  const given = { ...facts({ c: DOWN }, { b: { full: 'memory' } }), history: [{ atMs: 1, shed: 4 }] }
+  const about = (name: string, shed = 0): string[] =>
+    findingsAbout(given, name, [{ atMs: 1, shed }]).map(({ what }) => what)
+  expect(about('a', 4)).toEqual(['a is overloaded and refuses 4 requests a second.'])
+  expect(about('b')).toEqual(['b refuses writes: the memory is full.'])
+  expect(about('c')).toEqual(['c is unreachable, but every partition still has a majority.'])
+})
+
+test('each warning of the node is a finding with its advice', () => {
+  const given = facts({})
+  const warnings = ['a and a.p2 share 3 partitions. Add a host. Or lower n.', 'The second has no advice.']
+  expect(findingsOf({ ...given, cluster: { ...given.cluster, warnings } })).toEqual([
+    { tone: 'warn', what: 'a and a.p2 share 3 partitions.', advice: 'Add a host. Or lower n.' },
+    { tone: 'warn', what: 'The second has no advice.', advice: '' },
+  ])
+})
+
+test('the logs of several members merge into one list that keeps repeated events, and is bounded', () => {
+  const downAt = (...times: number[]) => times.map((atMs) => ({ atMs, kind: 'down', member: 'c', text: 'c' }) as const)
+  const first = merged([], 'a', downAt(1000, 5000))
+  const second = merged(first, 'a.p2', downAt(5003, 9000))
+  expect(second.map(({ atMs }) => atMs)).toEqual([1000, 5000, 9000])
+  const third = merged(second, 'a', downAt(1000, 5000, 8990))
+  expect(merged(third, 'a.p2', []).map(({ atMs }) => atMs)).toEqual([1000, 5000, 9000])
+  const many = merged(third, 'a', downAt(...Array.from({ length: EVENTS_MAX }, (_, index) => 10_000 + index)))
+  expect([many.length, many[0]?.atMs]).toEqual([EVENTS_MAX, 10_000])
 })
 
 test('rates are summed over the members, and a restart or a pause causes no spike', () => {

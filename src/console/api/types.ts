@@ -4,6 +4,7 @@ import type { BucketSettings } from '../../client/types.ts'
 
 export type { BucketInfo as Bucket, BucketSettings as Settings, Level } from '../../client/types.ts'
 export type {
+  ClusterEvent,
   ClusterStatus as Cluster,
   Identity,
   KeyPlacement as Placement,

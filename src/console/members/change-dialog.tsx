@@ -75,7 +75,7 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
         {kind === 'remove' && (
           <p>The other members rebuild the replicas of {name}. Writes that only it holds are lost.</p>
         )}
-        {kind === 'leave' && name === snapshot.node && (
+        {kind === 'leave' && name === snapshot.node && !snapshot.isShared && (
           <Notice tone="warn">{name} serves this page, so you will have to open the console on another member.</Notice>
         )}
         {kind === 'remove' && isRunning && (

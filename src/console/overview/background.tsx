@@ -10,9 +10,16 @@ import { Bar, Button, Card, Empty, Failure, Notice } from '../ui/parts.tsx'
 /** Three times the default interval between rounds. */
 const RECENT_SYNC_MS = 30_000
 
-export function Hints({ snapshot }: { snapshot: Snapshot }) {
+interface HintsProps {
+  readonly snapshot: Snapshot
+  readonly title?: string
+  /** Chooses the backlogs to show. `holder` keeps the hints for `node`. */
+  readonly only?: (backlog: { readonly holder: string; readonly node: string }) => boolean
+}
+
+export function Hints({ snapshot, title = 'Hints', only = () => true }: HintsProps) {
   const held = snapshot.reports.flatMap(({ name, vitals }) =>
-    (vitals?.hints ?? []).map((one) => ({ ...one, holder: name })),
+    (vitals?.hints ?? []).map((one) => ({ ...one, holder: name })).filter(only),
   )
   const targets = [...new Set(held.map(({ node }) => node))].sort(byName)
   // Delivery is measured against the largest backlog that this page has seen.
@@ -23,7 +30,7 @@ export function Hints({ snapshot }: { snapshot: Snapshot }) {
     targets.map((target) => [target, Math.max(backlogOf(target), peaks.current.get(target) ?? 0)]),
   )
   return (
-    <Card title="Hints" note="Writes kept for a replica that missed them.">
+    <Card title={title} note="Writes kept for a replica that missed them.">
       {targets.length === 0 && <Empty title="No hints are waiting" />}
       <ul class="progress">
         {targets.map((target) => {
@@ -60,10 +67,11 @@ export function Repair({ snapshot, mayStart }: { snapshot: Snapshot; mayStart: b
     setFailed(null)
     setFailed((await request<{ failed: string[] }>('v1/repair', { method: 'POST', timeoutMs: 3_600_000 })).failed)
   }
+  const who = snapshot.isShared ? `One member of ${snapshot.node}` : snapshot.node
   const button = mayStart && ages.length > 0 && (
     <Button
       disabled={action.isBusy}
-      title={`Syncs ${snapshot.node} with every reachable member`}
+      title={`${who} syncs with every reachable member`}
       onClick={() => action.run(start)}
     >
       {action.isBusy ? 'Running…' : 'Run now'}
@@ -90,9 +98,7 @@ export function Repair({ snapshot, mayStart }: { snapshot: Snapshot; mayStart: b
         <dd class="number">{formatCount(sum(all.map(({ readRepairs }) => readRepairs)))}</dd>
       </dl>
       {failed && (
-        <Notice tone={failed.length > 0 ? 'warn' : 'ok'}>
-          {failed.join('; ') || `${snapshot.node} finished its round.`}
-        </Notice>
+        <Notice tone={failed.length > 0 ? 'warn' : 'ok'}>{failed.join('; ') || `${who} finished its round.`}</Notice>
       )}
       <Failure error={action.error} />
     </Card>

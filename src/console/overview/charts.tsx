@@ -1,4 +1,4 @@
-// Live charts of the whole cluster's requests, latency and errors, since the page was opened.
+// Live charts of the requests, latency and errors of the cluster or of one member, since the page was opened.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'

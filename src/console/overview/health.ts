@@ -1,4 +1,4 @@
-// Judges the cluster: what is wrong, worst first, and what to do about each.
+// Finds what is wrong with the cluster, worst first, and says what to do about each finding.
 
 import type { Cluster, Member, Overview, Ring, Vitals } from '../api/types.ts'
 import { counted, formatRate, formatShare, listed, sentence, subject, sum } from '../ui/format.ts'
@@ -9,7 +9,7 @@ const NEARLY_FULL = 0.9
 /** Errors count for this long, so that the verdict does not flicker. */
 const RECENT_MS = 5000
 const SEVERITY: readonly Tone[] = ['bad', 'warn', 'info']
-/** The limits in a member's `full`, by what the operator does about them. */
+/** The limits that a member's `full` can name, grouped by their remedy. */
 const LIMITS = [
   [
     /memory/,
@@ -24,6 +24,8 @@ export interface Finding {
   readonly tone: Tone
   readonly what: string
   readonly advice: string
+  /** The members on whose pages the finding is shown. */
+  readonly about?: readonly string[]
 }
 
 export interface Facts extends Overview {
@@ -32,10 +34,26 @@ export interface Facts extends Overview {
 }
 
 export function findingsOf(facts: Facts): [Finding, ...Finding[]] {
-  const [first = allWell(facts), ...rest] = [reachability, serving, capacity, errors, background]
-    .flatMap((check) => [...check(facts)])
-    .sort((a, b) => SEVERITY.indexOf(a.tone) - SEVERITY.indexOf(b.tone))
+  const checks = [reachability, serving, capacity, errors, warnings, background]
+  const [first = allWell(facts), ...rest] = worstFirst(checks.flatMap((check) => [...check(facts)]))
   return [first, ...rest]
+}
+
+/** `history` is the member's own traffic. */
+export function findingsAbout(facts: Facts, name: string, history: readonly Sample[]): Finding[] {
+  return worstFirst([...findingsOf(facts).filter(({ about }) => about?.includes(name)), ...errors({ history }, name)])
+}
+
+function worstFirst(findings: readonly Finding[]): Finding[] {
+  return findings.toSorted((a, b) => SEVERITY.indexOf(a.tone) - SEVERITY.indexOf(b.tone))
+}
+
+/** The first sentence of a node's warning says what is wrong, and the rest what to do. Older nodes report none. */
+function warnings({ cluster }: { readonly cluster: Cluster & { readonly warnings?: readonly string[] } }): Finding[] {
+  return (cluster.warnings ?? []).map((warning) => {
+    const [what = '', ...advice] = warning.split(/(?<=\.) /)
+    return { tone: 'warn', what, advice: advice.join(' ') }
+  })
 }
 
 function allWell({ cluster: { members }, reports }: Facts): Finding {
@@ -72,26 +90,34 @@ function* reachability(facts: Facts): Generator<Finding> {
           tone: 'bad',
           what: `${who}, so ${formatShare(lost, cluster.partitions)} of the partitions have no majority.`,
           advice: `Strict and atomic requests on those partitions fail. ${advice}`,
+          about: down,
         }
-      : { tone: 'warn', what: ring ? `${who}, but every partition still has a majority.` : `${who}.`, advice }
+      : {
+          tone: 'warn',
+          what: ring ? `${who}, but every partition still has a majority.` : `${who}.`,
+          advice,
+          about: down,
+        }
   }
   const silent = named(
     ({ name, status, featureLevel }) =>
       status !== 'unreachable' && featureLevel > 0 && reports.some((report) => report.name === name && !report.vitals),
   )
-  const links = new Set([
-    ...cutOff.map((name) => [node, name].sort().join(' ↔ ')),
+  const pairs = [
+    ...cutOff.map((name) => [node, name]),
     ...reports.flatMap(({ name, vitals }) =>
       (vitals?.unreachable ?? [])
         .filter((peer) => !away.includes(peer) && !silent.includes(peer))
-        .map((peer) => [name, peer].sort().join(' ↔ ')),
+        .map((peer) => [name, peer]),
     ),
-  ])
+  ]
+  const links = new Set(pairs.map((pair) => pair.sort().join(' ↔ ')))
   if (links.size > 0)
     yield {
       tone: 'warn',
       what: `The ${links.size === 1 ? 'link' : 'links'} ${subject([...links], 'is', 'are')} down, although both ends are running.`,
       advice: `${dev ? 'Heal the links in the Playground' : 'Check the firewall and the routes between their peer ports'}. Do not remove these members.`,
+      about: pairs.flat(),
     }
   const late = silent.filter((name) => !cluster.change?.joining.includes(name))
   if (late.length > 0)
@@ -99,17 +125,18 @@ function* reachability(facts: Facts): Generator<Finding> {
       tone: 'warn',
       what: `${listed(late)} did not report in time.`,
       advice: 'If this lasts, look for a paused process or an overloaded machine.',
+      about: late,
     }
 }
 
 function* serving({ reports }: Facts): Generator<Finding> {
   for (const { name, vitals } of reports) {
     const finding = vitals?.notReady ? notServing(name, vitals.notReady) : null
-    if (finding) yield finding
+    if (finding) yield { ...finding, about: [name] }
   }
 }
 
-/** Judges the reason that a member's /readyz gives. Null for the last step of a leave, which is no fault. */
+/** Explains the reason that a member's /readyz gives. Returns null for the last step of a leave, which is not a fault. */
 export function notServing(name: string, reason: string): (Finding & { readonly word: string }) | null {
   if (/^this node (?:is leaving|has left) the cluster/.test(reason)) return null
   if (reason === 'starting')
@@ -141,6 +168,7 @@ function* capacity(facts: Facts): Generator<Finding> {
         tone: 'bad',
         what: `${subject(full, 'refuses', 'refuse')} writes: ${cause}.`,
         advice: `${remedy} Reads still work.`,
+        about: full,
       }
   }
   for (const resource of ['memory', 'disk'] as const) {
@@ -150,11 +178,12 @@ function* capacity(facts: Facts): Generator<Finding> {
         tone: 'warn',
         what: `${subject(tight, 'has used over 90% of its', 'have used over 90% of their')} ${resource}.`,
         advice: 'Delete data or add a member before writes are refused.',
+        about: tight,
       }
   }
 }
 
-function* errors({ history }: Facts): Generator<Finding> {
+function* errors({ history }: Pick<Facts, 'history'>, who = 'The cluster'): Generator<Finding> {
   const recent = history.filter(({ atMs }) => atMs > (history.at(-1)?.atMs ?? 0) - RECENT_MS)
   const rate = (counter: 'failed' | 'shed'): number => sum(recent.map((sample) => sample[counter] ?? 0)) / recent.length
   if (rate('failed') > 0)
@@ -166,7 +195,7 @@ function* errors({ history }: Facts): Generator<Finding> {
   if (rate('shed') > 0)
     yield {
       tone: 'warn',
-      what: `The cluster is overloaded and refuses ${formatRate(rate('shed'))} requests a second.`,
+      what: `${who} is overloaded and refuses ${formatRate(rate('shed'))} requests a second.`,
       advice: 'Look for a hot key, slow the clients down or add members.',
     }
 }
@@ -187,14 +216,25 @@ function* background(facts: Facts): Generator<Finding> {
       tone: 'warn',
       what: `A membership change is waiting for ${listed(blocking)}.`,
       advice: 'It continues once every member is reachable or removed.',
+      about: blocking,
     }
   else if (change)
-    yield { tone: beingRemoved(cluster).length > 0 ? 'warn' : 'info', what: `${changeInWords(cluster)}.`, advice: wait }
+    yield {
+      tone: beingRemoved(cluster).length > 0 ? 'warn' : 'info',
+      what: `${changeInWords(cluster)}.`,
+      advice: wait,
+      about: [...change.joining, ...change.leaving],
+    }
   else if (receiving.length > 0)
-    yield { tone: 'info', what: `${subject(receiving, 'is', 'are')} receiving data.`, advice: wait }
+    yield { tone: 'info', what: `${subject(receiving, 'is', 'are')} receiving data.`, advice: wait, about: receiving }
   for (const { member, with: other } of replacements)
     if (!members.some(({ name }) => name === other))
-      yield { tone: 'info', what: `${member} is waiting for its replacement.`, advice: `Start ${other} with --join.` }
+      yield {
+        tone: 'info',
+        what: `${member} is waiting for its replacement.`,
+        advice: `Start ${other} with --join.`,
+        about: [member],
+      }
   const failing = reports.find(
     ({ vitals }) => vitals?.repair.error && vitals.repair.oldestSyncMs !== null && vitals.repair.oldestSyncMs > 60_000,
   )
@@ -203,6 +243,7 @@ function* background(facts: Facts): Generator<Finding> {
       tone: 'warn',
       what: `Anti-entropy is failing on ${failing.name}.`,
       advice: `Check its log. The last error was with ${sentence(failing.vitals?.repair.error ?? '')}`,
+      about: [failing.name],
     }
   const hints = reports.flatMap(({ vitals }) => vitals?.hints ?? []).filter(({ node }) => !away.includes(node))
   if (hints.length > 0)
@@ -210,6 +251,7 @@ function* background(facts: Facts): Generator<Finding> {
       tone: 'info',
       what: `${counted(sum(hints.map((one) => one.hints)), 'hint')} for ${listed([...new Set(hints.map(({ node }) => node))])} must still be delivered.`,
       advice: 'Members hand them off by themselves.',
+      about: hints.map(({ node }) => node),
     }
   const old = members
     .filter(({ featureLevel, version }) => featureLevel === 0 && version !== null)
@@ -219,6 +261,7 @@ function* background(facts: Facts): Generator<Finding> {
       tone: 'info',
       what: `${subject(old, 'runs', 'run')} an older version.`,
       advice: 'Finish the upgrade. Older members do not report their capacity, hints or traffic.',
+      about: old,
     }
 }
 

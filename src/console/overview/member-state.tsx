@@ -2,6 +2,7 @@
 
 import type { Member } from '../api/types.ts'
 import type { Snapshot } from '../state/feed.ts'
+import { hrefOf } from '../state/route.ts'
 import { byName, formatSpan } from '../ui/format.ts'
 import { Status } from '../ui/parts.tsx'
 import type { Tone } from '../ui/tone.ts'
@@ -25,6 +26,14 @@ export function MemberName({ snapshot, name }: { snapshot: Snapshot; name: strin
       <i class="swatch" style={{ background: colourOf(snapshot, name) }} />
       {name}
     </span>
+  )
+}
+
+export function MemberLink({ snapshot, name }: { snapshot: Snapshot; name: string }) {
+  return (
+    <a href={hrefOf({ screen: 'members', member: name })}>
+      <MemberName snapshot={snapshot} name={name} />
+    </a>
   )
 }
 

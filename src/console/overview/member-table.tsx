@@ -1,37 +1,28 @@
-// The members by zone, with their reachability, memory and disk.
+// The members by host or zone, with their reachability, memory and disk.
 
 import type { Member, Vitals } from '../api/types.ts'
 import type { Snapshot } from '../state/feed.ts'
-import { byName, counted, formatBytes, formatCount } from '../ui/format.ts'
+import { hasSharedHost, hostOf } from '../state/hosts.ts'
+import { counted, formatBytes, formatCount } from '../ui/format.ts'
 import { Bar, Card, Table } from '../ui/parts.tsx'
 import { isNearlyFull, shareOf } from './health.ts'
-import { MemberName, MemberState, sortedMembers } from './member-state.tsx'
+import { MemberGroups, reachable } from './member-groups.tsx'
+import { MemberLink, MemberState } from './member-state.tsx'
 
 export function MemberTable({ snapshot }: { snapshot: Snapshot }) {
-  const members = sortedMembers(snapshot)
-  const zones = [...new Set(members.map(({ zone }) => zone))].sort((a, b) => byName(a ?? '', b ?? ''))
-  const hasZones = zones.some((zone) => zone !== null)
+  const { members } = snapshot.cluster
+  const zones = new Set(members.map(({ zone }) => zone))
+  const spread = hasSharedHost(members)
+    ? `, on ${counted(new Set(members.map(hostOf)).size, 'host')}`
+    : members.some(({ zone }) => zone !== null)
+      ? `, in ${counted(zones.size, 'zone')}`
+      : ''
   const head = ['Member', 'State', ...(snapshot.isMonitored ? ['Memory', 'Disk', '>Keys'] : [])]
+  const row = (member: Member) => <Row key={member.name} snapshot={snapshot} member={member} />
   return (
-    <Card title="Members" note={`${reachable(members)}${hasZones ? `, in ${counted(zones.length, 'zone')}` : ''}.`}>
+    <Card title="Members" note={`${reachable(members)}${spread}.`}>
       <Table label="Members" head={head}>
-        {zones.map((zone) => {
-          const inZone = members.filter((member) => member.zone === zone)
-          return (
-            <tbody key={zone} class="stacked">
-              {hasZones && (
-                <tr class="group">
-                  <th scope="rowgroup" colSpan={head.length}>
-                    {zone === null ? 'No zone' : `Zone ${zone}`} <span class="note">{reachable(inZone)}</span>
-                  </th>
-                </tr>
-              )}
-              {inZone.map((member) => (
-                <Row key={member.name} snapshot={snapshot} member={member} />
-              ))}
-            </tbody>
-          )
-        })}
+        <MemberGroups snapshot={snapshot} columns={head.length} showsZones row={row} />
       </Table>
     </Card>
   )
@@ -39,11 +30,10 @@ export function MemberTable({ snapshot }: { snapshot: Snapshot }) {
 
 function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
   const vitals = snapshot.reports.find(({ name }) => name === member.name)?.vitals
-  const isOld = member.featureLevel === 0 && member.status !== 'unreachable'
   return (
     <tr>
       <th scope="row">
-        <MemberName snapshot={snapshot} name={member.name} />
+        <MemberLink snapshot={snapshot} name={member.name} />
       </th>
       <td>
         <MemberState snapshot={snapshot} member={member} />
@@ -51,14 +41,10 @@ function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
       {vitals ? (
         <>
           <td data-label="Memory">
-            <Gauge label={`Memory of ${member.name}`} usage={vitals.memory} isTight={isNearlyFull(vitals, 'memory')} />
+            <Gauge name={member.name} vitals={vitals} resource="memory" />
           </td>
           <td data-label="Disk">
-            {vitals.disk ? (
-              <Gauge label={`Disk of ${member.name}`} usage={vitals.disk} isTight={isNearlyFull(vitals, 'disk')} />
-            ) : (
-              <span class="note">Memory only</span>
-            )}
+            <Gauge name={member.name} vitals={vitals} resource="disk" />
           </td>
           <td class="number" data-label="Keys">
             {formatCount(vitals.keys)}
@@ -67,7 +53,7 @@ function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
       ) : (
         snapshot.isMonitored && (
           <td colSpan={3} class="note">
-            {isOld ? 'Its version does not report these.' : 'No report.'}
+            {whyNoReport(member)}
           </td>
         )
       )}
@@ -75,18 +61,21 @@ function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
   )
 }
 
-function Gauge({ label, usage, isTight }: { label: string; usage: Vitals['memory']; isTight: boolean }) {
+export function whyNoReport({ featureLevel, status }: Member): string {
+  return featureLevel === 0 && status !== 'unreachable' ? 'Its version does not report these.' : 'No report.'
+}
+
+export function Gauge({ name, vitals, resource }: { name: string; vitals: Vitals; resource: 'memory' | 'disk' }) {
+  const usage = vitals[resource]
+  if (usage === null) return <span class="note">Memory only</span>
+  const label = `${resource === 'memory' ? 'Memory' : 'Disk'} of ${name}`
   return (
     <div class="gauge">
       <span>
         {formatBytes(usage.usedBytes)}{' '}
         {usage.bytesMax > 0 && <span class="note">of {formatBytes(usage.bytesMax)}</span>}
       </span>
-      <Bar share={shareOf(usage)} label={label} tone={isTight ? 'warn' : 'info'} />
+      <Bar share={shareOf(usage)} label={label} tone={isNearlyFull(vitals, resource) ? 'warn' : 'info'} />
     </div>
   )
-}
-
-function reachable(members: readonly Member[]): string {
-  return `${members.filter(({ status }) => status !== 'unreachable').length} of ${members.length} reachable`
 }

@@ -1,5 +1,5 @@
-// Turns the members' cumulative counters into cluster-wide rates and latency percentiles. Each member is compared with
-// its own previous report, so one that restarts, joins or misses a poll causes no spike.
+// Turns the members' cumulative counters into summed rates and latency percentiles. Each member is compared with its
+// own previous report, so one that restarts, joins or misses a poll causes no spike.
 
 import type { Overview } from '../api/types.ts'
 

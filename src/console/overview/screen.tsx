@@ -8,6 +8,7 @@ import { Icon } from '../ui/icon.tsx'
 import { Card, Notice, Status } from '../ui/parts.tsx'
 import { Hints, Repair } from './background.tsx'
 import { Charts } from './charts.tsx'
+import { Events } from './events.tsx'
 import { findingsOf } from './health.ts'
 import { HotKeys } from './hot-keys.tsx'
 import { MemberTable } from './member-table.tsx'
@@ -41,13 +42,19 @@ export function OverviewScreen(props: { snapshot: Snapshot; identity: Identity; 
         <Charts history={snapshot.history} />
       ) : (
         <Notice tone="info">
-          Traffic, memory, disk, hints and repair need a token with the <code>monitor</code> scope.
+          Traffic, memory, disk, hints, repair and events need a token with the <code>monitor</code> scope.
         </Notice>
       )}
       <div class="split">
         <MemberTable snapshot={snapshot} />
         <RingCard snapshot={snapshot} />
       </div>
+      {snapshot.isMonitored && (
+        <div class="split">
+          <Events snapshot={snapshot} />
+          <Storage snapshot={snapshot} />
+        </div>
+      )}
       {snapshot.isMonitored && (
         <div class="thirds">
           <Hints snapshot={snapshot} />
@@ -57,7 +64,6 @@ export function OverviewScreen(props: { snapshot: Snapshot; identity: Identity; 
           </Card>
         </div>
       )}
-      {snapshot.isMonitored && <Storage node={snapshot.node} />}
       {mayReadAny(identity) && <HotKeys />}
     </>
   )

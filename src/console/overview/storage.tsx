@@ -1,46 +1,78 @@
-// Where the serving node keeps its data: in memory, or in value files.
+// Where a member keeps its data: in memory, or in value files. Members do not report this to each other, so it is known
+// only of those that serve this page.
 
+import type { ComponentChildren } from 'preact'
 import { request } from '../api/http.ts'
+import type { Snapshot } from '../state/feed.ts'
 import { useLoad } from '../state/hooks.ts'
-import { counted, formatBytes } from '../ui/format.ts'
+import { Store, useStore } from '../state/store.ts'
+import { byName, counted, formatBytes, formatSpan } from '../ui/format.ts'
 import { Card, Failure, Notice } from '../ui/parts.tsx'
 
+/** The optional fields are absent if the node was rolled back after it served this page. */
 interface Stats {
+  readonly node?: string
   readonly storage: {
     readonly bytes: number
-    /** Absent if the node was rolled back after it served this page. */
     readonly values?: Readonly<Record<'liveBytes' | 'deadBytes' | 'unreadable', number>>
   }
 }
 
-const POLL_MS = 3000
+type Reading = Stats['storage'] & { readonly atMs: number }
 
-export function Storage({ node }: { node: string }) {
-  const { value, error } = useLoad(
-    (signal) => request<Stats>('v1/stats', { signal }),
-    [],
-    () => POLL_MS,
-  )
-  const { liveBytes = 0, deadBytes = 0, unreadable = 0 } = value?.storage.values ?? {}
+const POLL_MS = 3000
+/** An older reading is shown with its age. */
+const FRESH_MS = 30_000
+
+/** The latest reading of each member, because behind a shared port each poll may reach another one. */
+const latest = new Store<{ readings: ReadonlyMap<string, Reading> }>({ readings: new Map() })
+
+/** Shows `member`, or without it every member that has answered. `children` stand in for a missing reading. */
+export function Storage(props: { snapshot: Snapshot; member?: string; children?: ComponentChildren }) {
+  const { snapshot, member, children } = props
+  const { readings } = useStore(latest)
+  const poll = async (signal: AbortSignal): Promise<void> => {
+    const { node = snapshot.node, storage } = await request<Stats>('v1/stats', { signal })
+    latest.set({ readings: new Map(latest.state.readings).set(node, { ...storage, atMs: Date.now() }) })
+  }
+  const { error } = useLoad(poll, [], () => POLL_MS)
+  const shown = [...readings]
+    .filter(([name]) => snapshot.cluster.members.some((one) => one.name === name) && name === (member ?? name))
+    .sort(([a], [b]) => byName(a, b))
+  const whose = member === undefined ? `The data of ${snapshot.node}. ` : ''
   return (
-    <Card title="Storage" note={`The data of ${node}. Values move to disk when memory runs short.`}>
-      <Failure error={error} />
-      {value && (
-        <dl class="facts">
-          <dt>Keys and values in memory</dt>
-          <dd>{formatBytes(value.storage.bytes)}</dd>
-          <dt>Values on disk</dt>
-          <dd>{formatBytes(liveBytes)}</dd>
-          <dt>Dead bytes that await compaction</dt>
-          <dd>{formatBytes(deadBytes)}</dd>
-        </dl>
-      )}
+    <Card title="Storage" note={`${whose}Values move to disk when memory runs short.`}>
+      {shown.length === 0 && (error ? <Failure error={error} /> : children)}
+      {shown.map(([name, reading]) => (
+        <div key={name} class="stack tight">
+          {member === undefined && (shown.length > 1 || snapshot.isShared) && <h3>{name}</h3>}
+          <ReadingView reading={reading} />
+        </div>
+      ))}
+    </Card>
+  )
+}
+
+function ReadingView({ reading: { bytes, values, atMs } }: { reading: Reading }) {
+  const { liveBytes = 0, deadBytes = 0, unreadable = 0 } = values ?? {}
+  const ageMs = Date.now() - atMs
+  return (
+    <>
+      <dl class="facts">
+        <dt>Keys and values in memory</dt>
+        <dd class="number">{formatBytes(bytes)}</dd>
+        <dt>Values on disk</dt>
+        <dd class="number">{formatBytes(liveBytes)}</dd>
+        <dt>Dead bytes that await compaction</dt>
+        <dd class="number">{formatBytes(deadBytes)}</dd>
+      </dl>
+      {ageMs > FRESH_MS && <small>These figures are {formatSpan(ageMs)} old.</small>}
       {unreadable > 0 && (
         <Notice tone="bad">
           No reachable member has an intact copy of {counted(unreadable, 'value')}. Bring back the members that are
           down, or restore a backup.
         </Notice>
       )}
-    </Card>
+    </>
   )
 }

@@ -1,4 +1,4 @@
-// The playground's two powers, cutting links and sending a request through any member, and the log of those requests.
+// The playground's operations, which cut links and send a request through any member, and the log of those requests.
 // The state outlives the screen, so the user can look at the overview in the middle of an experiment.
 
 import type { Links } from '../../schemas/status.ts'

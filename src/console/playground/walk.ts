@@ -25,6 +25,7 @@ export interface Walk {
 export interface Step {
   readonly title: string
   readonly button: string
+  /** It is shown only until the step has run, so the outcome must not depend on it. */
   readonly intro: (walk: Walk) => string
   readonly run: (walk: Walk) => Promise<{ readonly outcome: string } & Partial<Walk>>
 }
@@ -90,8 +91,8 @@ export const STEPS: readonly Step[] = [
       const fallback = exchange.replicas.find(({ answer }) => answer === 'hinted')
       return {
         outcome: fallback
-          ? `The write succeeded with a sloppy quorum. ${fallback.node} took it as a fallback, and keeps a hint for a replica that it cannot reach.`
-          : 'The write succeeded with W=1. With more members than replicas, a fallback would have made a quorum of two.',
+          ? `The phone’s write succeeded with a sloppy quorum. ${fallback.node} took it as a fallback, and keeps a hint for a replica that it cannot reach.`
+          : 'The phone’s write succeeded with W=1. With more members than replicas, a fallback would have made a quorum of two.',
       }
     },
   },
@@ -104,7 +105,7 @@ export const STEPS: readonly Step[] = [
       const here = await must(phone[0], { method: 'GET', key, ...quorumOf(phone) })
       const there = await must(laptop[0], { method: 'GET', key, ...quorumOf(laptop) })
       return {
-        outcome: `That write succeeded too. Now the phone reads ${quoted(here.values)}, and the laptop ${quoted(there.values)}.`,
+        outcome: `The laptop’s write succeeded too. Now the phone reads ${quoted(here.values)}, and the laptop ${quoted(there.values)}.`,
       }
     },
   },
@@ -126,13 +127,13 @@ export const STEPS: readonly Step[] = [
   {
     title: 'Read the cart',
     button: 'Read the cart',
-    intro: () => 'Neither write had seen the other. Which one wins?',
+    intro: () => 'The two writes were concurrent: neither had seen the other.',
     run: async ({ key, laptop }) => {
       const { values, context } = await must(laptop[0], { method: 'GET', key, r: 'all' })
       return {
         context,
         siblings: values,
-        outcome: `Neither. The read returns ${counted(values.length, 'sibling')}, ${quoted(values)}, so no item is lost.`,
+        outcome: `Neither write overwrote the other. The read returns ${counted(values.length, 'sibling')}, ${quoted(values)}, so no item is lost.`,
       }
     },
   },
@@ -146,7 +147,7 @@ export const STEPS: readonly Step[] = [
       await must(laptop[0], { method: 'PUT', key, text, context, w: 'all' })
       const { values } = await must(phone[0], { method: 'GET', key, r: 'all' })
       return {
-        outcome: `That context covers both siblings, so the write replaced them. Every replica now has ${quoted(values)}.`,
+        outcome: `The merged cart was written with the context of the read, so it replaced both siblings. Every replica now has ${quoted(values)}.`,
       }
     },
   },

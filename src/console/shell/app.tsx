@@ -5,6 +5,7 @@ import { setToken } from '../api/http.ts'
 import { isAdmin, mayReadAny } from '../api/scopes.ts'
 import type { Identity } from '../api/types.ts'
 import { DataScreen } from '../data/screen.tsx'
+import { MemberPage } from '../members/member-page.tsx'
 import { MembersScreen } from '../members/screen.tsx'
 import { findingsOf } from '../overview/health.ts'
 import { OverviewScreen } from '../overview/screen.tsx'
@@ -39,8 +40,10 @@ export function App({ identity }: { identity: Identity }) {
   ])
   const tone = feed.error ? 'bad' : snapshot ? findingsOf(snapshot)[0].tone : 'idle'
   const health = feed.error ? 'No data' : HEALTH[tone]
-  const title = `${titles.get(route.screen) ?? 'Console'} · ${health} · Quorate`
+  const title = `${route.member ?? titles.get(route.screen) ?? 'Console'} · ${health} · Quorate`
   useEffect(() => void (document.title = title), [title])
+  // The link to a member may be far down a page.
+  useEffect(() => void (route.member && scrollTo(0, 0)), [route.member])
   return (
     <>
       <Button class="skip" onClick={() => main.current?.focus()}>
@@ -89,7 +92,12 @@ function Screen(props: { route: Route; feed: Loaded<Snapshot>; identity: Identit
   return (
     <div class={isStale ? 'stack stale' : 'stack'}>
       {route.screen === 'overview' && <OverviewScreen snapshot={snapshot} identity={identity} isStale={isStale} />}
-      {route.screen === 'members' && <MembersScreen snapshot={snapshot} identity={identity} />}
+      {route.screen === 'members' &&
+        (route.member === undefined ? (
+          <MembersScreen snapshot={snapshot} identity={identity} />
+        ) : (
+          <MemberPage key={route.member} snapshot={snapshot} identity={identity} name={route.member} />
+        ))}
       {route.screen === 'playground' && <PlaygroundScreen snapshot={snapshot} />}
     </div>
   )

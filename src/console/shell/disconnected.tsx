@@ -1,18 +1,18 @@
 // Says that the serving node has stopped answering, and links to the consoles of the other members.
 
 import { ApiError } from '../api/http.ts'
-import { wasToldToLeave } from '../members/screen.tsx'
+import { wasToldToLeave } from '../members/actions.tsx'
 import type { Snapshot } from '../state/feed.ts'
+import { consoleOf } from '../state/route.ts'
 import { formatTime, sentence } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 
 export function Disconnected({ error, snapshot }: { error: Error; snapshot: Snapshot | undefined }) {
   const node = snapshot?.node ?? 'The node'
   const isSilent = !(error instanceof ApiError) || error.status === 0
-  const others = (snapshot?.cluster.members ?? []).filter(
-    ({ name, status, clientUrl }) => name !== node && status !== 'unreachable' && /^https?:\/\//.test(clientUrl),
-  )
-  const own = snapshot?.cluster.members.find(({ name }) => name === node)
+  const members = snapshot?.cluster.members ?? []
+  const others = members.filter((member) => !snapshot?.servers.includes(member.name) && consoleOf(member) !== null)
+  const own = members.find(({ name }) => name === snapshot?.servers[0])
   const hasLeft = snapshot !== undefined && own === undefined
   const [tone, state] = hasLeft
     ? (['info', 'has left the cluster'] as const)
@@ -32,8 +32,8 @@ export function Disconnected({ error, snapshot }: { error: Error; snapshot: Snap
         {others.length > 0 && (
           <p class="row">
             Open the console on another member:
-            {others.slice(0, 5).map(({ name, clientUrl }) => (
-              <a href={`${clientUrl}/console`}>{name}</a>
+            {others.slice(0, 5).map((member) => (
+              <a href={consoleOf(member) ?? ''}>{member.name}</a>
             ))}
           </p>
         )}

@@ -1,16 +1,27 @@
-// The current screen, bucket and key, kept in the URL's fragment so that links, reloads and the back button work.
+// The current screen, member, bucket and key, kept in the URL's fragment so that links, reloads and the back button work.
 
 import { useEffect, useState } from 'preact/hooks'
+import type { Member } from '../api/types.ts'
 
 export interface Route {
   readonly screen: string
+  readonly member?: string | undefined
   readonly bucket?: string | undefined
   readonly key?: string | undefined
 }
 
-export function hrefOf({ screen, bucket, key }: Route): string {
-  const query = new URLSearchParams({ ...(bucket && { bucket }), ...(key && { key }) }).toString()
+export function hrefOf({ screen, member, bucket, key }: Route): string {
+  const query = new URLSearchParams({
+    ...(member && { member }),
+    ...(bucket && { bucket }),
+    ...(key && { key }),
+  }).toString()
   return `#/${screen}${query && `?${query}`}`
+}
+
+/** The address of the member's own console, or null if it is unreachable or advertises no HTTP address. */
+export function consoleOf({ status, clientUrl }: Member): string | null {
+  return status !== 'unreachable' && /^https?:\/\//.test(clientUrl) ? `${clientUrl}/console` : null
 }
 
 export function go(route: Route): void {
@@ -27,5 +38,6 @@ export function useRoute(): Route {
   }, [])
   const [, screen, query] = /^#\/?(\w*)\??(.*)$/s.exec(hash) ?? []
   const names = new URLSearchParams(query)
-  return { screen: screen || 'overview', bucket: names.get('bucket') || undefined, key: names.get('key') || undefined }
+  const [member, bucket, key] = ['member', 'bucket', 'key'].map((name) => names.get(name) || undefined)
+  return { screen: screen || 'overview', member, bucket, key }
 }

@@ -68,7 +68,7 @@ export function Failure({ error, retry, children }: Parent & { error: Error | un
   return (
     <Notice tone="bad">
       <Visible text={sentence(error.message)} />{' '}
-      {error instanceof ApiError && error.status > 0 && <code>{`${error.status} ${error.code}`}</code>}{' '}
+      {error instanceof ApiError && error.status > 0 && <code>{`${error.code} (HTTP ${error.status})`}</code>}{' '}
       {retry && (
         <Button class="link" onClick={retry}>
           Try again

@@ -66,7 +66,7 @@ export function ExchangeView({ exchange, primaries = [], isOpen, title, children
             {title} {receipt && <span class="note">through {receipt.node}</span>}
           </span>
           {isServed && status < 500 && <span class={`tag ${receipt.guarantee}`}>{receipt.guarantee}</span>}
-          <Status tone={tone}>{`${status} ${word}`}</Status>
+          <Status tone={tone}>{`${word} (HTTP ${status})`}</Status>
         </summary>
         <p class="note">{isServed ? inWords(receipt, exchange) : 'No replica was asked.'}</p>
         {rows.length > 0 && (

@@ -111,13 +111,13 @@ export function clusterRoutes(
     operationId: 'getStats',
     summary: 'Shows statistics by area',
     answer: jsonDoc('The data of /metrics, as JSON.', StatsJson),
-    handler: () => ({ ...node.stats(), process: ofProcess() }),
+    handler: () => ({ node: node.name, ...node.stats(), process: ofProcess() }),
   })
 
   route('GET', '/v1/overview', {
     permission: 'monitor',
     operationId: 'getOverview',
-    summary: 'Shows the members with their capacity, hints, repair and traffic',
+    summary: 'Shows the members with their capacity, hints, repair and traffic, and recent events',
     description:
       'Asks every reachable member, and waits at most 750 ms. Another member that is bootstrapping has the status `alive` here, and `progress.open` above 0.',
     answer: jsonDoc('One report for each member.', OverviewJson),

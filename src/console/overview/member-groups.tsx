@@ -1,0 +1,54 @@
+// The rows of a table of members, grouped by host if some host has several members, and otherwise by zone.
+
+import type { ComponentChildren } from 'preact'
+import type { Member } from '../api/types.ts'
+import type { Snapshot } from '../state/feed.ts'
+import { hasSharedHost, hostOf } from '../state/hosts.ts'
+import { byName } from '../ui/format.ts'
+import { sortedMembers } from './member-state.tsx'
+
+interface Props {
+  readonly snapshot: Snapshot
+  readonly columns: number
+  /** False for a table that has a column for the zone. */
+  readonly showsZones: boolean
+  readonly row: (member: Member) => ComponentChildren
+}
+
+export function MemberGroups({ snapshot, columns, showsZones, row }: Props) {
+  const members = sortedMembers(snapshot)
+  const byHost = hasSharedHost(members)
+  const byZone = showsZones && members.some(({ zone }) => zone !== null)
+  const titleOf = (member: Member): string => {
+    const [host, { zone }] = [hostOf(member), member]
+    if (byHost) return `Host ${host}`
+    return !byZone ? '' : zone === null ? 'No zone' : `Zone ${zone}`
+  }
+  // A host's zone is its own name by default, which is not worth repeating.
+  const zonesOf = (group: readonly Member[]): string[] =>
+    byHost && byZone ? group.flatMap((one) => (one.zone === null || one.zone === hostOf(one) ? [] : [one.zone])) : []
+  return (
+    <>
+      {[...new Set(members.map(titleOf))].sort(byName).map((title) => {
+        const group = members.filter((member) => titleOf(member) === title)
+        const notes = [...[...new Set(zonesOf(group))].map((zone) => `zone ${zone}`), reachable(group)]
+        return (
+          <tbody key={title} class="stacked">
+            {title && (
+              <tr class="group">
+                <th scope="rowgroup" colSpan={columns}>
+                  {title} <span class="note">{notes.join(', ')}</span>
+                </th>
+              </tr>
+            )}
+            {group.map(row)}
+          </tbody>
+        )
+      })}
+    </>
+  )
+}
+
+export function reachable(members: readonly Member[]): string {
+  return `${members.filter(({ status }) => status !== 'unreachable').length} of ${members.length} reachable`
+}
