@@ -9,7 +9,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/examples.test.ts',
   'test/resp/{clients,cluster,differential,first-use,libraries,scripts,security}.test.ts',
   'test/deploy/image.test.ts',
-  'test/console/{cluster,editor}.test.ts',
+  'test/console/{cluster,editor,processes}.test.ts',
   'test/client/{atomic,buckets,calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',
   // Fuzzing, and runs of many seeds.

@@ -46,9 +46,10 @@ export class EventLog {
     })
   }
 
-  /** Raises and clears the alerts of this node and of the next member in turn. */
+  /** Raises and clears the alerts of the cluster, of this node and of the next member in turn. */
   async check(): Promise<void> {
     const { self } = this.#parts.clusterView()
+    this.#noteAlerts(null, this.#parts.sharedHosts().warnings)
     const others = this.#cluster.members.map(({ name }) => name).filter((name) => name !== self)
     for (const name of [self, ...others.splice(this.#checks++ % others.length, 1)]) {
       const { vitals } = await reportOf(this.#parts, name)
@@ -97,10 +98,10 @@ export class EventLog {
     }
   }
 
-  /** Texts that differ only in their numbers, such as a clock's offset, are one alert. */
+  /** Texts that differ only in a measurement, such as a clock's offset, are one alert. A setting such as `n=3` counts. */
   #noteAlerts(member: string | null, texts: readonly string[]): void {
     const nowMs = this.#clock.monotonic()
-    const keyOf = (text: string): string => text.replace(/\d+/g, '')
+    const keyOf = (text: string): string => text.replace(/(?<![=\d])\d+/g, '')
     for (const text of texts) {
       const known = this.#alerts.find((alert) => alert.member === member && keyOf(alert.text) === keyOf(text))
       if (known) known.seenAtMs = nowMs

@@ -49,7 +49,7 @@ function worstFirst(findings: readonly Finding[]): Finding[] {
 }
 
 /** The first sentence of a node's warning says what is wrong, and the rest what to do. Older nodes report none. */
-function warnings({ cluster }: { readonly cluster: Cluster & { readonly warnings?: readonly string[] } }): Finding[] {
+function warnings({ cluster }: Facts): Finding[] {
   return (cluster.warnings ?? []).map((warning) => {
     const [what = '', ...advice] = warning.split(/(?<=\.) /)
     return { tone: 'warn', what, advice: advice.join(' ') }

@@ -77,7 +77,7 @@ export function useFeed(identity: Identity): Loaded<Snapshot> {
 /** Adds what the earlier polls have shown to the latest overview. */
 function continued(last: Snapshot | null, overview: Overview): Omit<Snapshot, 'askedAtMs' | 'ring' | 'isMonitored'> {
   // A node that was rolled back after it served this page reports no events.
-  const { node, cluster, reports, events = [] } = overview
+  const { node, cluster, reports, events } = overview
   const nowMs = Date.now()
   const others = onHostOf(cluster.members, node).filter(({ name }) => name !== node)
   const earlier = others.filter(({ name }) => last?.servers.includes(name))
@@ -91,7 +91,7 @@ function continued(last: Snapshot | null, overview: Overview): Omit<Snapshot, 'a
     node: isShared && others[0] ? hostOf(others[0]) : node,
     isShared,
     servers: [node, ...earlier.filter(({ status }) => status !== 'unreachable').map(({ name }) => name)],
-    events: merged(last?.events ?? [], node, events),
+    events: merged(last?.events ?? [], node, events ?? []),
     history: extended(last?.history ?? [], last, overview, nowMs),
     historyByMember: new Map(historyByMember),
   }

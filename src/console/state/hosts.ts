@@ -3,7 +3,7 @@
 import type { Member } from '../api/types.ts'
 
 /** A node that was rolled back after it served this page reports no hosts. */
-export function hostOf({ name, host }: Pick<Member, 'name'> & { readonly host?: string }): string {
+export function hostOf({ name, host }: Member): string {
   return host ?? name
 }
 
