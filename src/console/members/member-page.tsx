@@ -28,6 +28,7 @@ export function MemberPage({ snapshot, identity, name }: { snapshot: Snapshot; i
   const { buttonsOf, dialog } = useActions(snapshot)
   const member = snapshot.cluster.members.find((one) => one.name === name)
   const vitals = snapshot.reports.find((report) => report.name === name)?.vitals ?? null
+  const history = snapshot.historyByMember.get(name) ?? []
   return (
     <>
       <header class="heading spread">
@@ -39,7 +40,7 @@ export function MemberPage({ snapshot, identity, name }: { snapshot: Snapshot; i
       </header>
       {member && (
         <ul class="stack tight" aria-label="Alerts">
-          {findingsAbout(snapshot, name, snapshot.historyByMember.get(name) ?? []).map(({ tone, what, advice }) => (
+          {findingsAbout(snapshot, name, history).map(({ tone, what, advice }) => (
             <li>
               <Notice tone={tone}>
                 <strong>{what}</strong> {advice}
@@ -64,7 +65,7 @@ export function MemberPage({ snapshot, identity, name }: { snapshot: Snapshot; i
       )}
       {member && snapshot.isMonitored && (
         <>
-          <Charts history={snapshot.historyByMember.get(name) ?? []} />
+          {(vitals || history.some(({ reads }) => reads !== undefined)) && <Charts history={history} />}
           <div class="thirds">
             <Hints snapshot={snapshot} title="Hints for it" only={({ node }) => node === name} />
             {vitals && <Hints snapshot={snapshot} title="Hints that it holds" only={({ holder }) => holder === name} />}
