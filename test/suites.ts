@@ -1,4 +1,5 @@
-// Which test files are long. `npm run test:long` runs these, and `npm test` all others.
+// Which test files are long, and which may share a process. `npm run test:long` runs the long ones, and `npm test` all
+// others.
 
 export const LONG_SUITES: readonly string[] = [
   // Real processes, packages and images.
@@ -9,7 +10,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/examples.test.ts',
   'test/resp/{clients,cluster,differential,first-use,libraries,scripts,security}.test.ts',
   'test/deploy/image.test.ts',
-  'test/console/{cluster,editor,processes}.test.ts',
+  'test/console/{cluster,data,editor,processes}.test.ts',
   'test/client/{atomic,buckets,calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',
   // Fuzzing, and runs of many seeds.
@@ -17,9 +18,25 @@ export const LONG_SUITES: readonly string[] = [
   'test/simulator/{command-line,crash-points,partitions.property,seeds}.test.ts',
   'test/simulator/merge/command-line.test.ts',
   // Exhaustive sweeps over disk faults, and very large values.
-  'test/storage/{crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',
+  'test/storage/{crash,crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',
   'test/replica/corruption.test.ts',
-  'test/scenarios/cluster/{atomic-faults,data-types,wide-siblings}.test.ts',
+  'test/scenarios/cluster/{atomic-faults,data-types,held-up-writes,wide-siblings}.test.ts',
   // Sweeps over the moments of a bucket's deletion.
   'test/scenarios/cluster/bucket-deletion.test.ts',
+]
+
+/**
+ * Quick files that run one after another in the same process, so that the sources are loaded and optimized once and not
+ * for every file. Their tests must leave no mocked module, changed environment, timer or server behind.
+ */
+export const SHARING_SUITES: readonly string[] = [
+  'test/{cache,cluster,coordinator,core,link,node,protocol,repair,replica,storage}/**/*.test.ts',
+  'test/{http,scenarios,service,simulator}/**/*.test.ts',
+]
+
+/** The files in those folders that need a process of their own, because they replace a module or measure the heap. */
+export const ISOLATED_SUITES: readonly string[] = [
+  'test/core/ring/placement.test.ts',
+  'test/http/{listeners,watch}.test.ts',
+  'test/storage/item.test.ts',
 ]

@@ -1,15 +1,20 @@
-// Test files run in forked processes, two at a time. They form two projects, `quick` and `long` (see `suites.ts`);
-// without `--project` both run. Paths on the command line select files: `npm run test:only -- test/core`.
+// Test files run in forked processes, two at a time. `suites.ts` divides them among the projects, and without
+// `--project` all run. Paths on the command line select files: `npm run test:only -- test/core`.
 
+import { globSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
-import { LONG_SUITES } from './suites.ts'
+import { ISOLATED_SUITES, LONG_SUITES, SHARING_SUITES } from './suites.ts'
+
+const root = resolve(import.meta.dirname, '..')
+const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: [...LONG_SUITES, ...ISOLATED_SUITES] })
 
 const config: ViteUserConfig = defineConfig({
-  root: resolve(import.meta.dirname, '..'),
+  root,
   test: {
     projects: [
-      { extends: true, test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...LONG_SUITES] } },
+      { extends: true, test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...LONG_SUITES, ...sharing] } },
+      { extends: true, test: { name: 'quick-shared', include: sharing, isolate: false } },
       // Real processes on a busy machine can miss a deadline, so a test that timed out gets a second try. A failed
       // assertion never does.
       {

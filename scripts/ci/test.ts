@@ -10,7 +10,7 @@ import { tally, type Tally } from './tally.ts'
 
 const [project = 'quick', ...filters] = process.argv.slice(2)
 const failedChecks = project === 'quick' ? await check() : []
-const suites = await runSuites(['--project', project, ...filters])
+const suites = await runSuites(['--project', `${project}*`, ...filters])
 
 for (const name of suites.skippedNames) process.stdout.write(`skipped: ${name}\n`)
 for (const remark of suites.remarks) process.stdout.write(`failed: ${remark}\n`)
