@@ -20,6 +20,7 @@ import type { Logger } from '../telemetry/log.ts'
 import { admission, type PeerPresence, type Known } from './admission.ts'
 import { Departure } from './departure.ts'
 import { ClusterEntry, type ClusterEntryDeps } from './cluster-entry.ts'
+import { isHostZone, zonesToAdd } from './host-zones.ts'
 import { PlacementCache } from './placement-cache.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
 import { decodeTable, encodeTable, type Table } from './tables.ts'
@@ -280,7 +281,9 @@ export class Membership {
     const change = { type: 'join', name, weight, zone } as const
     const me = this.#self.name
     this.#publishInBackground((table) =>
-      table.member(name) || !table.transitions.mayPropose(me) ? table : table.invite(me, joiningNode, change),
+      table.member(name) || !table.transitions.mayPropose(me)
+        ? table
+        : this.#withZones(table.invite(me, joiningNode, change), change),
     )
   }
 
@@ -298,6 +301,22 @@ export class Membership {
       (name) => name === me || name === change.name || removed.has(name) || this.#deps.linkedStorageOf(name) !== null,
     )
     return transitions.mayPropose(me) ? table.moved(transitions.propose(me, change, areInReach)) : table
+  }
+
+  #withZones(table: MemberTable, change: Change): MemberTable {
+    return zonesToAdd(table, change).reduce((after, added) => this.#with(after, added), table)
+  }
+
+  /**
+   * Of two changes to one member in a transition, either may win. So this node does not propose its own while another
+   * node's zone for it is pending, and proposes zones for others only once it has heard what they have announced.
+   */
+  #mustDefer(table: MemberTable, change: Change): boolean {
+    const me = this.#self.name
+    const { awaitedAttributes, participants } = table.transitions
+    if (awaitedAttributes.some((awaited) => awaited.name === me && isHostZone(awaited))) return true
+    const isUnheard = (name: string): boolean => name !== me && this.#deps.linkedStorageOf(name) === null
+    return zonesToAdd(table, change).length > 0 && participants.some(isUnheard)
   }
 
   /** Acknowledges that streaming to this node is complete, provided that the table still has this digest. */
@@ -402,9 +421,13 @@ export class Membership {
    */
   tick(): void {
     const attributes = this.#attributes
-    if (attributes && this.#table?.transitions.mayPropose(this.#self.name)) {
+    if (
+      attributes &&
+      this.#table?.transitions.mayPropose(this.#self.name) &&
+      !this.#mustDefer(this.#table, attributes)
+    ) {
       this.#attributes = null
-      this.#publish((table) => this.#with(table, attributes)).then(
+      this.#publish((table) => this.#withZones(this.#with(table, attributes), attributes)).then(
         () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
         () => {},
       )

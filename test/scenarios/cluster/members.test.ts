@@ -5,6 +5,7 @@ import type { CausalContext } from '../../../src/core/causality/context-token.ts
 import { MemberTable } from '../../../src/core/membership/member-table.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
 import type { Transitions } from '../../../src/core/membership/transitions.ts'
+import { Ring } from '../../../src/core/ring/ring.ts'
 import type { MembersOutcome } from '../../../src/node/api.ts'
 import { DEFAULT_TIMINGS } from '../../../src/node/options.ts'
 import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
@@ -430,4 +431,26 @@ test('the whole cluster can be restored from backups that were taken one after a
   await cluster.time.runFor(10_000)
   expect(cluster.hosts.map(({ fatal }) => fatal)).toEqual([null, null, null, null])
   expect(await scenario.shows(r1)).toEqual(['old'])
+})
+
+test.for([1, 2, 6])('when %i of six members restart with a host zone, none gets every partition', async (count) => {
+  const scenario = await Scenario.begin({ nodes: 6, partitions: 64 })
+  const { cluster } = scenario
+  const converted = cluster.hosts.slice(0, count)
+  const restart = async (hosts: Host[]): Promise<void> => {
+    await scenario.kill(...hosts)
+    for (const host of hosts) host.attributes = { weight: 0.5, zone: host.name }
+    for (const host of hosts) cluster.start(host)
+  }
+  // The second of two restarts while the first one's change is in progress.
+  await restart(count === 2 ? converted.slice(0, 1) : converted)
+  if (count === 2) {
+    await scenario.until(() => changeAt(converted[1]!)?.step === 'streaming')
+    await restart(converted.slice(1))
+  }
+  const expected = cluster.hosts.map(({ name }, index) => ({ name, weight: index < count ? 0.5 : 1, zone: name }))
+  const layouts = () => changeAt(cluster.hosts[5]!)?.layouts ?? []
+  await scenario.until(() => JSON.stringify(layouts().at(-1)?.ringMembers) === JSON.stringify(expected))
+  for (let length = 1; length <= layouts().length && count < 6; length++)
+    expect(new Ring(layouts().slice(0, length), 64).ownedPartitions('node-0', 3).length).toBeLessThanOrEqual(32)
 })
