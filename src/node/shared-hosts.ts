@@ -19,21 +19,13 @@ type Member = Pick<Identity, 'name' | 'peerAddress'>
 const LOOPBACK = new Set(['127.0.0.1', 'localhost', '[::1]'])
 const HOSTS_NAMED_MAX = 5
 
-/**
- * Maps each member to its host, which is named after its first member. Members share a host if they are processes of
- * one node, or advertise the same address.
- */
+/** Maps each member to its host, which is named after the first member that advertises the same address. */
 export function hostsOf(members: readonly Member[]): ReadonlyMap<string, string> {
-  const hosts = new Map<string, string>()
-  const byAddress = new Map<string, string>()
-  for (const { name, peerAddress } of members) {
-    const node = nodeNameOf(name)
+  const byHost = Map.groupBy(members, ({ name, peerAddress }) => {
     const address = peerAddress.replace(/:\d+$/, '')
-    const host = hosts.get(node) ?? byAddress.get(address) ?? node
-    if (!LOOPBACK.has(address)) byAddress.set(address, host)
-    hosts.set(name, host)
-  }
-  return hosts
+    return LOOPBACK.has(address) ? `${address} ${nodeNameOf(name)}` : address
+  })
+  return new Map(byHost.values().flatMap((same) => same.map(({ name }) => [name, same[0]?.name ?? name] as const)))
 }
 
 export function sharedHosts(
@@ -57,7 +49,7 @@ export function sharedHosts(
     const named = names.slice(0, HOSTS_NAMED_MAX).join(', ') + (names.length > HOSTS_NAMED_MAX ? ' and others' : '')
     const advice =
       hostCount < ring.effectiveN(n)
-        ? `Add hosts until there are ${n}, or keep the data in buckets with a lower n.`
+        ? `Add hosts until there are ${n}. Until then, only buckets with n=${hostCount} or lower are not affected.`
         : 'Give each host a zone of its own, with --zone or "quorate cluster set <member> --zone <host>".'
     warnings.push(
       `With n=${n}, ${doubled.length} of ${ring.partitions} partitions have several replicas on one host (${named}), ` +

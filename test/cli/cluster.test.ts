@@ -34,7 +34,7 @@ test('replace --wait polls until the replacement has joined', async () => {
   ]
   node = await fakeNode(({ method }, count): Reply => ({
     status: 200,
-    body: method === 'POST' ? plan : states[count - 2]!,
+    body: method === 'POST' ? plan : (states[count - 3] ?? { members: [] }),
   }))
   const { status, stdout, stderr } = await runCli([
     'cluster',
@@ -53,10 +53,11 @@ test('replace --wait polls until the replacement has joined', async () => {
   ])
   expect(stderr).toContain('done: all data has moved')
   expect(node.seen.map(({ method, url }) => `${method} ${url}`)).toEqual([
+    'GET /v1/cluster',
     'POST /v1/cluster/members/a/replace',
     ...states.map(() => 'GET /v1/transfers'),
   ])
-  expect(JSON.parse(node.seen[0]!.body.toString())).toEqual({ with: 'd', force: false })
+  expect(JSON.parse(node.seen[1]!.body.toString())).toEqual({ with: 'd', force: false })
 })
 
 test('leave --wait succeeds when the leaving node exits', async () => {
@@ -77,14 +78,33 @@ test('leave --wait succeeds when the named member is the node at --url and exits
   expect((await runCli(['cluster', 'leave', 'b', '--wait', '--url', leaver.url])).status).toBe(0)
 })
 
-test.for(['leave', 'remove'])('%s of a first member names the other members of its host', async (command) => {
+test.for([['leave'], ['remove'], ['set', '--weight=2']])('%s of a first member names its siblings', async (command) => {
   const server = await fakeNode(({ method }) => {
-    const members = ['a', 'a.p2', 'b'].map((name) => ({ name, clientUrl: server.url }))
+    const members = ['a', 'a.p2', 'b'].map((name) => ({ name, host: name[0], clientUrl: server.url }))
     return { status: 200, body: method === 'GET' ? { ...settled, members } : plan }
   })
   node = server
-  expect((await runCli(['cluster', command, 'a', '--url', server.url])).stderr).toContain('also runs a.p2; to retire')
-  expect((await runCli(['cluster', command, 'a.p2', '--url', server.url])).stderr).not.toContain('also runs')
+  expect((await runCli(['cluster', ...command, 'a', '--url', server.url])).stderr).toContain('also runs a.p2, which')
+  expect((await runCli(['cluster', ...command, 'a.p2', '--url', server.url])).stderr).not.toContain('also runs')
+})
+
+test('remove sends all removals before it waits, and leave takes no similar name for a sibling', async () => {
+  const members = ['eu', 'eu.p2', 'us'].map((name) => ({
+    name,
+    host: name,
+    status: name === 'eu' ? 'self' : 'unreachable',
+  }))
+  node = await fakeNode(({ method }) => ({ status: 200, body: method === 'GET' ? { ...settled, members } : plan }))
+  await runCli(['cluster', 'remove', 'eu.p2', 'us', '--wait', '--url', node.url])
+  await runCli(['cluster', 'leave', '--url', node.url])
+  expect(node.seen.map(({ url }) => url.replace('/v1/cluster', ''))).toEqual([
+    '',
+    '/members/eu.p2/remove',
+    '/members/us/remove',
+    '/v1/transfers',
+    '',
+    '/leave',
+  ])
 })
 
 test('leave --wait fails if the node at --url goes down and is not the leaving member', async () => {

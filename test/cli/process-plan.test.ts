@@ -47,6 +47,7 @@ test.for([
   [{ processes: '0' }, /from 1 to 64, or auto/],
   [{ processes: 'many' }, /from 1 to 64, or auto/],
   [{ name: 'n'.repeat(61) }, /longer than 63 characters. Shorten --name/],
+  [{ name: 'db.p2' }, /the name of a process of db/],
   [{ diskBytesMax: '10MiB' }, /diskBytesMax leaves each less than 8 MiB/],
   [{ port: '65534' }, /the ports above 65534 do not suffice/],
 ] as const)('%o is refused with the cause', async ([flags, message]) => {

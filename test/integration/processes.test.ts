@@ -1,6 +1,6 @@
 // `quorate start --processes` with real processes. production.test.ts kills a host of several under load.
 
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { request } from 'undici'
@@ -149,6 +149,18 @@ test('a node goes from one process to three and back without losing a key', WITH
   url = await new StartedNode({ ...flags, processes: 1 }).ready()
   expect((await settled(url, ['n'])).members).toMatchObject([{ zone: 'n', weight: 1 }])
   await expectKeys(url)
+})
+
+test('a first member whose files are lost rebuilds from the other', WITHIN, async () => {
+  const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
+  const node = new StartedNode(flags)
+  const { id } = await settled(await node.ready(), ['n', 'n.p2'])
+  expect(await put(await node.ready(), 'kept', 'value')).toBe(201)
+  await node.terminate()
+  for (const name of readdirSync(flags.data)) if (name !== 'p2') rmSync(join(flags.data, name))
+  const url = await new StartedNode(flags).ready()
+  expect((await settled(url, ['n', 'n.p2'])).id).toBe(id)
+  expect(await read(url, '/v1/kv/b/kept')).toEqual({ status: 200, text: 'value' })
 })
 
 test('a node whose members have all left exits', WITHIN, async () => {

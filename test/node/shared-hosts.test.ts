@@ -58,11 +58,13 @@ test('the warning counts the partitions, and says whether hosts or zones are mis
 
 test('separate nodes share a host if they advertise one address, except on loopback', () => {
   const addresses = { a: '10.0.0.1:1', b: '10.0.0.1:2', c: '[fd00::1]:1', d: '127.0.0.1:1', e: '127.0.0.1:2' }
-  const members = Object.entries({ ...addresses, 'e.p2': '127.0.0.1:3' }).map(([name, peerAddress]) => ({
-    name,
-    peerAddress,
-  }))
-  expect([...hostsOf(members).values()]).toEqual(['a', 'a', 'c', 'd', 'e', 'e'])
+  const members = Object.entries({ ...addresses, 'e.p2': '127.0.0.1:3', 'e.p3': '10.0.0.2:1' }).map(
+    ([name, peerAddress]) => ({
+      name,
+      peerAddress,
+    }),
+  )
+  expect([...hostsOf(members).values()]).toEqual(['a', 'a', 'c', 'd', 'e', 'e', 'e.p3'])
 })
 
 test('a warning is logged once, also if a new bucket causes it', () => {

@@ -2,15 +2,15 @@
 
 import type { Command } from 'commander'
 import { unquote } from '../../config/units.ts'
-import { nodeNameOf } from '../../core/ring/hosts.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { counted, formatAge, printTable, type Cell } from '../display.ts'
 import { CommandError, NoAnswerError, UsageError } from '../exit-status.ts'
 import { followChange } from '../follow-change.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../json-object.ts'
-import { findMember, isReachable, unknownMember } from '../members.ts'
-import { addNodeFlags, nodeFlags, type NodeFlags, present, withNode } from '../node-command.ts'
+import { findMember, isReachable } from '../members.ts'
+import { locateMembers, readCluster, warnOfSiblings } from '../named-members.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import type { NodeClient } from '../node-client.ts'
 import { warnAfterChange } from '../replica-shortage.ts'
 import { escapeText, quote } from '../terminal-text.ts'
@@ -69,9 +69,12 @@ export function register(command: Command, io: CommandIo): void {
       const flags = nodeFlags(leave)
       const members = await locateMembers(flags, io, named)
       if (members.length === 0) return void (await change(leave, io, 'POST', LEAVE, undefined))
-      // The leave request must go to the leaving member itself.
-      for (const { name, url, tlsName, isDown } of members) {
-        await change(leave, io, 'POST', LEAVE, { name }, { ...flags, url, tlsName }).catch((error: unknown) => {
+      // The leave request must go to the leaving member itself. All are sent before the wait, so that they form one change.
+      for (const member of members) {
+        const { name, url, tlsName, isDown } = member
+        await withNode({ ...flags, url, tlsName }, io, (node) =>
+          changeThrough(node, member === members.at(-1) && isAwaited(leave), io, 'POST', LEAVE, { name }),
+        ).catch((error: unknown) => {
           throw error instanceof NoAnswerError ? cannotLeave(name, isDown, error) : error
         })
       }
@@ -79,16 +82,23 @@ export function register(command: Command, io: CommandIo): void {
       const isAsked = members.some((member) => member.isAsked)
       if (isAwaited(leave)) await withNode(flags, io, (node) => followChange(node, io, isAsked))
     })
-  subcommand('remove', 'drop a dead member, without a handover')
-    .argument('<member>')
+  subcommand('remove', 'drop dead members, without a handover')
+    .argument('<member...>')
     .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
     .option('-y, --yes', 'do not ask before removing a member that is still reachable')
-    .action((member: string, { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
-      withNode(nodeFlags(remove), io, async (node) => {
-        await confirmRemoval(node, io, member, yes)
-        await changeThrough(node, remove, io, 'POST', `${memberPath(member)}/remove`, { force })
-      }),
+    .action(
+      (named: readonly string[], { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
+        withNode(nodeFlags(remove), io, async (node) => {
+          const cluster = await readCluster(node)
+          warnOfSiblings(io, cluster, named)
+          for (const name of named) await confirmRemoval(cluster, io, name, yes)
+          // The change cannot finish while another dead member is still expected to take part.
+          for (const [index, name] of named.entries()) {
+            const waits = index === named.length - 1 && isAwaited(remove)
+            await changeThrough(node, waits, io, 'POST', `${memberPath(name)}/remove`, { force })
+          }
+        }),
     )
   subcommand('replace', 'let a new node take over the partitions of a member, dead or alive')
     .argument('<member>')
@@ -96,6 +106,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
     .action(async (member: string, given: { with: string; force?: boolean }, replace: Command) => {
+      await warnOfProcesses(replace, io, member)
       await change(replace, io, 'POST', `${memberPath(member)}/replace`, {
         with: given.with,
         force: given.force ?? false,
@@ -109,6 +120,7 @@ export function register(command: Command, io: CommandIo): void {
     .action(async (member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
       if (weight === undefined && zone === undefined) throw new UsageError('nothing to set: --weight or --zone')
       const body = { weight: weight === undefined ? weight : weightOf('weight', weight), zone }
+      await warnOfProcesses(set, io, member)
       await change(set, io, 'PATCH', memberPath(member), body)
     })
 }
@@ -130,9 +142,7 @@ function weightOf(flag: string, text: string): number {
 }
 
 /** Removal skips the handover, so a member that still runs should leave instead. Throws if the user declines. */
-async function confirmRemoval(node: NodeClient, io: CommandIo, name: string, yes: boolean): Promise<void> {
-  const cluster = await readCluster(node)
-  warnOfSiblings(io, cluster, [name], 'remove')
+async function confirmRemoval(cluster: JsonObject, io: CommandIo, name: string, yes: boolean): Promise<void> {
   const member = findMember(cluster, name)
   if (member === undefined || !isReachable(member)) return
   warn(
@@ -143,20 +153,9 @@ async function confirmRemoval(node: NodeClient, io: CommandIo, name: string, yes
   throw new CommandError(`${escapeText(name)} was not removed`)
 }
 
-/** A node's name also names its first member, so the user may have meant all of its processes. */
-function warnOfSiblings(io: CommandIo, cluster: JsonObject, named: readonly string[], command: string): void {
-  const others = objectsAt(cluster, 'members')
-    .map((member) => textAt(member, 'name') ?? '')
-    .filter((name) => named.includes(nodeNameOf(name)) && !named.includes(name))
-  if (others.length > 0)
-    warn(
-      io,
-      `the same host also runs ${others.join(', ')}; to retire it, run "quorate cluster ${command}" for each member`,
-    )
-}
-
-function readCluster(node: NodeClient): Promise<JsonObject> {
-  return node.askJson('GET', '/v1/cluster', 'members')
+async function warnOfProcesses(command: Command, io: CommandIo, name: string): Promise<void> {
+  const cluster = await withNode(nodeFlags(command), io, (node) => node.lookUp('/v1/cluster', 'members'))
+  if (cluster !== null) warnOfSiblings(io, cluster, [name])
 }
 
 async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
@@ -208,40 +207,6 @@ function changing(change: JsonObject): string {
   return `${what}; waiting for ${textsAt(change, 'waitingFor').join(', ') || 'no member'}`
 }
 
-interface Located {
-  readonly name: string
-  readonly url: string
-  readonly tlsName: string
-  /** Whether the member is the one that answered at `--url`. */
-  readonly isAsked: boolean
-  readonly isDown: boolean
-}
-
-/** Looks up the members' client URLs. Without names, those of the node at `--url` if it has several processes. */
-async function locateMembers(flags: NodeFlags, io: CommandIo, named: readonly string[]): Promise<Located[]> {
-  const [origin, cluster] = await withNode(flags, io, async (node) => [node.origin, await readCluster(node)] as const)
-  // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
-  const isAsked = (one: JsonObject): boolean =>
-    textAt(one, 'status') === 'self' || numberAt(one, 'lastHeartbeatMs') === 0
-  const nameOf = (member: JsonObject | undefined): string => (member && textAt(member, 'name')) ?? ''
-  const all = objectsAt(cluster, 'members')
-  const asked = nodeNameOf(nameOf(all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isAsked)))
-  const processes = all.map(nameOf).filter((name) => nodeNameOf(name) === asked)
-  warnOfSiblings(io, cluster, named, 'leave')
-  const names = named.length > 0 || processes.length < 2 ? named : processes
-  // The cluster would refuse only the last of them.
-  if (names.length > 1 && all.every((member) => names.includes(nameOf(member))))
-    throw new CommandError('these are all the members, and one must stay to hold the data')
-  return names.map((name) => {
-    const member = findMember(cluster, name)
-    if (member === undefined) throw unknownMember(cluster, name)
-    const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
-    // Members advertise IP addresses, which a certificate for the cluster's name does not list.
-    const tlsName = flags.tlsName ?? new URL(origin).hostname
-    return { name, url, tlsName, isAsked: isAsked(member), isDown: !isReachable(member) }
-  })
-}
-
 function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {
   const name = escapeText(member)
   const advice = isDown
@@ -257,14 +222,13 @@ function change(
   method: 'POST' | 'PATCH',
   path: string,
   body: unknown,
-  flags: NodeFlags = nodeFlags(command),
 ): Promise<JsonObject> {
-  return withNode(flags, io, (node) => changeThrough(node, command, io, method, path, body))
+  return withNode(nodeFlags(command), io, (node) => changeThrough(node, isAwaited(command), io, method, path, body))
 }
 
 async function changeThrough(
   node: NodeClient,
-  command: Command,
+  waits: boolean,
   io: CommandIo,
   method: 'POST' | 'PATCH',
   path: string,
@@ -273,7 +237,7 @@ async function changeThrough(
   const plan = await node.askJson(method, path, 'members', { json: body })
   await present(node, io, plan, showPlan)
   await warnAfterChange(node, io, plan)
-  if (isAwaited(command)) await followChange(node, io, path === LEAVE)
+  if (waits) await followChange(node, io, path === LEAVE)
   return plan
 }
 

@@ -1,13 +1,13 @@
 // Turns the settings of a node into those of its processes: how many there are, and each one's name, directory, ports
 // and share of the budgets. The first process is the member that the node was when it ran alone.
 
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { formatAddress, parseAddress } from '../../config/address.ts'
 import { NAME_LENGTH_MAX, PROCESSES_MAX, type Settings } from '../../config/settings.ts'
 import { formatBytes } from '../../config/units.ts'
-import { processName } from '../../core/ring/hosts.ts'
+import { nodeNameOf, processName } from '../../core/ring/hosts.ts'
 import { QuorateError } from '../../errors.ts'
 import { choosePort, explainingListen } from '../../io/listen-address.ts'
 import { nodeAddresses } from '../node-addresses.ts'
@@ -62,6 +62,15 @@ function storedProcesses(data: string | null): number[] {
   return data === null ? [] : numbers.filter((number) => hasData(directoryOf(data, number)))
 }
 
+/** The size of a member's own files, without the directories of other members. */
+export function storedBytes(directory: string): number {
+  const files = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile())
+  return files.reduce(
+    (sum, { name }) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0),
+    0,
+  )
+}
+
 export function hasData(directory: string | null): boolean {
   return directory !== null && existsSync(join(directory, 'manifest'))
 }
@@ -75,6 +84,8 @@ export async function planHost(node: Settings, count: number): Promise<HostPlan>
   const refuse = (cause: string): QuorateError => new QuorateError('config', `with ${count} processes, ${cause}`)
   if (processName(node.name, count).length > NAME_LENGTH_MAX)
     throw refuse(`${processName(node.name, count)} is longer than ${NAME_LENGTH_MAX} characters. Shorten --name`)
+  if (nodeNameOf(node.name) !== node.name)
+    throw refuse(`${node.name} is the name of a process of ${nodeNameOf(node.name)}. Choose another --name`)
   const share = (budget: keyof typeof SHARE_BYTES_MIN, bytes: number): number => {
     if (bytes / count >= SHARE_BYTES_MIN[budget]) return Math.floor(bytes / count)
     throw refuse(`${budget} leaves each less than ${formatBytes(SHARE_BYTES_MIN[budget])}. Raise it`)

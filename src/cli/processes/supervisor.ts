@@ -17,7 +17,7 @@ import type { Logger } from '../../telemetry/log.ts'
 import type { CommandIo } from '../command-io.ts'
 import { openLog } from '../readable-log.ts'
 import { type MemberExit, type MemberProcess, type MemberReport, spawnMember } from './member-process.ts'
-import { FIRST_HAS_LEFT, hasData, type HostPlan, type MemberPlan, planHost } from './plan.ts'
+import { FIRST_HAS_LEFT, hasData, type HostPlan, type MemberPlan, planHost, storedBytes } from './plan.ts'
 
 /** The pause before a restart doubles from the minimum to the maximum, until a member has run for `STABLE_MS`. */
 const RESTART_MS_MIN = 250
@@ -25,6 +25,9 @@ const RESTART_MS_MAX = 30_000
 const STABLE_MS = 60_000
 /** A member is killed if it has not exited this long after its drain deadline. */
 const KILL_AFTER_MS = 3000
+
+const OVER_SHARE = 'a member holds more than its share of --disk-bytes-max, and will refuse writes. Raise the budget'
+const KEEP_OTHERS = 'If you empty this directory, delete only its files: p2, p3 and so on belong to other members'
 
 /** Resolves once all members have stopped or left the cluster. Rejects with `config` if one cannot start. */
 export async function supervise(
@@ -35,17 +38,31 @@ export async function supervise(
   stopAsked: Promise<string>,
 ): Promise<void> {
   const plan = await planHost(node, count)
-  // The members' way of binding would silently share a port with another node of the same user.
+  await requireFreePorts(node, plan)
   const { host } = node
-  const respPort = plan.members[0]?.settings.respPort ?? null
-  await requireFreePort({ host, port: plan.sharedPort, hostFlag: '--host', portFlag: '--port' })
-  if (respPort !== null) await requireFreePort({ host, port: respPort, hostFlag: '--host', portFlag: '--resp-port' })
   const { logger, destination } = await openLog({ ...node, processes: count }, stderr)
+  for (const { name, data, diskBytesMax } of plan.members.map(({ settings }) => settings)) {
+    if (data !== null && diskBytesMax !== null && hasData(data) && storedBytes(data) > diskBytesMax)
+      logger.warn({ member: name, diskBytesMax }, OVER_SHARE)
+  }
   const url = `${node.tlsCert === null ? 'http' : 'https'}://${formatAddress(host, plan.sharedPort)}`
   const onReady = (): void => stdout.write(`ready ${node.name} ${url} pid=${process.pid}\n`)
   const supervisor = new Supervisor({ plan, env, logger, log: destination, drainMs: node.drainMs, onReady })
   void stopAsked.then((why) => supervisor.stop(why))
   await supervisor.run()
+}
+
+/** The members' way of binding would silently share a port with another node of the same user. */
+async function requireFreePorts({ host, peerHost }: Settings, { sharedPort, members }: HostPlan): Promise<void> {
+  const clients = { host, hostFlag: '--host', portFlag: '--port' }
+  await requireFreePort({ ...clients, port: sharedPort })
+  const respPort = members[0]?.settings.respPort ?? null
+  if (respPort !== null) await requireFreePort({ ...clients, port: respPort, portFlag: '--resp-port' })
+  for (const { name, port, peerPort } of members.map(({ settings }) => settings)) {
+    const derived = (flag: string): string => `${flag}, from which this port of ${name} is derived`
+    await requireFreePort({ ...clients, port, portFlag: derived('--port') })
+    await requireFreePort({ host: peerHost, port: peerPort, hostFlag: '--peer-host', portFlag: derived('--peer-port') })
+  }
 }
 
 interface SupervisorDeps {
@@ -98,6 +115,7 @@ class Supervisor {
       const startedAt = performance.now()
       const { code, how, hasLeft } = await this.#runOnce(member, isFirst)
       if (hasLeft) return noteDeparture(member.settings, logger)
+      if (code === 1 && data !== null && name === nodeNameOf(name)) logger.warn({ directory: data }, KEEP_OTHERS)
       if (code !== null && code !== 0 && (signal.aborted || !this.#hasServed.has(member))) {
         const where = data === null ? '' : `, with its data in ${data},`
         this.#failure ??= new QuorateError('config', `${name}${where} has failed (${how}); the cause is logged above`)
@@ -112,14 +130,16 @@ class Supervisor {
 
   async #runOnce(member: MemberPlan, isFirst: boolean): Promise<MemberExit & { hasLeft: boolean }> {
     const { plan, env, logger, log, onReady } = this.#deps
-    const siblings = [...this.#serving].map(({ peerAddress }) => peerAddress)
-    // While other members serve, the cluster exists. A first member that has lost its data must not form another.
+    // If other members serve or have data, the cluster exists. A first member that has lost its data must not form another.
+    const siblings = plan.members
+      .filter((other) => other !== member && (this.#serving.has(other) || hasData(other.settings.data)))
+      .map(({ peerAddress }) => peerAddress)
     const rejoining = siblings.length > 0 && {
       expect: null,
       join: [...new Set([...siblings, ...member.settings.join])],
     }
     const settings = { ...member.settings, ...rejoining }
-    const shared = { httpPort: plan.sharedPort, listensAtOnce: isFirst && siblings.length === 0 }
+    const shared = { httpPort: plan.sharedPort, listensAtOnce: isFirst && this.#serving.size === 0 }
     let hasLeft = false
     const report = (what: MemberReport): void => {
       if (what === 'left') return void (hasLeft = true)

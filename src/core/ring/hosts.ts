@@ -8,5 +8,5 @@ export function processName(node: string, number: number): string {
 
 /** The name of the node that a member is a process of. */
 export function nodeNameOf(member: string): string {
-  return member.replace(/\.p[1-9]\d?$/, '')
+  return member.replace(/\.p(?:[2-9]|[1-5]\d|6[0-4])$/, '')
 }

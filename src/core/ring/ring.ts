@@ -9,6 +9,7 @@ import { isPartitionCount, keyHash, partitionOfHash } from './key-hash.ts'
 import { partitionId, partitionOf, replicationOf, REPLICAS_MAX } from './partition.ts'
 import type { PartitionId } from './partition.ts'
 import { placementBytes, placementOf, type RingLayout } from './placement.ts'
+import type { RingMember } from './shares.ts'
 
 /** The layout that the ring is changing to. */
 export interface PendingLayout {
@@ -136,13 +137,16 @@ export class Ring {
     // Skip leaving members, which would have to hand off their hints as well.
     const current = this.#history.at(-1)?.ringMembers ?? []
     const staying = this.pending?.layout.ringMembers ?? current
-    const zones = new Set([...current, ...staying].flatMap(({ name, zone }) => (primaries.includes(name) ? zone : [])))
-    const hosts = new Set(primaries.map(nodeNameOf))
+    const used = [...current, ...staying].filter(({ name }) => primaries.includes(name))
+    const zones = new Set(used.map(({ zone }) => zone))
+    // Processes of a node always have a zone. Without one, a name that looks like theirs is a node of its own.
+    const hostOf = ({ name, zone }: RingMember): string => (zone === '' ? name : nodeNameOf(name))
+    const hosts = new Set(used.map(hostOf))
     const fallbacks = staying
-      .map(({ name, zone }) => ({ name, isNear: zones.has(zone), rank: hash64(name, BigInt(partitionOf(id))) }))
+      .map((member) => ({ member, isNear: zones.has(member.zone), rank: hash64(member.name, BigInt(partitionOf(id))) }))
       .sort((a, b) => Number(a.isNear) - Number(b.isNear) || compareHash64(a.rank, b.rank))
-      .map(({ name }) => name)
-      .filter((name) => !hosts.has(nodeNameOf(name)) && hosts.add(nodeNameOf(name)))
+      .filter(({ member }) => !hosts.has(hostOf(member)) && hosts.add(hostOf(member)))
+      .map(({ member }) => member.name)
     this.#fallbacks.set(id, fallbacks)
     return fallbacks
   }

@@ -1,0 +1,65 @@
+// Looks up the members that a `quorate cluster` command names, and the other processes of their nodes.
+
+import { nodeNameOf } from '../core/ring/hosts.ts'
+import { type CommandIo, warn } from './command-io.ts'
+import { CommandError } from './exit-status.ts'
+import { type JsonObject, numberAt, objectsAt, textAt } from './json-object.ts'
+import { findMember, isReachable, unknownMember } from './members.ts'
+import type { NodeClient } from './node-client.ts'
+import { type NodeFlags, withNode } from './node-command.ts'
+
+export function readCluster(node: NodeClient): Promise<JsonObject> {
+  return node.askJson('GET', '/v1/cluster', 'members')
+}
+
+interface Located {
+  readonly name: string
+  readonly url: string
+  readonly tlsName: string
+  /** Whether the member is the one that answered at `--url`. */
+  readonly isAsked: boolean
+  readonly isDown: boolean
+}
+
+/** Looks up the members' client URLs. Without names, those of the node at `--url` if it has several processes. */
+export async function locateMembers(flags: NodeFlags, io: CommandIo, named: readonly string[]): Promise<Located[]> {
+  const [origin, cluster] = await withNode(flags, io, async (node) => [node.origin, await readCluster(node)] as const)
+  // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
+  const isAsked = (one: JsonObject): boolean =>
+    textAt(one, 'status') === 'self' || numberAt(one, 'lastHeartbeatMs') === 0
+  const all = objectsAt(cluster, 'members')
+  const processes = processesOf(cluster, all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isAsked))
+  warnOfSiblings(io, cluster, named)
+  const names = named.length > 0 || processes.length < 2 ? named : processes
+  // The cluster would refuse only the last of them.
+  if (names.length > 1 && all.every((member) => names.includes(nameOf(member))))
+    throw new CommandError('these are all the members, and one must stay to hold the data')
+  return names.map((name) => {
+    const member = findMember(cluster, name)
+    if (member === undefined) throw unknownMember(cluster, name)
+    const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
+    // Members advertise IP addresses, which a certificate for the cluster's name does not list.
+    const tlsName = flags.tlsName ?? new URL(origin).hostname
+    return { name, url, tlsName, isAsked: isAsked(member), isDown: !isReachable(member) }
+  })
+}
+
+/** A node's name also names its first member, so the user may have meant all of its processes. */
+export function warnOfSiblings(io: CommandIo, cluster: JsonObject, named: readonly string[]): void {
+  const firsts = named.filter((name) => name === nodeNameOf(name))
+  const others = firsts
+    .flatMap((name) => processesOf(cluster, findMember(cluster, name)))
+    .filter((name) => !named.includes(name))
+  if (others.length > 0) warn(io, `the same node also runs ${others.join(', ')}, which this command does not change`)
+}
+
+function processesOf(cluster: JsonObject, member: JsonObject | undefined): string[] {
+  const host = member && textAt(member, 'host')
+  if (!member || !host) return []
+  const onHost = objectsAt(cluster, 'members').filter((other) => textAt(other, 'host') === host)
+  return onHost.map(nameOf).filter((name) => nodeNameOf(name) === nodeNameOf(nameOf(member)))
+}
+
+function nameOf(member: JsonObject): string {
+  return textAt(member, 'name') ?? ''
+}
