@@ -4,9 +4,11 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { HOST } from '../../src/cli/child-node.ts'
+import { type PortBlock, reservePorts } from '../../src/testing/port-blocks.ts'
 import { HttpClient, type Answer } from './http-client.ts'
-import { MAIN, NodeProcess } from './node-process.ts'
-import { freePorts, type PortPair } from './ports.ts'
+import { type NodePlan, NodeProcess } from './node-process.ts'
+import type { PortPair } from './ports.ts'
 import { until } from './waiting.ts'
 
 export interface ClusterOptions {
@@ -17,7 +19,7 @@ export interface ClusterOptions {
   readonly dirOf?: (index: number) => string
   /** The network that the nodes run in. By default they use this machine's loopback. */
   readonly network?: Network
-  /** Returns a node's command prefix, where it has no `network`. See `NodePlan.startedBy`. */
+  /** Returns a node's command prefix, where it has no `network`. See `ChildNodePlan.startedBy`. */
   readonly startedBy?: (name: string) => readonly string[]
   /** Returns extra Node.js flags for a node. `folder` is the cluster's folder, which exists until the cluster stops. */
   readonly runtimeFlags?: (name: string, folder: string) => readonly string[]
@@ -60,22 +62,15 @@ export interface MembersJson {
 }
 
 export class Cluster {
-  nodes: readonly NodeProcess[]
+  nodes: readonly NodeProcess[] = []
   readonly http: HttpClient = new HttpClient()
-  readonly folder: string
-  readonly #runtimeFlags: (name: string, folder: string) => readonly string[]
-  readonly #startsAtLowPriority: boolean
-  readonly #main: string
-  readonly #startedBy: (name: string) => readonly string[]
+  readonly folder: string = mkdtempSync(join(tmpdir(), 'quorate-torture-'))
+  readonly #options: ClusterOptions
+  readonly #blocks: PortBlock[] = []
   #guests = 0
 
-  private constructor(folder: string, nodes: readonly NodeProcess[], options: ClusterOptions) {
-    this.folder = folder
-    this.nodes = nodes
-    this.#runtimeFlags = options.runtimeFlags ?? ((): readonly string[] => [])
-    this.#startsAtLowPriority = options.startsAtLowPriority === true
-    this.#main = options.main ?? MAIN
-    this.#startedBy = options.startedBy ?? ((): readonly string[] => [])
+  private constructor(options: ClusterOptions) {
+    this.#options = options
   }
 
   /** Forms a cluster and waits until all nodes are ready. */
@@ -92,33 +87,38 @@ export class Cluster {
 
   /** Chooses directories and ports, but starts no node. */
   static async prepare(options: ClusterOptions = {}): Promise<Cluster> {
-    const { nodes: count = 5, args: more = [], network, addressOf, main = MAIN } = options
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-torture-'))
-    const places = network
-      ? Array.from({ length: count }, (_, index) => ({ ...STANDARD_PORTS, host: network.hostOf(index) }))
-      : (await freePorts(count)).map((pair, index) => addressOf?.(index) ?? { ...pair, host: '127.0.0.1' })
-    const nodes = places.map(({ client, peer, host }, index) => {
+    const { nodes: count = 5, args = [], network, addressOf, dirOf } = options
+    const cluster = new Cluster(options)
+    const placeOf = async (index: number): Promise<PortPair & { readonly host: string }> =>
+      network ? { ...STANDARD_PORTS, host: network.hostOf(index) } : (addressOf?.(index) ?? cluster.#reserve())
+    const places = await Promise.all(Array.from({ length: count }, (_, index) => placeOf(index)))
+    cluster.nodes = places.map(({ host, ...ports }, index) => {
       const name = `node-${index}`
-      const dir = options.dirOf?.(index) ?? join(folder, name)
       const others = places.filter((_, other) => other !== index).map((place) => `${place.host}:${place.peer}`)
-      const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(count)] : []
-      const addresses = ['--host', host, '--port', String(client), '--peer-host', host, '--peer-port', String(peer)]
-      const args = ['--name', name, ...addresses, '--data', dir, ...cluster, '--dev', ...more]
-      return new NodeProcess({
-        name,
-        clientPort: client,
-        peerPort: peer,
-        dir,
-        args,
-        logFile: join(folder, `${name}.log`),
-        host,
-        main,
-        startedBy: network?.startedBy(index) ?? options.startedBy?.(name) ?? [],
-        ...(options.runtimeFlags && { runtimeFlags: options.runtimeFlags(name, folder) }),
-        startsAtLowPriority: options.startsAtLowPriority === true,
-      })
+      const formation = others.length > 0 ? ['--join', others.join(','), '--expect', String(count)] : []
+      const flags = ['--host', host, '--peer-host', host, ...formation, '--dev', ...args]
+      const plan = { ...cluster.#planOf(name, name), host, ...(network && { startedBy: network.startedBy(index) }) }
+      return NodeProcess.at(name, ports, dirOf?.(index) ?? join(cluster.folder, name), flags, plan)
     })
-    return new Cluster(folder, nodes, options)
+    return cluster
+  }
+
+  async #reserve(): Promise<PortPair & { readonly host: string }> {
+    const block = await reservePorts()
+    this.#blocks.push(block)
+    return { client: block.port, peer: block.peerPort, host: HOST }
+  }
+
+  #planOf(name: string, logName: string): Partial<NodePlan> {
+    const { main, startsAtLowPriority, startedBy, runtimeFlags } = this.#options
+    const logFile = join(this.folder, `${logName}.log`)
+    return {
+      main,
+      startsAtLowPriority,
+      logFile,
+      startedBy: startedBy?.(name),
+      runtimeFlags: runtimeFlags?.(name, this.folder),
+    }
   }
 
   /** Starts these nodes together and waits until all of them serve. */
@@ -129,25 +129,9 @@ export class Cluster {
 
   /** Prepares a process that uses all members as seeds. The caller must start it and kill it. */
   async another(name: string, dir: string): Promise<NodeProcess> {
-    const [ports = { client: 0, peer: 0 }] = await freePorts(1)
     const members = this.nodes.map(({ host, plan }) => `${host}:${plan.peerPort}`).join()
-    const addresses = ['--port', String(ports.client), '--peer-port', String(ports.peer)]
-    const args = ['--name', name, ...addresses, '--data', dir, '--join', members, '--dev', '--log-level', 'warn']
-    const logFile = join(this.folder, `another-${name}.log`)
-    const runtimeFlags = this.#runtimeFlags(name, this.folder)
-    const { client: clientPort, peer: peerPort } = ports
-    return new NodeProcess({
-      name,
-      clientPort,
-      peerPort,
-      dir,
-      args,
-      logFile,
-      runtimeFlags,
-      startsAtLowPriority: this.#startsAtLowPriority,
-      main: this.#main,
-      startedBy: this.#startedBy(name),
-    })
+    const args = ['--join', members, '--dev', '--log-level', 'warn']
+    return NodeProcess.at(name, await this.#reserve(), dir, args, this.#planOf(name, `another-${name}`))
   }
 
   /** Prepares a joining node with a new name. The caller starts it and adds it to `nodes`. */
@@ -220,6 +204,7 @@ export class Cluster {
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()))
     await this.http.close()
+    for (const block of this.#blocks.splice(0)) block.release()
     if (process.env['TORTURE_KEEP'] === undefined) {
       rmSync(this.folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 })
     }

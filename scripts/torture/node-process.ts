@@ -1,14 +1,14 @@
-// One node as a real process. Its data directory and ports stay the same across kills and restarts. The process runs
-// with `--with-parent`, so it exits when this process does.
+// One node as a real process, with the signals and pauses that fault tests need. Its data directory and ports stay the
+// same across kills and restarts, and each start is a `ChildNode`.
 
-import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
 import { constants, setPriority } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { serverEnvironment, serverFlags } from '../../src/cli/runtime.ts'
+import { ChildNode, type ChildNodePlan, type Exit, HOST, withoutSettings } from '../../src/cli/child-node.ts'
+import type { PortPair } from './ports.ts'
 import { until } from './waiting.ts'
 
 /** The entry point of this working tree. */
@@ -16,44 +16,21 @@ export const MAIN: string = fileURLToPath(new URL('../../src/main.ts', import.me
 const READY_WITHIN_MS = 60_000
 const EXIT_WITHIN_MS = 60_000
 const POLL_MS = 20
-/** The environment without `QUORATE_*` variables, so that the user's own settings do not affect test nodes. */
-export const WITHOUT_SETTINGS: NodeJS.ProcessEnv = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')),
-)
+export const WITHOUT_SETTINGS: NodeJS.ProcessEnv = withoutSettings()
 
-export interface NodePlan {
-  readonly name: string
+export interface NodePlan extends ChildNodePlan {
   readonly clientPort: number
   readonly peerPort: number
   readonly dir: string
-  /** Arguments after `start`. */
-  readonly args: readonly string[]
-  readonly logFile: string
   /** The entry point to run; by default that of this working tree. */
-  readonly main?: string
+  readonly main?: string | undefined
   /** The address for clients and peers; by default 127.0.0.1. */
   readonly host?: string
-  /** A command prefix, such as `ip netns exec …`. It must exec the node, so that signals reach it. */
-  readonly startedBy?: readonly string[]
-  /** Extra Node.js flags. */
-  readonly runtimeFlags?: readonly string[]
   /**
    * Runs the node at the lowest CPU priority until its client port opens. Its startup then takes no CPU time from the
    * running nodes, as if it had its own machine.
    */
-  readonly startsAtLowPriority?: boolean
-}
-
-export interface Exit {
-  readonly code: number | null
-  readonly signal: NodeJS.Signals | null
-}
-
-interface Run {
-  readonly child: ChildProcess
-  readonly exited: Promise<Exit>
-  stdout: string
-  exit: Exit | null
+  readonly startsAtLowPriority?: boolean | undefined
 }
 
 export class NodeProcess {
@@ -63,16 +40,29 @@ export class NodeProcess {
   main: string
   /** The scheme of `url`. */
   scheme: 'http' | 'https' = 'http'
-  #run: Run | null = null
+  #run: ChildNode | null = null
   #incarnations = 0
   #incarnationBeganAt = 0
   #isPaused = false
   #isEnding = false
 
+  /** A node whose flags are its name, ports and directory, and then `args`. By default it logs next to its directory. */
+  static at(
+    name: string,
+    ports: PortPair,
+    dir: string,
+    args: readonly string[],
+    more: Partial<NodePlan> = {},
+  ): NodeProcess {
+    const { client: clientPort, peer: peerPort } = ports
+    const own = ['--name', name, '--port', String(clientPort), '--peer-port', String(peerPort), '--data', dir]
+    return new NodeProcess({ name, clientPort, peerPort, dir, args: [...own, ...args], logFile: `${dir}.log`, ...more })
+  }
+
   constructor(plan: NodePlan) {
     this.plan = plan
     this.main = plan.main ?? MAIN
-    this.host = plan.host ?? '127.0.0.1'
+    this.host = plan.host ?? HOST
   }
 
   get url(): string {
@@ -89,7 +79,7 @@ export class NodeProcess {
   }
 
   get running(): boolean {
-    return this.#run !== null && this.#run.exit === null
+    return this.#run?.running ?? false
   }
 
   get isPaused(): boolean {
@@ -116,12 +106,12 @@ export class NodeProcess {
   }
 
   get pid(): number | undefined {
-    return this.#run?.child.pid
+    return this.#run?.pid
   }
 
   /** Whether the node has printed its ready line since it was last started. */
   get reportedReady(): boolean {
-    return this.#run?.stdout.includes(`ready ${this.name} `) ?? false
+    return this.#run?.isReady ?? false
   }
 
   /** How the last run exited, or null while it is running. */
@@ -136,40 +126,14 @@ export class NodeProcess {
   /** Starts the process without waiting for it to be ready. */
   start(...moreArgs: string[]): void {
     if (this.running) throw new Error(`${this.name} is already running`)
-    const log = openSync(this.plan.logFile, 'a')
-    const [command, ...args] = [
-      ...(this.plan.startedBy ?? []),
-      process.execPath,
-      ...serverFlags(WITHOUT_SETTINGS),
-      ...(this.plan.runtimeFlags ?? []),
-      this.main,
-      'start',
-      ...this.plan.args,
-      ...moreArgs,
-      '--with-parent',
-    ]
-    const child = spawn(command, args, {
-      stdio: ['ignore', 'pipe', log, 'ipc'],
-      env: serverEnvironment(WITHOUT_SETTINGS),
-    })
-    closeSync(log)
+    const { plan } = this
+    const run = new ChildNode({ ...plan, script: this.main, args: [...plan.args, ...moreArgs] }, WITHOUT_SETTINGS, null)
     // Resume the node when this process exits, because a stopped node cannot notice that its parent is gone.
-    const wake = (): void => void child.kill('SIGCONT')
+    const wake = (): void => void run.child.kill('SIGCONT')
     process.setMaxListeners(0).once('exit', wake)
-    const exited = new Promise<Exit>((done) => {
-      child.once('exit', (code, signal) => {
-        process.off('exit', wake)
-        run.exit = { code, signal }
-        done(run.exit)
-      })
-    })
-    const run: Run = { child, exited, stdout: '', exit: null }
-    const isLowPriority =
-      this.plan.startsAtLowPriority === true && setPriorityOf(child.pid, constants.priority.PRIORITY_LOW)
-    child.stdout?.on('data', (chunk: Buffer) => {
-      run.stdout += chunk.toString()
-    })
-    if (isLowPriority) void this.#restorePriority(run)
+    void run.exited.then(() => process.off('exit', wake))
+    if (plan.startsAtLowPriority && setPriorityOf(run.pid, constants.priority.PRIORITY_LOW))
+      void this.#restorePriority(run)
     this.#run = run
     this.#newIncarnation()
     this.#isPaused = false
@@ -177,20 +141,14 @@ export class NodeProcess {
   }
 
   /** Restores normal priority once the client port opens, because from then on peers wait for this node's responses. */
-  async #restorePriority(run: Run): Promise<void> {
-    while (run.exit === null && !(await accepts(this.host, this.plan.clientPort))) await delay(POLL_MS)
-    if (run.exit === null) setPriorityOf(run.child.pid, constants.priority.PRIORITY_NORMAL)
+  async #restorePriority(run: ChildNode): Promise<void> {
+    while (run.running && !(await accepts(this.host, this.plan.clientPort))) await delay(POLL_MS)
+    if (run.running) setPriorityOf(run.pid, constants.priority.PRIORITY_NORMAL)
   }
 
   async ready(withinMs: number = READY_WITHIN_MS): Promise<void> {
-    await until(
-      () => `${this.name} is ready; its log ends:\n${this.logTail()}`,
-      () => this.reportedReady || !this.running,
-      withinMs,
-      20,
-    )
-    if (!this.reportedReady)
-      throw new Error(`${this.name} exited before it was ready; its log ends:\n${this.logTail()}`)
+    if (this.#run === null) throw new Error(`${this.name} has not been started`)
+    await this.#run.readyWithin(withinMs)
   }
 
   /** Sends a message over the IPC channel, for a module that `runtimeFlags` preloaded, and returns its reply. */
@@ -198,7 +156,8 @@ export class NodeProcess {
     const child = this.#run?.child
     const gone = (): Error => new Error(`${this.name} is not running; its log ends:\n${this.logTail()}`)
     if (!child?.connected) throw gone()
-    child.send(message)
+    // A failed send means that the node has exited, which is reported below.
+    child.send(message, () => {})
     const replies: unknown[] | null = await Promise.race([once(child, 'message'), this.exited.then(() => null)])
     if (replies === null) throw gone()
     return replies[0]
@@ -242,11 +201,7 @@ export class NodeProcess {
   }
 
   logTail(lines: number = 12): string {
-    try {
-      return readFileSync(this.plan.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n')
-    } catch {
-      return ''
-    }
+    return this.#run?.logTail(lines) ?? ''
   }
 }
 

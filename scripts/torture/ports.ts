@@ -1,9 +1,9 @@
-// Finds free loopback ports for a cluster, below the ephemeral port range. The ports are not reserved: if another
-// process takes one first, the node fails to start and reports why.
+// Finds free loopback ports for processes that a script starts itself.
 
+import { HOST } from '../../src/cli/child-node.ts'
 import { portsInUse } from '../../src/cli/free-ports.ts'
+import { reservePorts } from '../../src/testing/port-blocks.ts'
 
-const HOST = '127.0.0.1'
 const LOWEST = 20_000
 const HIGHEST = 27_000
 
@@ -12,12 +12,13 @@ export interface PortPair {
   readonly peer: number
 }
 
-/** Node i gets client port base + 10·i and the next port for peers, as in `quorate dev`. */
+/** The ports stay reserved until this process exits. */
 export async function freePorts(nodes: number): Promise<PortPair[]> {
-  const base = await freeBasePort(nodes)
-  return Array.from({ length: nodes }, (_, index) => ({ client: base + 10 * index, peer: base + 10 * index + 1 }))
+  const blocks = await Promise.all(Array.from({ length: nodes }, reservePorts))
+  return blocks.map(({ port, peerPort }) => ({ client: port, peer: peerPort }))
 }
 
+/** Finds a `--base-port` for `quorate dev`, which gives node i three ports from base + 10·i. They are not reserved. */
 export async function freeBasePort(nodes: number): Promise<number> {
   const span = 10 * nodes
   const places = Math.floor((HIGHEST - LOWEST) / span)

@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { HOST } from '../cli/child-node.ts'
+import { HOST, withoutSettings } from '../cli/child-node.ts'
 import { checkOptions } from '../client/arguments.ts'
 import { createClient, type NodeResponse } from '../client/index.ts'
 import { clock, sleep } from '../client/time.ts'
@@ -187,7 +187,6 @@ export class LocalCluster implements TestCluster {
     this.#refuseIfStopped()
     const { args = [], env, memory } = this.#options
     const peers = this.#nodes.filter((other) => other !== node).map((other) => `${HOST}:${other.peerPort}`)
-    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_'))
     await node.start({
       args: [
         '--dev',
@@ -196,7 +195,7 @@ export class LocalCluster implements TestCluster {
         ...(typeof args === 'function' ? args(node) : args),
         ...moreArgs,
       ],
-      env: { ...Object.fromEntries(inherited), ...env },
+      env: { ...withoutSettings(), ...env },
       execPath: this.#execPath,
       script: this.#script,
       timeoutMs: this.#timeoutMs,

@@ -3,7 +3,6 @@
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ChildNode, HOST, loopbackFlags } from '../cli/child-node.ts'
-import { clearTimeout, setTimeout } from '../client/time.ts'
 import type { PortBlock } from './port-blocks.ts'
 import type { TestNode } from './types.ts'
 
@@ -64,23 +63,16 @@ export class LocalNode implements TestNode {
   /** Resolves once the node serves requests. On failure the process is gone, and the error holds the end of its log. */
   async start({ args, env, execPath, script, timeoutMs }: Launch): Promise<void> {
     const { name, port, peerPort } = this
-    const addresses = loopbackFlags(port, peerPort)
-    const plan = { name, port, peerPort, args: ['--name', name, ...addresses, ...args], logFile: this.#logFile }
-    const child = new ChildNode({ ...plan, execPath, script }, env, null)
+    const all = ['--name', name, ...loopbackFlags(port, peerPort), ...args]
+    const child = new ChildNode({ name, args: all, logFile: this.#logFile, execPath, script }, env, null)
     this.#process = child
     this.#isReady = false
-    const late = Promise.withResolvers<never>()
-    const timer = setTimeout(() => late.reject(new Error(`${name} was not ready within ${timeoutMs} ms`)), timeoutMs)
     try {
-      const readyLine = await Promise.race([child.ready, late.promise])
-      this.url = readyLine.split(' ')[2] ?? this.url
+      this.url = await child.readyWithin(timeoutMs)
       this.#isReady = true
     } catch (error) {
       await child.kill()
-
-      throw new Error(`${(error as Error).message}; its output ends with:\n${child.logTail()}`, { cause: error })
-    } finally {
-      clearTimeout(timer)
+      throw error
     }
   }
 

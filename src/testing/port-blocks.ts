@@ -10,8 +10,9 @@ import { HOST } from '../cli/child-node.ts'
 import { listenIfFree, portsInUse } from '../cli/free-ports.ts'
 
 const LOWEST = 27_200
-const BLOCK_PORTS = 4
-const BLOCKS = 1200
+/** Enough for a node with `--processes 3`, and the lock. */
+const BLOCK_PORTS = 9
+const BLOCKS = 533
 
 export interface PortBlock {
   readonly port: number
@@ -27,7 +28,10 @@ export async function reservePorts(): Promise<PortBlock> {
     const lock = await listenIfFree(HOST, port + BLOCK_PORTS - 1)
     if (lock === null) continue
     lock.unref().on('connection', (socket) => socket.destroy())
-    const taken = await portsInUse(HOST, [port, port + 1, port + 2])
+    const taken = await portsInUse(
+      HOST,
+      Array.from({ length: BLOCK_PORTS - 1 }, (_, at) => port + at),
+    )
     if (taken.length === 0) return { port, peerPort: port + 1, sparePort: port + 2, release: () => void lock.close() }
     lock.close()
   }

@@ -1,12 +1,10 @@
 // In a clone, a node leaves a compile cache for the next node that starts.
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
+import { ChildNode } from '../../src/cli/child-node.ts'
 
 const PROJECT = resolve(import.meta.dirname, '../..')
 const FOUND = /cache for \S+ \S+compose-node\.ts was accepted/
@@ -24,13 +22,18 @@ function freshClone(): string {
 
 /** Starts a node and kills it once it is ready. Resolves with Node's debug output about the compile cache. */
 async function startedAndKilled(clone: string): Promise<string> {
-  const args = ['src/main.ts', 'start', '--memory', '--name', 'a', '--port', '0', '--peer-port', '0']
-  const child = spawn(process.execPath, args, { cwd: clone, env: { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' } })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  const reported = text(child.stderr)
-  expect(String(await Promise.race([once(child.stdout, 'data'), reported]))).toMatch(/^ready a /)
-  child.kill('SIGKILL')
-  return reported
+  const args = ['--memory', '--name', 'a', '--port', '0', '--peer-port', '0']
+  const [script, logFile] = [join(clone, 'src/main.ts'), join(clone, 'log')]
+  rmSync(logFile, { force: true })
+  const node = new ChildNode(
+    { name: 'a', args, script, logFile, isStandalone: true },
+    { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' },
+    null,
+  )
+  onTestFinished(() => void node.kill())
+  await node.ready
+  await node.kill()
+  return readFileSync(logFile, 'utf8')
 }
 
 it('a node uses the compile cache of an earlier node that was killed', { timeout: 120_000 }, async () => {

@@ -1,15 +1,18 @@
 // Runs `quorate start` as a real process for one test, optionally after a shell command that sets limits or redirects
 // its output.
 
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import type { ChildProcessByStdio } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { devNull, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { Readable } from 'node:stream'
 import { onTestFinished } from 'vitest'
 import { until } from '../../scripts/torture/waiting.ts'
+import { ChildNode, withoutSettings } from '../../src/cli/child-node.ts'
 
 export const WITHIN_MS = 60_000
+const QUIET = '--disable-warning=ExperimentalWarning'
 
 export function scratchDirectory(): string {
   const path = mkdtempSync(join(tmpdir(), 'quorate-start-'))
@@ -18,11 +21,12 @@ export function scratchDirectory(): string {
 }
 
 export class StartedNode {
-  readonly child: ChildProcessWithoutNullStreams
+  readonly child: ChildProcessByStdio<null, Readable, Readable>
   /** The exit status, once the output is complete. */
   readonly ended: Promise<number | null>
   stdout = ''
   stderr = ''
+  readonly #node: ChildNode
 
   /** `flags` override the defaults: the name `n` and free ports. */
   constructor(flags: Readonly<Record<string, string | number | true>>, before: string = '') {
@@ -30,10 +34,11 @@ export class StartedNode {
     const args = Object.entries<string | number | true>(all).map(([flag, value]) =>
       value === true ? `--${flag}` : `--${flag}=${value}`,
     )
-    const command = [process.execPath, '--disable-warning=ExperimentalWarning', 'src/main.ts', 'start', ...args]
-    this.child = spawn('sh', ['-c', `${before}\nexec "$@"`, 'sh', ...command])
+    const startedBy = ['sh', '-c', `${before}\nexec "$@"`, 'sh']
+    const plan = { name: all.name, args, logFile: devNull, startedBy, runtimeFlags: [QUIET], isStandalone: true }
+    this.#node = new ChildNode(plan, withoutSettings(), (line) => (this.stderr += `${line}\n`))
+    this.child = this.#node.child as StartedNode['child']
     this.child.stdout.on('data', (data: Buffer) => (this.stdout += data.toString()))
-    this.child.stderr.on('data', (data: Buffer) => (this.stderr += data.toString()))
     this.ended = once(this.child, 'close').then(() => this.child.exitCode)
     onTestFinished(async () => {
       this.child.kill('SIGKILL')
@@ -42,9 +47,10 @@ export class StartedNode {
   }
 
   /** Resolves with the URL in the ready line. */
-  async ready(): Promise<string> {
-    await this.#until('a ready line', () => this.stdout.endsWith('\n'))
-    return this.stdout.split(' ')[2] ?? ''
+  ready(): Promise<string> {
+    return this.#node
+      .readyWithin(WITHIN_MS)
+      .catch((error: Error) => Promise.reject(new Error(error.message + this.stderr)))
   }
 
   /** For a node whose ready line cannot be seen. */
@@ -54,21 +60,17 @@ export class StartedNode {
         ({ ok }) => ok,
         () => false,
       )
-    await this.#until('readiness', isReady)
+    await until(
+      () => `the node serves; stderr:\n${this.stderr}`,
+      () => !this.#node.running || isReady(),
+      WITHIN_MS,
+    )
+    if (!this.#node.running) throw new Error(`the node exited with ${this.child.exitCode}:\n${this.stderr}`)
   }
 
   terminate(): Promise<number | null> {
     this.child.kill('SIGTERM')
     return this.ended
-  }
-
-  async #until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-    await until(
-      () => `${what}; stderr:\n${this.stderr}`,
-      () => this.child.exitCode !== null || holds(),
-      WITHIN_MS,
-    )
-    if (this.child.exitCode !== null) throw new Error(`the node exited with ${this.child.exitCode}:\n${this.stderr}`)
   }
 }
 

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
 import { Cluster } from '../../scripts/torture/cluster.ts'
-import { ChildNode } from '../../src/cli/child-node.ts'
+import { ChildNode, loopbackFlags } from '../../src/cli/child-node.ts'
 import { type Client, type ClientOptions, connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
@@ -159,10 +159,9 @@ test('a node of another cluster at a member’s address gets no call and no toke
   await expect.poll(async () => new Set(await coordinators(db, 'ours')).size, patiently).toBe(3)
   const { name, port, sparePort: peerPort, url } = cluster.node(2)
   await cluster.kill(2)
-  const addresses = ['--host', '127.0.0.1', '--port', String(port), '--peer-host', '127.0.0.1']
-  const args = ['--name', name, '--memory', ...addresses, '--peer-port', String(peerPort)]
+  const args = ['--name', name, '--memory', ...loopbackFlags(port, peerPort)]
   const logFile = join(cluster.directory, 'stranger.log')
-  const stranger = new ChildNode({ name, port, peerPort, args, logFile }, process.env, null)
+  const stranger = new ChildNode({ name, args, logFile }, process.env, null)
   onTestFinished(async () => {
     await stranger.kill()
     await cluster.restart(2)

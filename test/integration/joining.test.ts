@@ -30,23 +30,16 @@ const peerAddress = (index: number): string => `127.0.0.1:${ports[index]?.peer}`
 const logOf = (node: NodeProcess): string => readFileSync(node.plan.logFile, 'utf8')
 
 function start(index: number, ...more: string[]): NodeProcess {
-  const { client, peer } = ports[index]!
   const name = `node-${index}`
-  const dir = join(scratch, name)
-  const args = ['--name', name, '--port', `${client}`, '--peer-port', `${peer}`, '--data', dir, ...more]
   const logFile = join(scratch, `${nodes.length}.log`)
-  const node = new NodeProcess({ name, clientPort: client, peerPort: peer, dir, args, logFile })
+  const node = NodeProcess.at(name, ports[index]!, join(scratch, name), more, { logFile })
   nodes.push(node)
   node.start()
   return node
 }
 
 async function ready(node: NodeProcess): Promise<NodeProcess> {
-  await until(
-    () => node.logTail(),
-    () => node.reportedReady,
-    WITHIN_MS,
-  )
+  await node.ready(WITHIN_MS)
   return node
 }
 

@@ -43,35 +43,16 @@ async function credentials(directory: string, certificate: Parameters<typeof iss
   }
 }
 
-function start(directory: string, index: number, { client, peer }: PortPair, more: string[], main = MAIN): NodeProcess {
+function start(directory: string, index: number, ports: PortPair, more: string[], main = MAIN): NodeProcess {
   const name = `node-${index}`
-  const dir = join(directory, name)
-  const args = [
-    '--name',
-    name,
-    '--port',
-    `${client}`,
-    '--peer-port',
-    `${peer}`,
-    '--data',
-    dir,
-    '--partitions',
-    '16',
-    ...more,
-  ]
-  const node = new NodeProcess({ name, clientPort: client, peerPort: peer, dir, args, logFile: `${dir}.log`, main })
+  const node = NodeProcess.at(name, ports, join(directory, name), ['--partitions', '16', ...more], { main })
   onTestFinished(async () => void (await node.kill()))
   node.start()
   return node
 }
 
 const logOf = (node: NodeProcess): string => readFileSync(node.plan.logFile, 'utf8')
-const ready = (node: NodeProcess) =>
-  until(
-    () => node.logTail(),
-    () => node.reportedReady,
-    WITHIN_MS,
-  )
+const ready = (node: NodeProcess) => node.ready(WITHIN_MS)
 
 /** Waits until the node's links to the members, in name order, are encrypted as given. */
 async function untilLinks(url: string, env: Record<string, string>, wanted: (boolean | null)[]): Promise<Member[]> {

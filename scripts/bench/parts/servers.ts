@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { loopbackFlags } from '../../../src/cli/child-node.ts'
 import { TOOLS_ENV } from '../../../test/resp/tools.ts'
 import { NodeProcess } from '../../torture/node-process.ts'
 import { freePorts } from '../../torture/ports.ts'
@@ -49,11 +50,10 @@ export class QuorateServer implements Server {
     const [ports] = await freePorts(1)
     if (ports === undefined) throw new Error('no ports')
     const dir = join(folder, 'data')
-    const addresses = ['--host', '127.0.0.1', '--peer-host', '127.0.0.1', '--port', String(ports.client)]
     const storage = place === null ? ['--memory'] : ['--data', dir]
     const node = new NodeProcess({
       ...{ name: 'bench', clientPort: ports.client, peerPort: ports.peer, dir, logFile: join(folder, 'log') },
-      args: ['--name', 'bench', ...addresses, '--peer-port', String(ports.peer), ...storage],
+      args: ['--name', 'bench', ...loopbackFlags(ports.client, ports.peer), ...storage],
     })
     const server = new QuorateServer(node, place !== null)
     session.onEnd(() => server.#node.kill())

@@ -9,7 +9,7 @@ import { Cluster } from '../cluster.ts'
 import { checkEverything } from '../final-check.ts'
 import { kvPath, problemCode } from '../http-client.ts'
 import { NodeProcess } from '../node-process.ts'
-import { freePorts } from '../ports.ts'
+import { freePorts, type PortPair } from '../ports.ts'
 import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until, within } from '../waiting.ts'
 import { Workload } from '../workload.ts'
@@ -97,26 +97,10 @@ async function drains(cluster: Cluster, verdict: Verdict): Promise<void> {
 
 async function joiningNodes(cluster: Cluster, verdict: Verdict): Promise<void> {
   const join = cluster.nodes.map((node) => `127.0.0.1:${node.plan.peerPort}`).join()
-  const ports = await freePorts(2)
-  const plan = (index: number, name: string, ...more: readonly string[]): NodeProcess => {
-    const { client = 0, peer = 0 } = ports[index] ?? {}
-    const dir = `${cluster.folder}/joining-${index}`
-    const args = [
-      '--name',
-      name,
-      '--port',
-      String(client),
-      '--peer-port',
-      String(peer),
-      '--data',
-      dir,
-      '--join',
-      join,
-      ...more,
-    ]
-    return new NodeProcess({ name, clientPort: client, peerPort: peer, dir, args, logFile: `${dir}.log` })
-  }
-  const [clone, foreigner] = [plan(0, 'node-1'), plan(1, 'node-2', '--cluster', 'another')]
+  const [first, second] = (await freePorts(2)) as [PortPair, PortPair]
+  const dir = `${cluster.folder}/joining`
+  const clone = NodeProcess.at('node-1', first, `${dir}-0`, ['--join', join])
+  const foreigner = NodeProcess.at('node-2', second, `${dir}-1`, ['--join', join, '--cluster', 'another'])
   try {
     const cases = [
       [clone, 'a new node with the name of a running member'],

@@ -114,7 +114,11 @@ function peerHostOf(startOptions: readonly string[]): string {
   return host === undefined || host === '0.0.0.0' || host === '::' ? HOST : host
 }
 
-function plans(folder: string, flags: DevFlags, startOptions: readonly string[]): ChildNodePlan[] {
+interface DevPlan extends ChildNodePlan {
+  readonly port: number
+}
+
+function plans(folder: string, flags: DevFlags, startOptions: readonly string[]): DevPlan[] {
   mkdirSync(folder, { recursive: true, mode: 0o700 })
   const ports = Array.from({ length: flags.nodes }, (_, index) => flags.basePort + PORT_STEP * index)
   const peerHost = peerHostOf(startOptions)
@@ -140,12 +144,12 @@ function plans(folder: string, flags: DevFlags, startOptions: readonly string[])
       ...startOptions,
     ]
     // The log file is outside the data directory, which only the storage engine may write to.
-    return { name, port, peerPort: port + 1, args, logFile: join(folder, `${name}.log`) }
+    return { name, port, args, logFile: join(folder, `${name}.log`) }
   })
 }
 
-async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, flags: DevFlags): Promise<void> {
-  const ports = nodePlans.flatMap((plan) => [plan.port, plan.peerPort, plan.port + 2])
+async function runCluster(nodePlans: readonly DevPlan[], io: CommandIo, flags: DevFlags): Promise<void> {
+  const ports = nodePlans.flatMap((plan) => [plan.port, plan.port + 1, plan.port + 2])
   const taken = await portsInUse(HOST, ports)
   if (taken.length > 0) {
     throw new CommandError(
@@ -175,7 +179,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
     }
     for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
-    await print(io, tryNext(nodes, lines, flags.memory ?? false, io))
+    await print(io, tryNext(nodes, lines, flags, io))
     await Promise.race([asked.promise, Promise.all(nodes.map((node) => node.exited))])
     if (!stopping) throw new CommandError('all nodes have exited')
   } catch (error) {
@@ -223,7 +227,7 @@ function quoted(word: string): string {
 function tryNext(
   nodes: readonly ChildNode[],
   readyLines: readonly string[],
-  memory: boolean,
+  { memory, basePort }: DevFlags,
   { env }: CommandIo,
 ): string {
   const origin = (index: number): string => readyLines[index % nodes.length]?.split(' ')[2] ?? ''
@@ -243,7 +247,7 @@ function tryNext(
     `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day'\n` +
     `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
     `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
-    `  ${redis} -p ${(nodes[0]?.plan.port ?? 0) + 2} incr visits   # the Redis protocol\n` +
+    `  ${redis} -p ${basePort + 2} incr visits   # the Redis protocol\n` +
     `${killing}\nConsole:       ${origin(0)}/console\nAPI reference: ${origin(0)}/docs\n` +
     `Ctrl-C stops the cluster.\n`
   )
