@@ -407,7 +407,7 @@ export class BucketHandle<T> implements Bucket<T> {
         return perform(this.#session, call, operation)
       })
       const { version, etag, revision, status, siblings, receipt } = result
-      // A later set took this one's place. Its context covers a value that this caller has not seen.
+      // A later `set` was sent in place of this one. Its context covers a value that this caller has not seen.
       if (!wasSent)
         return { context: null, version: null, etag: null, revision: null, created: false, siblings, receipt }
       return { context: result.context, version, etag, revision, created: status === 201, siblings, receipt }

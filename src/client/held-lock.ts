@@ -12,7 +12,7 @@ import type { Session } from './session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
 
 const RENEWALS_PER_TTL = 3
-/** The difference between clocks that nodes tolerate by default. A short lease gives up only a share of its time. */
+/** The difference between clocks that nodes tolerate by default. For a short lease, the margin is a share of its TTL. */
 const CLOCK_SKEW_MS = 500
 const SKEW_SHARE_MAX = 0.25
 const DRIFT_SHARE = 0.01
@@ -58,7 +58,7 @@ export class HeldLock implements Lock {
     return this.#controller.signal
   }
 
-  /** Renews first if the grant took long to arrive. Returns false if the lock has passed on meanwhile. */
+  /** Renews first if the grant took long to arrive. Returns false if the lock was lost meanwhile. */
   async start(signal: AbortSignal): Promise<boolean> {
     if (clock.now() >= this.#renewAt) {
       const sentAt = clock.now()

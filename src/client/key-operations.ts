@@ -24,8 +24,8 @@ const REPLICATION_MS = 1000
 const SETTINGS_SPREAD_MS = 200
 
 /**
- * Returns a function to call with each failure, which says when to give up on what `isReport` finds out of reach. One
- * node alone may be cut off, so others are asked first if time allows.
+ * Returns a function to call with each failure. It returns true when the client should do without a context or quorum
+ * that a node reported as unreachable (`isReport`). That node may be cut off, so others are asked first if time allows.
  */
 function outOfReach(
   session: Session,

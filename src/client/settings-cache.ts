@@ -1,7 +1,7 @@
 // Caches the bucket settings that decide how the client routes and writes. Without them a call goes to any node and
 // writes with `latest`, which is right in every bucket; only the retry of a write must wait for them (see `atomic.ts`).
 //
-// A deleted bucket shows the default settings, and its first write would fix them. So the cache keeps the last mode other
+// A deleted bucket shows the default settings, and its first write would make them permanent. So the cache keeps the last mode other
 // than the default, and writes expect that mode until a node reports that the bucket was created with another.
 
 import type { Call } from './call.ts'
@@ -53,7 +53,7 @@ export class SettingsCache {
     return this.#buckets.get(bucket)?.mode
   }
 
-  /** Takes the mode of a bucket that was created anew from a node's refusal. */
+  /** Records the mode that a node's refusal reports for a recreated bucket. */
   noteMode(bucket: string, mode: unknown): void {
     const cached = this.#buckets.get(bucket)
     if (cached === undefined) return
@@ -83,7 +83,7 @@ export class SettingsCache {
     return reply.ok || reply.fault === 'request' ? null : reply
   }
 
-  /** Takes from a receipt whether the bucket is atomic, because it may have been created or deleted since the lookup. */
+  /** Records whether a receipt shows an atomic bucket, because the bucket may have been created or deleted since the lookup. */
   noteAtomic(bucket: string, isAtomic: boolean): void {
     const cached = this.#buckets.get(bucket)
     if (cached?.settings === undefined || cached.settings.isAtomic === isAtomic) return

@@ -50,7 +50,7 @@ function valueOf(name: string, text: string): unknown {
   return name.endsWith('Ms') ? ms : ms / 1000
 }
 
-/** Refuses what a node would have, for settings that are not sent because the bucket exists. */
+/** Validates settings as a node would. They are not sent, because the bucket already exists. */
 export function checkAgainstExisting(bucket: string, settings: Fields, existing: Fields): void {
   const unknown = Object.keys(settings).find((name) => !SETTING_NAMES.includes(name) && !(name in existing))
   if (unknown !== undefined)

@@ -12,7 +12,7 @@ import type { Session } from './session.ts'
 import { clock } from './time.ts'
 
 /**
- * After a conflict, a caller waits for a random time of up to this many of its own tries. The bound is low, because a
+ * After a conflict, a caller waits for a random time of up to this multiple of one try's duration. The bound is low, because a
  * caller that waits much longer than the others would starve.
  */
 const BACKOFF_TRIES_MAX = 8

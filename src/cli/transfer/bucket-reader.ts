@@ -108,7 +108,7 @@ export async function holdsKeys(connection: Connection, { name, readLevels }: Bu
   return false
 }
 
-/** Every second pair of attempts uses the next level, so that one lost request does not lower it. */
+/** The level changes after every two attempts, so that one lost request does not lower it. */
 function headersOf(levels: readonly Level[], attempts: number): Record<string, string> {
   return { 'quorate-r': String(levels[(attempts >> 1) % levels.length]), 'quorate-sloppy': '?0' }
 }
@@ -133,9 +133,9 @@ export async function* readKeys(
       }
       yield { type: 'records', records, lost }
     }
-    const lasting = [...failed].find(([, { status }]) => !isTransient(status))
-    const [key, failure] = lasting ?? [...failed][0] ?? []
-    if (key !== undefined && failure !== undefined && (lasting !== undefined || !(await backoff.wait()))) {
+    const permanent = [...failed].find(([, { status }]) => !isTransient(status))
+    const [key, failure] = permanent ?? [...failed][0] ?? []
+    if (key !== undefined && failure !== undefined && (permanent !== undefined || !(await backoff.wait()))) {
       const status = failure.code === 'quorum-not-met' ? EXIT.quorumNotMet : EXIT.failed
       throw new CommandError(`cannot read ${quote(key)} in ${quote(bucket)}: ${escapeText(failure.reason)}`, status)
     }

@@ -281,7 +281,7 @@ export class BucketWriter {
         job.siblings = result.siblings
         this.#continue(job, job.puts?.slice(1) ?? [])
       } else if (put !== undefined && result?.status === 400 && isDue(put.value)) {
-        // A node refuses an expiry that has passed. The next value takes over what this one was to replace.
+        // A node refuses an expiry that has passed. The next value inherits this put's context and condition.
         this.#continue(job, next ? [{ ...next, context: put.context, onlyIfAbsent: put.onlyIfAbsent }, ...rest] : [])
       } else if (result?.code === 'precondition-failed') {
         job.puts = null

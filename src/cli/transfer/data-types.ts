@@ -20,7 +20,7 @@ export function dataTypeOf(conflict: string | null): DataType | null {
   return conflict === 'counter' || conflict === 'set' || conflict === 'map' ? conflict : null
 }
 
-/** A value by its entries: elements with empty texts, fields with their JSON, or a counter's digits under an empty name. */
+/** Maps a set's elements to '', a map's fields to their JSON, or '' to a counter's digits. */
 type Entries = ReadonlyMap<string, string>
 
 /** Null if the value is an export of this type, or the bare JSON of one. */
@@ -37,8 +37,8 @@ export function whyNotOfType(type: DataType, value: Value): string | null {
 }
 
 /**
- * The export of a counter, set or map as bare JSON; any other value as it is. A counter becomes the text that increments
- * write if the bucket is atomic, or if a JSON parser would round it.
+ * The export of a counter, set or map as bare JSON; any other value as it is. A counter becomes `text/plain`, as an
+ * increment stores it, if the bucket is atomic or if a JSON parser would round the number.
  */
 export function plainValueOf(value: Value, isAtomic: boolean): Value {
   const type = exportedTypeOf(value)

@@ -31,7 +31,7 @@ export interface ImportFlags extends WriteFlags, Omit<InputOptions, 'name' | 'ru
   readonly run?: string
 }
 
-/** Further ones are only counted. */
+/** The most that are listed; the rest are only counted. */
 const DUPLICATES_NAMED_MAX = 20
 const NOTICES_MAX = 100
 

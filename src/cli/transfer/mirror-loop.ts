@@ -46,7 +46,7 @@ const WAIT_MS = 5000
 const RECHECK_MS = 1000
 /** Twice the timeout of a write, which also leaves time for hinted handoff. */
 const SETTLE_MS = 10_000
-/** With more keys in doubt, the mirror copies nothing new until they are settled. */
+/** With more keys in doubt, the mirror copies nothing new until they have been compared again. */
 const DOUBTS_MAX = 20_000
 
 export class MirrorLoop {
@@ -103,7 +103,7 @@ export class MirrorLoop {
     const { source, target, flags } = this.#parts
     if (!this.isCaughtUp || this.#pruneCursor !== undefined) return 0
     if (flags.once) return this.#passes > 1 ? RECHECK_MS : 0
-    // The stored cursor must stay well within the time that a consumer may be away.
+    // The stored cursor must stay much younger than the age at which the source expires it.
     const waitMs = Math.min(WAIT_MS, Math.ceil(Number(source.settings['changesSeconds']) * 250))
     return target.doubts.size > 0 ? Math.min(waitMs, RECHECK_MS) : waitMs
   }

@@ -1,7 +1,7 @@
 // Stores a mirror's position in a bucket of the target, so that the mirror needs no disk and may restart on any machine.
 //
-// The position may exceed the value limit. It is then written in parts, to the slot that the stored head does not name, and
-// the head follows. So a mirror that dies in between leaves the earlier position whole.
+// The position may exceed the value limit. It is then written in parts to one of two slots, and a head record names
+// the current slot. The head is written last, so a mirror that dies in between leaves the earlier position intact.
 
 import { createHash } from 'node:crypto'
 import { kvPath } from '../../client/http.ts'
@@ -20,7 +20,7 @@ export interface MirrorState {
   readonly syncedAtMs: number | null
 }
 
-/** A part is halved while the target refuses its size. A head needs less than the minimum. */
+/** The part size is halved while the target refuses it as too large. The head record is below the minimum. */
 const PART_BYTES = { min: 128, max: 1024 * 1024 }
 const HEADERS = {
   'content-type': 'application/json',

@@ -1,7 +1,7 @@
 // The bucket that a mirror writes: creates it, and makes its keys equal to the source's.
 //
 // Reads and writes use a majority of the primary replicas, whatever the bucket's settings, so each read sees all that the
-// mirror has written. Idempotency keys cover the retries of one process. What they do not cover is kept in `doubts`.
+// mirror has written. Idempotency keys cover the retries of one process. A write that is given up adds its key to `doubts`.
 
 import { bucketPath } from '../../client/http.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
@@ -80,8 +80,8 @@ export class MirrorTarget {
   }
 
   /**
-   * Takes at most 1000 records, and deletes the key of one without values. Resolves once all writes are acknowledged. With
-   * `all`, it reads every replica, or else counts a retry on the connection.
+   * Writes at most 1000 records; one without values deletes its key. Resolves once all writes are acknowledged. With
+   * `all`, a read that cannot reach every replica falls back to a quorum, and `connection.retries` grows.
    */
   async apply(records: readonly KeyRecord[], level: 'quorum' | 'all'): Promise<void> {
     const writer = this.#writers[level]
@@ -137,10 +137,10 @@ export class MirrorTarget {
         else failed.set(key, result)
         if (result?.type === 'failed' && mayApply(result)) this.#doubt(key)
       }
-      const lasting = [...failed].find(([, { status }]) => !isTransient(status) && status !== 412)
-      const [key, failure] = lasting ?? [...failed][0] ?? []
+      const permanent = [...failed].find(([, { status }]) => !isTransient(status) && status !== 412)
+      const [key, failure] = permanent ?? [...failed][0] ?? []
       if (key === undefined || failure === undefined) return
-      if (lasting !== undefined || !(await backoff.wait())) return this.#fail(key, failure.reason)
+      if (permanent !== undefined || !(await backoff.wait())) return this.#fail(key, failure.reason)
       this.#connection.onRetry?.(failure.reason)
       this.#connection.retries += failed.size
       open = [...failed.keys()]

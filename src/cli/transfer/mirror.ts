@@ -70,7 +70,7 @@ export async function runMirror(flags: MirrorFlags, io: CommandIo): Promise<void
   await supervise(new MirrorLoop(parts, state), parts, flags)
 }
 
-/** The shared code words its messages for `--url`, `--token` and their variables, which the mirror has twice. */
+/** Shared error messages name `--url`, `--token` and their variables, but the mirror has its own for each side. */
 async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Promise<Side> {
   const variable = `QUORATE_${side.toUpperCase()}`
   const name = side === 'from' ? 'source' : 'target'

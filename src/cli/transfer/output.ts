@@ -19,7 +19,7 @@ export interface Output extends AsyncDisposable {
   /** The SHA-256 of everything that has been written, in hexadecimal. */
   digest(): string
   write(data: Buffer): Promise<void>
-  /** Marks a point from which `state` allows to continue. */
+  /** Records a point at which the output can be resumed with `state`. */
   checkpoint(state: unknown): Promise<void>
   finish(): Promise<void>
 }

@@ -35,7 +35,7 @@ interface Contents {
   readonly counts: ReadonlyMap<string, { keys: number; values: number; expired: number }>
 }
 
-/** Further ones are only counted. */
+/** The most that are listed; the rest are only counted. */
 const KEPT_NAMED_MAX = 10
 
 export async function runRestore(file: string, flags: RestoreFlags, io: CommandIo): Promise<void> {

@@ -1,5 +1,5 @@
-// Keeps the revisions of atomic keys from falling when a backup is restored into another cluster. There they would start from
-// the clock, which the revisions of the first cluster may be ahead of.
+// Keeps the revisions of atomic keys from falling when a backup is restored into another cluster. New revisions there start
+// from the clock, and those of the source cluster may be ahead of the clock.
 
 import { CLOCK_BALLOT_MAX } from '../../core/atomic/paxos.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
@@ -20,7 +20,7 @@ export async function revisionFloorOf(connection: Connection): Promise<number | 
 export async function raiseRevisions(connection: Connection, header: BackupHeader, io: CommandIo): Promise<void> {
   const { revisionFloor, clusterId, startedAt } = header
   if (revisionFloor === undefined || clusterId === connection.clusterId) return
-  // The first cluster has gone on since, and its revisions rise as fast as its clock.
+  // The source cluster may have kept running since the backup, and its revisions rise as fast as its clock.
   const elapsedMs = Math.max(0, Date.now() - Date.parse(startedAt)) || 0
   const body = JSON.stringify({ floor: Math.min(revisionFloor + hybridFromMs(elapsedMs), CLOCK_BALLOT_MAX) })
   try {

@@ -68,7 +68,7 @@ export class Tally {
     } else this[outcome.type]++
   }
 
-  /** Sums up the failures, if there are too many to take in from their own lines. */
+  /** Summarizes the failures by reason, if there are too many to read one by one. */
   printReasons(): void {
     if (this.failed > 3)
       for (const [reason, count] of [...this.reasons].slice(0, 10)) printStatus(this.#io, `  ${count} × ${reason}`)
