@@ -26,7 +26,7 @@ async function startHost(session: Session, count: number, scenario: Scenario): P
   const logFile = `${folder}/log`
   const ports = ['--port', '0', '--peer-port', '0', '--resp-port', '0', '--resp-databases', `1=${BUCKET}`]
   const args = [...ports, '--processes', String(count), '--data', `${folder}/data`]
-  const node = new ChildNode({ name: 'host', port: 0, peerPort: 0, args, logFile }, process.env, null)
+  const node = new ChildNode({ name: 'host', args, logFile }, process.env, null)
   session.onEnd(() => node.stop(SETTLED_WITHIN_MS))
   const url = new URL((await node.ready).split(' ')[2] ?? '')
   const isSettled = async (): Promise<boolean> =>
