@@ -20,12 +20,14 @@ export type WatchListener = (outcome: GetOutcome) => void
 
 interface Watcher {
   readonly listener: WatchListener
-  /** The ETag that the listener last received, or the type of the outcome if that had none. */
-  last: string | null
 }
 
 interface Watched extends Subject {
   readonly watchers: Set<Watcher>
+  /** The watchers that began after the latest read did. */
+  newcomers: Set<Watcher>
+  /** The ETag that the last completed read found, or the type of any other outcome. */
+  last: string | null
   readonly unsubscribe: () => void
   state: 'idle' | 'queued' | 'reading' | 'outdated'
   /** Triggers a read at the value's expiry, or after a failed read. */
@@ -53,12 +55,13 @@ export class Watches {
   watch({ bucket, key }: Subject, listener: WatchListener): () => void {
     const id = idOf({ bucket, key })
     const watched: Watched = this.#watched.get(id) ?? {
-      ...{ bucket, key, watchers: new Set(), state: 'idle', timer: null },
+      ...{ bucket, key, watchers: new Set(), newcomers: new Set(), last: null, state: 'idle', timer: null },
       unsubscribe: this.#deps.subscriptions.subscribe({ bucket, key }, () => this.#schedule(watched)),
     }
-    const watcher = { listener, last: null }
+    const watcher = { listener }
     this.#watched.set(id, watched)
     watched.watchers.add(watcher)
+    watched.newcomers.add(watcher)
     this.#schedule(watched)
     return () => {
       if (!watched.watchers.delete(watcher) || watched.watchers.size > 0) return
@@ -87,8 +90,8 @@ export class Watches {
 
   async #read(watched: Watched): Promise<void> {
     const { clock, signal, get, budgetMs } = this.#deps
-    const { bucket, key, watchers } = watched
-    const present = [...watchers]
+    const { bucket, key, watchers, newcomers } = watched
+    watched.newcomers = new Set()
     watched.state = 'reading'
     watched.timer?.cancel()
     this.#reads++
@@ -98,17 +101,16 @@ export class Watches {
     const isOutdated = (watched.state as Watched['state']) === 'outdated'
     watched.state = 'idle'
     const state = outcome.type === 'found' ? `"${outcome.etag}"` : outcome.type
+    // Each new watcher causes a read, so a read that finds no change must not visit the other watchers.
+    const due = state === watched.last ? newcomers : watchers.difference(watched.newcomers)
+    watched.last = state
     const delayMs = this.#nextReadInMs(outcome)
     if (watchers.size > 0 && !signal.aborted) {
       if (isOutdated) this.#schedule(watched)
       else if (delayMs < Infinity) watched.timer = clock.after(delayMs, () => this.#schedule(watched))
     }
     this.#startReads()
-    for (const watcher of present) {
-      if (!watchers.has(watcher) || watcher.last === state) continue
-      watcher.last = state
-      watcher.listener(outcome)
-    }
+    for (const watcher of due) if (watchers.has(watcher)) watcher.listener(outcome)
   }
 
   #nextReadInMs(outcome: GetOutcome): number {
