@@ -19,10 +19,11 @@ export const LONG_SUITES: readonly string[] = [
   'test/simulator/merge/command-line.test.ts',
   // Exhaustive sweeps over disk faults, and very large values.
   'test/storage/{crash,crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',
-  'test/replica/corruption.test.ts',
+  'test/{replica,storage}/corruption.test.ts',
+  'test/storage/ranges-corruption.test.ts',
   'test/scenarios/cluster/{atomic-faults,data-types,held-up-writes,wide-siblings}.test.ts',
-  // Sweeps over the moments of a bucket's deletion.
-  'test/scenarios/cluster/bucket-deletion.test.ts',
+  // Sweeps over the moments of a bucket's deletion and a member's removal.
+  'test/scenarios/cluster/{bucket-deletion,removals}.test.ts',
 ]
 
 /**
