@@ -1,4 +1,4 @@
-// Import, export and restore against real nodes: of this version, and of the latest release.
+// Import, export and restore against real nodes: of this version, and of each release.
 
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
@@ -184,19 +184,23 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
   })
 })
 
-test('a node of release 0.1.0 is imported into, exported and backed up', WITHIN, async ({ skip }) => {
-  const why = whyUnavailable(releaseOf('0.1.0').commit)
+const RELEASES = ['0.1.0', '0.2.0']
+
+test.for(RELEASES)('a node of release %s is imported into, exported and backed up', WITHIN, async (name, { skip }) => {
+  const why = whyUnavailable(releaseOf(name).commit)
   if (why !== null) skip(why)
-  using release = checkOut(releaseOf('0.1.0').commit)
-  await using old = await Cluster.start({ nodes: 1, main: release.main })
+  using release = checkOut(releaseOf(name).commit)
+  const bucket = `old-${name}`
+  const args = name === '0.1.0' ? [] : ['--value-bytes-max', '8MiB', '--sibling-bytes-max', '16MiB']
+  await using old = await Cluster.start({ nodes: 1, main: release.main, args })
   const origin = old.node(0).url
   const read = async (bucket: string, key: string): Promise<string[]> => storedTexts(origin, bucket, key)
-  const keys = await writeEveryKind(origin, 'old', false)
+  const keys = await writeEveryKind(origin, bucket, name !== '0.1.0')
   const folder = scratchDirectory()
-  await summary(`export --bucket old ${folder}/export`, '', origin)
+  await summary(`export --bucket ${bucket} ${folder}/export`, '', origin)
   for (const unchanged of [0, keys.length])
     expect(await summary(`import ${folder}/export --bucket copy`, '', origin)).toMatchObject({ unchanged })
-  await expectEqual(keys, [origin, 'old'], [origin, 'copy'])
+  await expectEqual(keys, [origin, bucket], [origin, 'copy'])
 
   const expiring = JSON.stringify({ key: 'k', text: 'v', expiresAt: new Date(Date.now() + 3_600_000) })
   for (let time = 0; time < 2; time++) await summary('import - --bucket ttl', expiring, origin)
@@ -204,11 +208,12 @@ test('a node of release 0.1.0 is imported into, exported and backed up', WITHIN,
   await summary('import - --bucket ttl --overwrite', 'key,n\nk,1\n', origin)
   expect(await read('ttl', 'k')).toEqual(['{"key":"k","n":"1"}'])
 
-  // It cannot list the buckets that were never configured.
-  expect(await cli(`backup ${folder}/backup`, '', origin)).toMatchObject({ status: 1, stderr: saying('--bucket') })
-  await summary(`backup ${folder}/backup --bucket old`, '', origin)
+  // Release 0.1.0 cannot list the buckets that were never configured.
+  if (name === '0.1.0')
+    expect(await cli(`backup ${folder}/backup`, '', origin)).toMatchObject({ status: 1, stderr: saying('--bucket') })
+  await summary(`backup ${folder}/backup --bucket ${bucket}`, '', origin)
   await summary(`restore ${folder}/backup`)
-  await expectEqual(keys, [origin, 'old'], [url, 'old'])
+  await expectEqual(keys, [origin, bucket], [url, bucket])
 })
 
 test('the commands pass on --token and --tls-ca, and a backup refuses to miss buckets', WITHIN, async () => {
