@@ -69,6 +69,11 @@ test('in Swarm a node takes tokens and its certificate from secrets, and encrypt
   expect([peerEncryption, allowPlainHttp]).toEqual(['required', false])
 })
 
+test('the stack sets no variable by default that would keep an image of 0.2.0 from starting', () => {
+  const { environment } = servicesOf('swarm/stack.yml')[0] as Service
+  expect(environment).toMatchObject({ QUORATE_PROCESSES: null, QUORATE_RESP_CACHE: null })
+})
+
 test('the secure Prometheus configuration adds only a token and TLS', () => {
   const read = (file: string) =>
     parse(readFileSync(`${DEPLOY}monitoring/${file}`, 'utf8')) as { scrape_configs: object[] }

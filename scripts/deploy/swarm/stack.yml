@@ -29,11 +29,12 @@ services:
       # Redis clients use the same tokens and certificate as HTTP clients.
       QUORATE_RESP_PORT: 7482
       QUORATE_RESP_DATABASES: ${QUORATE_RESP_DATABASES:-}
-      QUORATE_RESP_CACHE: ${QUORATE_RESP_CACHE:-}
       QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
-      # The members on each host. They share the volume, the client ports and the memory budget.
-      QUORATE_PROCESSES: ${QUORATE_PROCESSES:-}
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-4GiB}
+      # A name without a value is passed on only if it is exported. Release 0.2.0 does not know these, and refuses them even when empty.
+      QUORATE_RESP_CACHE:
+      # The members on each host. They share the volume, the client ports and the memory budget.
+      QUORATE_PROCESSES:
     secrets: [quorate, auth, tls-cert, tls-key]
     volumes:
       - data:/data
