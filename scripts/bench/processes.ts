@@ -1,9 +1,10 @@
 // One host with one process and with several, on a bucket with n=1: requests per second, and per CPU-second of the
-// members. The two nodes take turns, and their clients use the shared ports.
+// members. The two nodes take turns, and only `quorate/client` sends each key to the member that holds it.
 
 import { readFileSync } from 'node:fs'
 import { ChildNode } from '../../src/cli/child-node.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
+import { PROJECT_ROOT } from '../release/checkout.ts'
 import { until } from '../torture/waiting.ts'
 import { BUCKET, HttpDialect, RedisDialect } from './parts/dialects.ts'
 import { VALUE_BYTES } from './parts/key-space.ts'
@@ -11,6 +12,7 @@ import { machineLine, markdown, whole } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { socketCallers } from './parts/socket-caller.ts'
 import { measure } from './requests/measure.ts'
+import { clientCallers } from './requests/quorate.ts'
 import { type Scenario, selected } from './requests/rows.ts'
 import { loadedStore, type Store } from './requests/store.ts'
 
@@ -51,13 +53,15 @@ async function startHost(session: Session, count: number, scenario: Scenario): P
   const callers =
     scenario.via === 'resp'
       ? socketCallers([Number(/"port":(\d+),"msg":"listening for Redis/.exec(log)?.[1])], new RedisDialect(1), pace)
-      : socketCallers([Number(url.port)], http, pace)
+      : scenario.via === 'client'
+        ? await clientCallers(session, [url.origin], BUCKET, scenario, PROJECT_ROOT)
+        : socketCallers([Number(url.port)], http, pace)
   return loadedStore(count === 1 ? [node.pid ?? 0] : pids, callers, scenario)
 }
 
 await inSession(async (run) => {
   const rows: string[][] = []
-  for (const scenario of selected(['resp', 'http-lww'])) {
+  for (const scenario of selected(['resp', 'http-lww', 'client-lww'])) {
     await run.scoped(async (session) => {
       const stores = [await startHost(session, 1, scenario), await startHost(session, processes, scenario)]
       for (const operation of scenario.operations) {

@@ -47,6 +47,7 @@ export async function startQuorate(
   const cluster = await startCluster(session, { ...options, args: [...args, ...auth, ...DATABASES] }, true)
   const pids = cluster.nodes.map(({ pid }) => pid ?? 0)
   const headers = token === null ? {} : { authorization: `Bearer ${token}` }
+  const urls = cluster.nodes.map(({ url }) => url)
   const served = new Map<string, number>()
   // Database 0 is not used, because nodes reserve a mode for it.
   let database = 0
@@ -54,7 +55,9 @@ export async function startQuorate(
     const target = { cluster, bucket: BUCKETS[++database] as string, token }
     await configure(cluster, scenario.bucket, target.bucket, headers)
     const callers =
-      scenario.via === 'client' ? await clientCallers(clients, target, scenario, root) : callersOf(target, scenario)
+      scenario.via === 'client'
+        ? await clientCallers(clients, urls, target.bucket, scenario, root)
+        : callersOf(target, scenario)
     const store = { ...(await loadedStore(pids, callers, scenario, served)), nodes: cluster.nodes }
     if (!scenario.operations.includes('import')) return { ...store, peerBytes: () => peerBytesOf(cluster, headers) }
     // One import has enough records to warm the nodes up.
@@ -88,12 +91,17 @@ function callersOf({ cluster, bucket, token }: Target, scenario: Scenario): Call
 }
 
 /** All callers share one client, which batches their calls. */
-async function clientCallers(session: Session, target: Target, scenario: Scenario, root: string): Promise<Caller[]> {
+export async function clientCallers(
+  session: Session,
+  urls: string[],
+  name: string,
+  scenario: Scenario,
+  root: string,
+): Promise<Caller[]> {
   const { connect } = await importFrom<typeof Client>(root, 'src/client/index.ts')
-  const urls = target.cluster.nodes.map(({ url }) => url)
   const db = await connect(urls, { timeout: '30s' })
   session.onEnd(() => db.close())
-  const bucket = db.bucket(target.bucket, { codec: 'bytes' })
+  const bucket = db.bucket(name, { codec: 'bytes' })
   const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
     const [key, value] = [keyOf(index), valueOf(index, version)]
     if (kind === 'put') return (await bucket.set(key, value)).siblings === 1 ? null : 'the key has siblings'
