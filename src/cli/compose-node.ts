@@ -115,7 +115,7 @@ export async function composeNode(
       logger,
       ...(tracer !== null && { tracer }),
       traffic,
-      eventCheckMs: 1000,
+      eventCheckMs: 5000,
       schedule: endOfTurn,
       processMemory: memoryOfProcess,
       processCpuMs: () => {
