@@ -71,7 +71,9 @@ function stateOf(transfers: JsonObject): {
         ? `waiting for ${textsAt(jsonObject(change), 'waitingFor').join(', ')}`
         : awaited.length > 0
           ? `waiting for ${awaited.join(', ')} to be started`
-          : `waiting for ${silent.join(', ')} to answer`
+          : silent.length > 0
+            ? `waiting for ${silent.join(', ')} to answer`
+            : 'dropping the replicas that have moved'
   const fraction = open + done === 0 ? null : done / (open + done)
   return { fraction, text, isOver: !isInProgress && awaited.length + silent.length + open + leaving === 0 }
 }
