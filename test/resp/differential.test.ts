@@ -189,8 +189,11 @@ class Generator {
     const keys = [this.pick(KEYS), this.pick(KEYS)]
     return this.#some(24, () => {
       const kind = this.#random.next()
-      if (kind < 0.1) return [this.#otherCommand()]
-      return kind < 0.2 && this.#isAtomic ? this.#transaction() : [this.keyCommand(() => this.pick(keys))]
+      if (kind >= 0.1)
+        return kind < 0.2 && this.#isAtomic ? this.#transaction() : [this.keyCommand(() => this.pick(keys))]
+      const words = this.#otherCommand()
+      // Redis counts an expired key until it removes it, which a lookup does.
+      return words[0] === 'DBSIZE' ? [['EXISTS', ...KEYS], words] : [words]
     }).flat()
   }
 }
@@ -223,7 +226,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
   beforeAll(async () => {
     if (!isInstalled) return
     ports = await reservePorts()
-    const args = ['--port', String(ports.port), '--bind', '127.0.0.1', '--save', '']
+    const args = ['--port', String(ports.port), '--bind', '127.0.0.1', '--save', '', '--enable-debug-command', 'local']
     redis = spawn('redis-server', args, { env: TOOLS_ENV, stdio: 'ignore' })
     cluster = await startRespCluster(3)
     await configure(cluster, 'redis-2', { conflict: 'lww' })
@@ -272,6 +275,8 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
             expect(replies).toEqual(['+OK', '+OK', '+OK'])
             await client.pipeline(...SCRIPTS.slice(0, 9).map((script) => ['SCRIPT', 'LOAD', script]))
           }
+          // Otherwise a timer decides when Redis removes an expired key.
+          expect(await theirs.pipeline('DEBUG SET-ACTIVE-EXPIRE 0')).toEqual(['+OK'])
           const generator = new Generator(seed, mode)
           for (let round = 0; round < ROUNDS; round++) {
             const commands = generator.round()
