@@ -105,7 +105,8 @@ it.concurrent.for(Object.entries(SPECIFIERS))(
   { timeout: TIMEOUT_MS },
   async ([name, specifier], { expect }) => {
     const project = await newProject(name, await specifier())
-    for (const part of ['src', 'scripts']) expect(existsSync(join(project, 'node_modules/quorate', part))).toBe(false)
+    expect(existsSync(join(project, 'node_modules/quorate/src'))).toBe(false)
+    expect(readdirSync(join(project, 'node_modules/quorate/scripts'))).toEqual(['deploy'])
     const command = join(project, 'node_modules/.bin/quorate')
     const quorate = (...args: string[]): Promise<string> => run(project, command, ...args)
 
