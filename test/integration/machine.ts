@@ -3,7 +3,7 @@
 // are those of this machine.
 //
 // Node.js and Quorate are installed already: the checkout is /opt/quorate, and `quorate` runs its sources. So is
-// Prometheus, if it is on the PATH. There is no systemd and no SSH server, so `systemctl` and `scp` are stand-ins.
+// Prometheus, if it is on the PATH. There is no systemd and no SSH server, so `systemctl` and `scp` are substitutes.
 
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -43,5 +43,5 @@ case ${*:1:$#-1} in
   stop) stop ;;
   restart) stop; start ;;
   'enable --now') echo "$unit" >>/etc/systemd/enabled; start ;;
-  *) echo "This stand-in does not support: systemctl $*" >&2 && exit 2 ;;
+  *) echo "This substitute does not support: systemctl $*" >&2 && exit 2 ;;
 esac
