@@ -29,7 +29,6 @@ import {
   reportPermissions,
   warnOfDescriptorShortage,
   warnOfMemoryShortage,
-  warnOfMissingAddon,
   warnOfSecretRollout,
   warnOfTokensInPlainText,
   warnOfWeakSecret,
@@ -83,7 +82,6 @@ export async function composeNode(
   warnOfSecretRollout(logger, settings)
   warnOfTokensInPlainText(logger, settings, clients)
   warnOfMemoryShortage(logger, settings)
-  warnOfMissingAddon(logger)
   warnOfDescriptorShortage(logger, descriptors, budget)
   // The disk is opened first, because its lock keeps a second process out of the data directory.
   const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)

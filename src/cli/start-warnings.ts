@@ -1,7 +1,6 @@
 // The warnings that a node logs at start about settings that work but are unsafe, or that its machine cannot honor.
 
 import { totalmem } from 'node:os'
-import { isNativeAccelerationEnabled } from 'msgpackr'
 import type { Settings } from '../config/settings.ts'
 import { HTTP_LIMITS } from '../http/limits.ts'
 import type { PermissionReport } from '../io/data-directory.ts'
@@ -72,15 +71,6 @@ export function warnOfDescriptorShortage(logger: Logger, { limit }: Descriptors,
   logger.warn(
     { openFilesMax: limit, ...budget },
     'the limit on open files lowers the number of client connections. Raise it (ulimit -n, LimitNOFILE) to serve more',
-  )
-}
-
-/** msgpackr's JavaScript decoder drops the mark, and has no option to keep it. */
-export function warnOfMissingAddon(logger: Logger): void {
-  if (isNativeAccelerationEnabled) return
-  logger.warn(
-    {},
-    'the package msgpackr-extract is not loaded: a key or metadata value of over 64 bytes can lose a leading byte order mark (U+FEFF). Install with optional dependencies',
   )
 }
 

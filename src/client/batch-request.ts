@@ -1,6 +1,7 @@
 // Carries out many operations as one `POST /v1/batch` in MessagePack.
 
 import { Packr } from 'msgpackr'
+import { unpack } from '../message-pack.ts'
 import { integerOf } from './data-types.ts'
 import type { Channel } from './endpoint.ts'
 import { decodeHeader, failureOfResponse } from './http.ts'
@@ -55,7 +56,7 @@ export async function sendBatch(
     return forAll(failure.fault === 'request' && failure.outcome === 'not-applied' ? 'alone' : failure)
   }
   try {
-    const decoded: unknown = packr.unpack(response.body)
+    const decoded: unknown = unpack(packr, response.body)
     const results = isRecord(decoded) ? decoded['results'] : null
     if (!Array.isArray(results) || results.length !== operations.length || !results.every(isRecord))
       return forAll(malformed('it does not have a result for each operation'))
@@ -65,7 +66,7 @@ export async function sendBatch(
   }
 }
 
-/** Without its optional native addon, msgpackr drops a leading U+FEFF from a string of more than 64 bytes. */
+/** A node of release 0.2.0 without msgpackr's native addon drops a leading U+FEFF from a string of over 64 bytes. */
 function mayLoseMark({ bucket, key, content, isCopy }: Operation): boolean {
   const isLongAndMarked = (text: string): boolean => text.startsWith('\ufeff') && Buffer.byteLength(text) > 64
   const meta = Object.values(content?.meta ?? NO_META)

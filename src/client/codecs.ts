@@ -1,6 +1,7 @@
 // The built-in codecs, which convert between a bucket's values and stored bytes.
 
 import { Packr } from 'msgpackr'
+import { unpack } from '../message-pack.ts'
 import { invalid, shown } from './arguments.ts'
 import type { Codec, CodecName } from './types.ts'
 
@@ -38,7 +39,7 @@ const CODECS: Readonly<Record<CodecName, Codec<unknown>>> = {
   msgpack: {
     contentType: 'application/msgpack',
     encode: (value) => packr.pack(value),
-    decode: (bytes): unknown => packr.unpack(bytes),
+    decode: (bytes): unknown => unpack(packr, bytes),
   },
 }
 

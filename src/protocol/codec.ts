@@ -6,6 +6,7 @@
 import { Packr, Unpackr } from 'msgpackr'
 import { Split } from '../core/bytes.ts'
 import { QuorateError } from '../errors.ts'
+import { unpack } from '../message-pack.ts'
 import type { Frame, GoodbyeFrame, HelloFrame } from './messages.ts'
 import { assertBounded, ELEMENTS_MAX } from './bounds.ts'
 import {
@@ -102,7 +103,7 @@ export function decodeFrame(bytes: Uint8Array): Frame {
   assertBounded(bytes)
   let fields: unknown
   try {
-    fields = unpackr.unpack(bytes)
+    fields = unpack(unpackr, bytes)
   } catch (error) {
     throw new QuorateError('protocol', 'malformed frame: not MessagePack', { cause: error })
   }

@@ -4,6 +4,7 @@
 import { Packr } from 'msgpackr'
 import { GET, type Step } from '../core/atomic/steps.ts'
 import { NO_META } from '../core/causality/version.ts'
+import { unpack } from '../message-pack.ts'
 import type { Words } from './parser.ts'
 import { isArray, type Reply, ReplyError } from './reply.ts'
 
@@ -26,7 +27,7 @@ export function programStep({ key, words, mayWrite }: Program): Step {
 }
 
 export function decodeProgram(bytes: Uint8Array): Program {
-  const [key, words, mayWrite] = packr.unpack(bytes) as [string | null, Words, boolean]
+  const [key, words, mayWrite] = unpack(packr, bytes) as [string | null, Words, boolean]
   return { key, words, mayWrite }
 }
 
@@ -43,5 +44,5 @@ export function decodeReply(bytes: Uint8Array | undefined): Reply {
       ? new ReplyError(String(item.error))
       : (item as Reply)
   }
-  return bytes ? revived(packr.unpack(bytes)) : new ReplyError('ERR the node that has this key cannot run the command')
+  return bytes ? revived(unpack(packr, bytes)) : new ReplyError('ERR the node that has this key cannot run the command')
 }

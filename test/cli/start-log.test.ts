@@ -32,13 +32,6 @@ test('logs its start, its recovery, that it serves, why it stops, and that it st
   expect(recovered?.['elapsedMs']).toBeTypeOf('number')
 })
 
-test('warns if the native MessagePack decoder is missing', async () => {
-  const node = new StartedNode({ memory: true }, 'export MSGPACKR_NATIVE_ACCELERATION_DISABLED=true')
-  await node.ready()
-  await node.terminate()
-  expect(node.stderr).toContain('msgpackr-extract is not loaded')
-})
-
 test('a node exits if its parent disconnected while it was still loading', async () => {
   const args = ['--name', 'n', '--port', '0', '--peer-port', '0', '--memory']
   const node = new ChildNode({ name: 'n', args, logFile: devNull }, withoutSettings(), null)

@@ -2,6 +2,7 @@
 // and a value is not kept beyond its result.
 
 import { Packr, Unpackr } from 'msgpackr'
+import { unpack } from '../../message-pack.ts'
 import { acceptWeight } from '../accept.ts'
 import { decodeJson, JSON_TYPE, UNDECLARED_TYPE } from '../json-body.ts'
 import { Refusal } from '../problems.ts'
@@ -48,7 +49,7 @@ const PACKED_HEAD = Buffer.from('\x81\xa7results\xdc', 'latin1')
 const MESSAGE_PACK_FORMAT: Format = {
   mediaType: 'application/msgpack',
   decode: (body): unknown =>
-    prescanMessagePack(body).hasProtoKey ? mapsToObjects(toMaps.unpack(body)) : toObjects.unpack(body),
+    prescanMessagePack(body).hasProtoKey ? mapsToObjects(unpack(toMaps, body)) : unpack(toObjects, body),
   valueField: (bytes) => ({ bytes }),
   encodeResult: (result) => packr.pack(result),
   encodeResponse: (results) =>
