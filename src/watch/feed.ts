@@ -58,11 +58,20 @@ const PAUSE_MS = 50
 const STUCK_MS = 500
 
 export async function changes(deps: FeedDeps, options: ChangesOptions): Promise<ChangesOutcome> {
+  const endsAt = deps.clock.monotonic() + options.waitMs
+  const stored = deps.storedNameOf(options.bucket)
+  const outcome = await changesOfGeneration(deps, options, stored)
+  // A consumer without a cursor has nothing to discard, so after a clear or deletion it starts in the new generation.
+  if (outcome.type !== 'cursor-expired' || options.cursor !== null || deps.storedNameOf(options.bucket) === stored)
+    return outcome
+  return await changes(deps, { ...options, waitMs: Math.max(0, endsAt - deps.clock.monotonic()) })
+}
+
+async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stored: string): Promise<ChangesOutcome> {
   const { clock, subscriptions } = deps
   const { bucket, prefix, waitMs, timeoutMs, signal } = options
   const why = deps.notServing()
   if (why !== null) return { type: 'not-serving', detail: why }
-  const stored = deps.storedNameOf(bucket)
   const { index, count } = options.shard ?? { index: 0, count: 1 }
   const { ring, settingsOf } = deps.clusterView()
   const { n } = settingsOf(stored).settings

@@ -142,6 +142,13 @@ describe.each(['siblings', 'lww', 'atomic'] as const)('in a bucket with conflict
     await run(nodeOf(scenario.r0).clearBucket(bucket))
     await time.runFor(2000)
     expect(await catchUp()).toEqual(['cursor-expired'])
+
+    // A consumer without a cursor has no copy that a clear could outdate. One that started `now` may have one.
+    const starting = [null, 'now'].map((start) => ask(scenario.last, start, { waitMs: 60_000 }))
+    await time.runFor(1000)
+    await run(nodeOf(scenario.r0).clearBucket(bucket))
+    await put('k4', 'after the clear')
+    expect(await run(Promise.all(starting))).toMatchObject([{ changes: [{ key: 'k4' }] }, { type: 'cursor-expired' }])
   })
 })
 
