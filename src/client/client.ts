@@ -123,7 +123,7 @@ class ClusterClient implements Client {
     const request = requestOf(method, path, options)
     const { node, signal } = options
     const timeout = options.timeout === 0 ? Infinity : options.timeout
-    const isWrite = method !== 'GET' && method !== 'HEAD'
+    const isWrite = method !== 'GET' && method !== 'HEAD' && !path.startsWith('/v1/changes/')
     return this.#session.call(
       () => `${method} ${shown(path)}`,
       isWrite,
@@ -141,7 +141,7 @@ class ClusterClient implements Client {
         endpoint.failed(response)
         call.waitingFor = null
         call.isWriting = false
-        call.isInDoubt = response.outcome === 'unknown'
+        call.isInDoubt = isWrite && response.outcome === 'unknown'
         throw call.refused({ ...response, code: 'unavailable', message: `${endpoint.url}: ${response.message}` })
       },
     )

@@ -111,6 +111,8 @@ export interface NodeApi {
   /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
   listAllBuckets(): Promise<AllBuckets>
   getBucket(bucket: string): BucketState
+  /** 0 at first, and higher after every clear or deletion of the bucket. */
+  generationOf(bucket: string): number
   /** Predicts the effect of membership changes, and starts them if `isMade`. */
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */

@@ -149,6 +149,10 @@ export class QuorateNode implements NodeApi {
     return this.#opened().buckets.stateOf(bucket)
   }
 
+  generationOf(bucket: string): number {
+    return this.#opened().buckets.generationOf(bucket)
+  }
+
   async putBucket(
     bucket: string,
     changes: Partial<BucketSettings>,

@@ -92,11 +92,19 @@ class Mirror {
     return Number(new RegExp(`^quorate_mirror_${name}.* (\\S+)$`, 'm').exec(await this.metrics())?.[1])
   }
 
+  signal(signal: NodeJS.Signals): void {
+    this.#child.kill(signal)
+  }
+
+  async status(): Promise<unknown> {
+    return (await this.#closed)[0]
+  }
+
   /** Returns the exit status. Fails if the mirror has exited by itself. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<unknown> {
     if (this.#child.exitCode !== null) throw new Error(`the mirror has exited: ${this.output}`)
-    this.#child.kill(signal)
-    return (await this.#closed)[0]
+    this.signal(signal)
+    return await this.status()
   }
 }
 
@@ -236,6 +244,40 @@ describe('quorate mirror', () => {
     expect(await mirrorOnce('copy', '--prune')).toMatchObject({ deleted: 49 })
   })
 
+  test('copies everything again after a clear or deletion of the target, also one that is no longer empty', async () => {
+    const bucket = await filled('refill', keysUpTo(5), { changesSeconds: 8 })
+    const copied = async () => Object.keys(await contents(to, 'refill')).sort()
+    const mirror = new Mirror('refill', '--metrics-port', '0')
+    for (const drop of [() => to.bucket('refill').clear(), () => to.deleteBucket('refill'), () => null]) {
+      await expect.poll(copied, POLL).toEqual(keysUpTo(5))
+      await drop()
+      await bucket.set('key-0', Math.random())
+    }
+    expect(await to.bucketSettings('refill')).toEqual(await from.bucketSettings('refill'))
+    expect(await mirror.metric('full_copies_total')).toBeGreaterThanOrEqual(3)
+    expect(await mirror.kill('SIGTERM')).toBe(0)
+    await to.bucket('refill').clear()
+    await to.bucket('refill').set('key-0', 'written by the mirror just before it stopped')
+    expect(await mirrorOnce('refill')).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
+  })
+
+  test('outlasts clears of the source, and exits if the source comes back in another mode', async () => {
+    const bucket = await filled('cleared', [], { conflict: 'lww' })
+    const mirror = new Mirror('cleared', '--prune')
+    for (const key of keysUpTo(4)) {
+      for (const _ of keysUpTo(5)) await bucket.clear()
+      await bucket.set(key, 1)
+      await expect.poll(async () => Object.keys(await contents(to, 'cleared')), POLL).toEqual([key])
+    }
+    mirror.signal('SIGSTOP')
+    await from.deleteBucket('cleared')
+    await filled('cleared', ['other'])
+    mirror.signal('SIGCONT')
+    expect(await mirror.status()).toBe(1)
+    expect(mirror.output).toContain('conflict=siblings')
+    expect(await to.bucket('cleared').get('other')).toBeUndefined()
+  })
+
   test('says what it cannot mirror, and does not pass a value that the target refuses', async () => {
     const run = (bucket: string, flags = sides()) => runCli(['mirror', ...flags, '--bucket', bucket, '--once'])
     await filled('count', [], { conflict: 'counter' })
@@ -251,6 +293,13 @@ describe('quorate mirror', () => {
     for (const [bucket, cause] of [...Object.entries(refusals), ['large', refusals.large] as const])
       expect(await run(bucket)).toMatchObject({ status: 1, stderr: saying(cause) })
     expect(await run('mode', ['--from', source.urls[0], '--to', source.urls[1]!])).toMatchObject({ status: 2 })
+    const [a, b] = [source.urls[0], target.urls[0]]
+    for (const flags of [
+      ['--from', `${a},${b}`, '--to', b],
+      ['--from', a, '--to', `${b},${a}`],
+    ])
+      expect(await run('mode', flags)).toMatchObject({ status: 2, stderr: saying('different clusters') })
+    expect(await runCli(['export', '-', '--bucket', 'mode', '--url', `${a},${b}`])).toMatchObject({ status: 2 })
   })
 
   test('uses a token and an authority for each side', async () => {

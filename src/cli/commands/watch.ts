@@ -29,7 +29,10 @@ export function register(command: Command, io: CommandIo): void {
     .argument('<bucket>')
     .argument('[key]', 'without a key, the change feed of the bucket, which needs the setting changesSeconds')
     .option('--prefix <text>', 'only keys that begin with this')
-    .option('--cursor <cursor>', '"now" skips the existing keys; a cursor of the feed resumes there')
+    .option(
+      '--cursor <cursor>',
+      '"now" skips the existing keys; a cursor from the HTTP API or the client resumes there',
+    )
     .option('--shard <index/count>', SHARD_HELP, shard)
     .option('--limit <count>', 'stop after this many lines', integer(1, Number.MAX_SAFE_INTEGER))
     .action((bucket: string, key?: string) => watch(bucket, key, command.optsWithGlobals(), io))

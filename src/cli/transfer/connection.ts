@@ -13,7 +13,7 @@ import {
 import { type Answer, expectJson, failure } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
 import { type Credentials, credentialsOf } from '../credentials.ts'
-import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
+import { CommandError, EXIT, NoAnswerError, UsageError } from '../exit-status.ts'
 import { type JsonObject, textAt } from '../json-object.ts'
 import { NodeClient } from '../node-client.ts'
 import { originsOf } from '../node-command.ts'
@@ -53,8 +53,15 @@ export class Connection implements AsyncDisposable {
   readonly #client: Client
   readonly #aborted = new AbortController()
 
-  /** Fails at once if none of the addresses leads to a node, and warns about those that do not. */
-  static async open(flags: TransferFlags, io: CommandIo): Promise<Connection> {
+  /**
+   * Fails at once if none of the addresses leads to a node, or if they lead to several clusters. Passes a message about
+   * each address without a node to `onWarning`.
+   */
+  static async open(
+    flags: TransferFlags,
+    io: CommandIo,
+    onWarning = (message: string): void => warn(io, message),
+  ): Promise<Connection> {
     const retryMs = flags.retryFor * 1000
     const origins = originsOf(flags, io)
     const credentials = credentialsOf(flags, io)
@@ -62,11 +69,14 @@ export class Connection implements AsyncDisposable {
     const backoff = new Backoff(retryMs === Infinity ? TIMEOUT_MS_MAX : retryMs)
     for (;;) {
       const probes = await Promise.all(origins.map((origin) => probe(origin, credentials)))
-      const id = probes.find((one) => 'id' in one)?.id
+      const [first, ...others] = probes.filter((one) => 'id' in one)
+      const other = others.find(({ id }) => id !== first?.id)
       const errors = probes.flatMap((one) => ('error' in one ? [one.error] : []))
-      if (id !== undefined) {
-        for (const { message } of errors) warn(io, message)
-        return new Connection(createClient(origins, credentials), id, retryMs)
+      if (first !== undefined) {
+        if (other)
+          throw new UsageError(`${first.origin} and ${other.origin} are nodes of different clusters; remove one`)
+        for (const { message } of errors) onWarning(message)
+        return new Connection(createClient(origins, credentials), first.id, retryMs)
       }
       if (!probes.some((one) => 'mayPass' in one && one.mayPass) || !(await backoff.wait()))
         throw new CommandError(errors.map(({ message }) => message).join('\n'), errors[0]?.status ?? EXIT.failed)
@@ -131,7 +141,9 @@ export class Connection implements AsyncDisposable {
   }
 }
 
-type Probe = { readonly id: string } | { readonly error: CommandError; readonly mayPass: boolean }
+type Probe =
+  | { readonly id: string; readonly origin: string }
+  | { readonly error: CommandError; readonly mayPass: boolean }
 
 async function probe(origin: string, credentials: Credentials): Promise<Probe> {
   const node = new NodeClient(origin, credentials)
@@ -140,7 +152,7 @@ async function probe(origin: string, credentials: Credentials): Promise<Probe> {
     const answer = await node.ask('GET', '/v1/cluster', { timeoutMs: TIMEOUT_MS_MIN })
     status = answer.status
     const id = textAt(expectJson(answer, 'members', false), 'id')
-    if (id !== null) return { id }
+    if (id !== null) return { id, origin }
     return { error: new CommandError(`${origin} is not part of a cluster yet`), mayPass: true }
   } catch (error) {
     if (error instanceof CommandError) return { error, mayPass: isTransient(status) }

@@ -20,7 +20,7 @@ import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { KeyStore, valuesIn } from './key-store.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
-import type { MirrorTarget } from './mirror-target.ts'
+import { generationOf, type MirrorTarget } from './mirror-target.ts'
 import type { KeyRecord } from './record.ts'
 
 export interface Side {
@@ -37,6 +37,8 @@ export interface MirrorParts {
   readonly store: StateStore
   readonly flags: { readonly shard?: string; readonly once?: boolean; readonly prune?: boolean }
   readonly io: CommandIo
+  /** Checks both buckets as at the start, and configures the target's if necessary. */
+  readonly prepare: () => Promise<unknown>
 }
 
 const PAGE_KEYS = 1000
@@ -65,10 +67,13 @@ export class MirrorLoop {
   /** Since when all members of the target have been reachable, by `performance.now()`. */
   #wholeSince: number | null = null
   #recheckAt = 0
+  #generation: number | null
+  #generationCheckAt = 0
 
-  constructor(parts: MirrorParts, { cursor, doubts, syncedAtMs }: MirrorState) {
+  constructor(parts: MirrorParts, { cursor, doubts, syncedAtMs, generation }: MirrorState) {
     this.#parts = parts
     this.#cursor = cursor
+    this.#generation = generation
     this.#syncedAtMs = syncedAtMs ?? Date.now()
     for (const key of doubts) parts.target.doubts.add(key)
     if (cursor === null) this.fullCopies++
@@ -83,20 +88,49 @@ export class MirrorLoop {
   /** Returns false when `--once` is done. */
   async step(): Promise<boolean> {
     const { target, flags } = this.#parts
+    if (performance.now() >= this.#generationCheckAt) await this.#checkGeneration()
     if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
     if (target.doubts.size > DOUBTS_MAX && (!flags.once || this.#wholeSince !== null)) await delay(RECHECK_MS)
     else await this.#copyPage()
     if (this.#pruneCursor !== undefined && this.#passes > 0) await this.#prunePage(this.#pruneCursor)
     // Two passes are needed: the first may have begun before a restart of the mirror, or before a long copy.
     const isDone = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
-    return !(flags.once && isDone && (target.doubts.size === 0 || (this.#wholeSince === null && this.#recheckAt > 0)))
+    if (!(flags.once && isDone && (target.doubts.size === 0 || (this.#wholeSince === null && this.#recheckAt > 0))))
+      return true
+    await this.#checkGeneration()
+    return !this.isCaughtUp
   }
 
   /** `writing` are the keys that are about to be written. */
   save(writing: readonly string[] = []): Promise<void> {
     const { to, store, target } = this.#parts
     const doubts = [...new Set([...target.doubts, ...writing])]
-    return to.ask(store.save({ cursor: this.#cursor, doubts, syncedAtMs: this.#syncedAtMs }))
+    return to.ask(
+      store.save({ cursor: this.#cursor, doubts, syncedAtMs: this.#syncedAtMs, generation: this.#generation }),
+    )
+  }
+
+  async #checkGeneration(): Promise<void> {
+    const { to, source } = this.#parts
+    const known = this.#generation
+    const current = (await to.ask(generationOf(to.connection, source.name))) ?? known
+    if (known !== null && current !== known)
+      await this.#startOver('the target was cleared or deleted, so all keys are copied again')
+    this.#generation = current
+    this.#generationCheckAt = performance.now() + RECHECK_MS
+  }
+
+  async #startOver(warning: string): Promise<void> {
+    const { flags, io, prepare } = this.#parts
+    if (this.#cursor !== null) {
+      warn(io, warning)
+      this.fullCopies++
+    }
+    this.#cursor = this.#passBeganAtMs = null
+    this.#passes = 0
+    this.isCaughtUp = false
+    if (flags.prune) this.#pruneCursor = null
+    await prepare()
   }
 
   #waitMs(): number {
@@ -109,7 +143,7 @@ export class MirrorLoop {
   }
 
   async #copyPage(): Promise<void> {
-    const { from, to, source, target, flags, io } = this.#parts
+    const { from, to, source, target, flags } = this.#parts
     const waitMs = this.#waitMs()
     const body = { cursor: this.#cursor ?? undefined, shard: flags.shard, limit: PAGE_KEYS, wait: waitMs / 1000 }
     const path = `/v1/changes/${encodeURIComponent(source.name)}`
@@ -121,13 +155,9 @@ export class MirrorLoop {
     const code = answer.status === 200 ? null : textAt(jsonObject(jsonBody(answer)), 'code')
     if (this.#cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) {
       const rest = flags.prune ? '' : '; keys that were deleted meanwhile stay in the target until a run with --prune'
-      warn(io, `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`)
-      this.#cursor = this.#passBeganAtMs = null
-      this.#passes = 0
-      this.isCaughtUp = false
-      this.fullCopies++
-      if (flags.prune) this.#pruneCursor = null
-      return
+      return await this.#startOver(
+        `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`,
+      )
     }
     const page = await from.ask(Promise.try(() => expectJson(answer, 'cursor', false)))
     this.#passBeganAtMs ??= Date.now()

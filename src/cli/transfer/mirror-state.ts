@@ -18,6 +18,8 @@ export interface MirrorState {
   readonly doubts: readonly string[]
   /** The target has everything that the source had at this time. */
   readonly syncedAtMs: number | null
+  /** The generation of the target bucket that got those changes. Null if the target does not report it. */
+  readonly generation: number | null
 }
 
 /** The part size is halved while the target refuses it as too large. The head record is below the minimum. */
@@ -67,6 +69,7 @@ export class StateStore {
       cursor: textAt(state, 'cursor'),
       doubts: textsAt(state, 'doubts'),
       syncedAtMs: numberAt(state, 'syncedAtMs'),
+      generation: numberAt(state, 'generation'),
     }
   }
 

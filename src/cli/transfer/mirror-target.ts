@@ -46,6 +46,14 @@ export async function prepareTarget(
   return bucket
 }
 
+/** It rises with every clear or deletion of the bucket. Nodes before release 0.3.0 do not report it. */
+export async function generationOf(connection: Connection, bucket: string): Promise<number | null> {
+  const answer = await connection.ask(() => ({ method: 'GET', path: bucketPath(bucket) }))
+  expectJson(answer, 'n', false)
+  const generation = answer.headers.get('quorate-generation')
+  return generation === undefined ? null : Number(generation)
+}
+
 export class MirrorTarget {
   /** The keys with a write that failed and may still take effect. */
   readonly doubts: Set<string> = new Set()

@@ -11,7 +11,7 @@ import { onSignals, statusOfSignal } from '../guarded-command.ts'
 import { every, startProgress } from '../progress.ts'
 import { quote } from '../terminal-text.ts'
 import { holdsKeys } from './bucket-reader.ts'
-import { lookUpBucket } from './buckets.ts'
+import { type Bucket, lookUpBucket } from './buckets.ts'
 import { Connection } from './connection.ts'
 import { MirrorLoop, type MirrorParts, type Side } from './mirror-loop.ts'
 import { type MirrorState, StateStore } from './mirror-state.ts'
@@ -46,42 +46,52 @@ export async function runMirror(flags: MirrorFlags, io: CommandIo): Promise<void
   await using _to = to.connection
   if (from.connection.clusterId === to.connection.clusterId)
     throw new UsageError('--from and --to lead to the same cluster')
-  const source = await from.ask(lookUpBucket(from.connection, flags.bucket))
-  const name = quote(source.name)
+  const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
+    const bucket = await lookUpSource(from, flags.bucket)
+    return [bucket, await to.ask(prepareTarget(to.connection, bucket, io))]
+  }
+  const [source, bucket] = await prepare()
+  const mirrorName = `${source.name}/${from.connection.clusterId}`
+  const store = new StateStore(to.connection, flags.cursorBucket, mirrorName, flags.shard ?? '0/1')
+  const stored = await to.ask(store.load())
+  if (stored === 'damaged') warn(io, 'the stored cursor is damaged, so all keys are compared again')
+  let state: MirrorState =
+    stored !== 'damaged' && stored ? stored : { cursor: null, doubts: [], syncedAtMs: null, generation: null }
+  // An empty target may have been deleted since the cursors were stored, even if it reports no generation.
+  const isEmpty = !(await to.ask(holdsKeys(to.connection, { ...bucket, readLevels: ['quorum'] })))
+  if (isEmpty) await to.ask(store.forgetOtherShards())
+  if (isEmpty || flags.fromStart) state = { ...state, cursor: null }
+  const parts = { from, to, source, target: new MirrorTarget(to.connection, bucket, io), store, flags, io, prepare }
+  await supervise(new MirrorLoop(parts, state), parts, flags)
+}
+
+async function lookUpSource({ connection, ask }: Side, bucket: string): Promise<Bucket> {
+  const source = await ask(lookUpBucket(connection, bucket))
+  const name = quote(bucket)
   if (source.dataType !== null)
     throw new CommandError(
       `${name} has conflict=${source.dataType}; only siblings, lww and atomic buckets can be mirrored`,
     )
   if (!source.settings['changesSeconds'])
     throw new CommandError(
-      `${name} has no change feed; run this on the source: quorate bucket ${name} changesSeconds=1d`,
+      `${name} does not exist in the source, or has no change feed; if the name is right, run this there: quorate bucket ${name} changesSeconds=1d`,
     )
-  const bucket = await to.ask(prepareTarget(to.connection, source, io))
-  const mirrorName = `${source.name}/${from.connection.clusterId}`
-  const store = new StateStore(to.connection, flags.cursorBucket, mirrorName, flags.shard ?? '0/1')
-  const stored = await to.ask(store.load())
-  if (stored === 'damaged') warn(io, 'the stored cursor is damaged, so all keys are compared again')
-  let state: MirrorState = stored !== 'damaged' && stored ? stored : { cursor: null, doubts: [], syncedAtMs: null }
-  // An empty target may have been cleared or deleted since the cursors were stored.
-  const isEmpty = !(await to.ask(holdsKeys(to.connection, { ...bucket, readLevels: ['quorum'] })))
-  if (isEmpty) await to.ask(store.forgetOtherShards())
-  if (isEmpty || flags.fromStart) state = { ...state, cursor: null }
-  const parts = { from, to, source, target: new MirrorTarget(to.connection, bucket, io), store, flags, io }
-  await supervise(new MirrorLoop(parts, state), parts, flags)
+  return source
 }
 
 /** Shared error messages name `--url`, `--token` and their variables, but the mirror has its own for each side. */
 async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Promise<Side> {
   const variable = `QUORATE_${side.toUpperCase()}`
   const name = side === 'from' ? 'source' : 'target'
+  const reworded = (message: string): string =>
+    `${name}: ${message}`
+      .replaceAll(' or QUORATE_URL', '')
+      .replaceAll('--url', `--${side}`)
+      .replace(/--(?=token|tls-ca|tls-name)/g, `--${side}-`)
+      .replace(/QUORATE(?=_TOKEN|_TLS_CA)/g, variable)
   const ask: Side['ask'] = (work) =>
     work.catch((error: unknown) => {
-      if (!(error instanceof CommandError)) throw error
-      const message = error.message
-        .replaceAll('--url', `--${side}`)
-        .replace(/--(?=token|tls-ca|tls-name)/g, `--${side}-`)
-        .replace(/QUORATE(?=_TOKEN|_TLS_CA)/g, variable)
-      throw new CommandError(`${name}: ${message}`, error.status)
+      throw error instanceof CommandError ? new CommandError(reworded(error.message), error.status) : error
     })
   const options = {
     url: flags[side],
@@ -91,7 +101,7 @@ async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Prom
     retryFor: flags.retryFor ?? (flags.once ? 30 : Infinity),
   }
   const env = { QUORATE_TOKEN: io.env[`${variable}_TOKEN`], QUORATE_TLS_CA: io.env[`${variable}_TLS_CA`] }
-  const connection = await ask(Connection.open(options, { ...io, env }))
+  const connection = await ask(Connection.open(options, { ...io, env }, (message) => warn(io, reworded(message))))
   const isDue = every(WARNING_MS)
   connection.onRetry = (reason) => {
     if (isDue()) warn(io, `${name}: retrying after: ${reason.replace(/\n */g, ' ')}`)

@@ -87,12 +87,12 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     operationId: 'getBucket',
     description: 'A bucket that was never configured uses the cluster’s defaults.',
     params: BucketPath,
-    answer: jsonDoc('The current settings.', BucketJson, headerDocs('ETag')),
+    answer: jsonDoc('The current settings.', BucketJson, headerDocs('ETag', 'Quorate-Generation')),
     problems: ['bad-key', 'key-too-long'],
     handler: (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
-      return sendSettings(reply, node.getBucket(bucket))
+      return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), node.getBucket(bucket))
     },
   })
   route<BucketRoute & { Body: BucketChangesShape }>('PUT', '/v1/buckets/:bucket', {
