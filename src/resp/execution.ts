@@ -3,7 +3,7 @@
 
 import { answer, type Receiver } from '../core/receiver.ts'
 import type { Execution, Plan, Shared } from './commands/command.ts'
-import { PartlyApplied, REPLY_TOO_LARGE, UnknownOutcome } from './failures.ts'
+import { PartlyApplied, REPLY_TOO_LARGE, UnknownOutcome, ValueLost } from './failures.ts'
 import { isRead, type KeyOperation, type Result } from './key-operation.ts'
 import { GROUP_KEYS_MAX, WINDOW_BYTES } from './limits.ts'
 import { asReply, type Reply } from './reply.ts'
@@ -77,14 +77,25 @@ class PlanJob implements Job, Receiver<readonly Result[]> {
   }
 }
 
-/** Resolves with the results of all steps in order. After a failure, no further group starts. */
+/**
+ * Resolves with the results of all steps in order. After a failure, no further group starts. With `ifLost`, a key whose
+ * value is lost gives those results instead of failing.
+ */
 export async function runOperations(
   operations: readonly KeyOperation[],
   execution: Execution,
+  ifLost?: readonly Result[],
 ): Promise<readonly Result[]> {
   const { queues, target, shared } = execution
   const submit = (operation: KeyOperation): Promise<readonly Result[]> =>
-    new Promise((resolve, reject) => queues.submit(target, operation, { resolve, reject }))
+    new Promise((resolve, fail: (error: unknown) => void) => {
+      const reject = (error: unknown): void => {
+        if (!(error instanceof ValueLost)) fail(error)
+        else if (ifLost) resolve(ifLost)
+        else fail(new ValueLost(operation.key))
+      }
+      queues.submit(target, operation, { resolve, reject })
+    })
   const results: Result[] = []
   const size = groupSizeOf(shared)
   for (let start = 0; start < operations.length; start += size) {

@@ -12,6 +12,16 @@ export const REPLY_TOO_LARGE: ReplyError = new ReplyError(
   `ERR the reply would exceed ${REPLY_BYTES_MAX} bytes; ask for fewer keys at a time, for example with SCAN`,
 )
 
+export class ValueLost extends ReplyError {
+  /** A command on several keys names the one whose value is lost. */
+  constructor(key?: string) {
+    const value = key === undefined ? 'the value' : `the value of ${JSON.stringify(key)}`
+    super(
+      `ERR value-lost: ${value} is damaged on the disk of every replica; SET or DEL the key, or restore it from a backup`,
+    )
+  }
+}
+
 export class UnknownOutcome extends ReplyError {
   readonly why: string
 
@@ -61,7 +71,7 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
       return tryAgain(`${why}; nothing was written`)
     }
     case 'storage-full': {
-      const why = 'too few replicas have capacity for this write; reads and deletes still work'
+      const why = 'too few replicas have capacity for this write; reads and DEL still work'
       return outcome.outcome === 'unknown' ? new UnknownOutcome(why) : new ReplyError(`OOM ${why}`)
     }
     case 'not-serving':
@@ -82,9 +92,7 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
         `ERR ${outcome.feature} needs a newer version of Quorate on every member; upgrade these first: ${outcome.members.join(', ')}`,
       )
     case 'value-lost':
-      return new ReplyError(
-        'ERR value-lost: the value is damaged on the disk of every replica; SET or DEL the key, or restore it from a backup',
-      )
+      return new ValueLost()
     case 'bad-quorum':
       return new ReplyError(`ERR ${outcome.detail}`)
     default:

@@ -34,7 +34,7 @@ export interface Target {
 }
 
 const ABSENT: Result = { status: 'absent', existed: false, expiresAtMs: null, content: null, sum: null }
-const DONE: Result = { ...ABSENT, status: 'done', existed: true }
+export const DONE: Result = { ...ABSENT, status: 'done', existed: true }
 
 /** A draining connection reads no more input, so every command arrived before the drain. */
 const arrivedBeforeDrain = true

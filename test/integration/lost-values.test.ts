@@ -73,6 +73,9 @@ test('the client, the Redis port and the command line name the cause, without a 
   await expect(db.bucket('redis-0').touch('lost', '1h')).rejects.toMatchObject({ ...error, outcome: 'not-applied' })
   using redis = await RawClient.connect(cluster.node(0).sparePort)
   expect(await redis.pipeline('GET lost', 'GET a')).toEqual([saying('-ERR value-lost'), `$${valueOf('a')}`])
+  expect(await redis.pipeline('MGET a lost')).toEqual([saying(/^-ERR value-lost: .* of "lost"/)])
+  const [all, strings] = await redis.pipeline('SCAN 0 COUNT 100', 'SCAN 0 COUNT 100 TYPE string')
+  expect(strings).toEqual(all)
   expect(await cli('get', 'files', 'lost')).toMatchObject({ status: 1, stdout: '', stderr: saying('value-lost') })
 })
 

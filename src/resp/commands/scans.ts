@@ -9,6 +9,7 @@ import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
 import { errorOf, errorOfRejected, PartlyApplied, REPLY_TOO_LARGE } from '../failures.ts'
 import { Glob } from '../glob.ts'
+import { DONE } from '../key-operation.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
@@ -68,7 +69,8 @@ async function scan(words: Words, execution: Execution): Promise<Reply> {
     if (next !== undefined && next.offset <= fromOffset) continue
     const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(key))
     const reads = type === null ? [] : found.map((key) => ({ key, steps: [STRLEN] }))
-    const types = (await runOperations(reads, execution)).map(typeOf)
+    // A lost value counts as a string, because the databases that have hashes keep no values on disk.
+    const types = (await runOperations(reads, execution, [DONE])).map(typeOf)
     return [String(next?.offset ?? 0), found.filter((_, at) => type === null || types[at] === type)]
   }
   throw new ReplyError(`ERR SCAN cannot pass ${LIST_LIMIT_MAX} keys with the same hash; use KEYS`)
