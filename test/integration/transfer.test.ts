@@ -182,6 +182,22 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
     expect(await summary(`restore ${file} --keep-settings`, '', target)).toMatchObject({ created: 3 })
     expect(await cli(`restore ${file} --bucket nope`, '', target)).toMatchObject({ status: 3 })
   })
+
+  test('--keep-settings warns of a missing bucket that does not get the mode of the backup', async () => {
+    await using other = await Cluster.start({ nodes: 1 })
+    const target = other.node(0).url
+    await configure(target, 'exists', {})
+    await configure(target, 'missing', { conflict: 'atomic' })
+    const file = join(scratchDirectory(), 'backup')
+    await cli(`backup ${file}`, '', target)
+    for (const name of ['exists', 'missing']) await send('DELETE', `${target}/v1/buckets/${name}`)
+    await configure(target, 'exists', { n: 1 })
+    const refused = await cli(`restore ${file}`, '', target)
+    expect(refused).toMatchObject({ status: 1, stderr: saying(/--keep-settings[^]*first create "missing"/) })
+    const { status, stderr } = await cli(`restore ${file} --keep-settings`, '', target)
+    expect([status, stderr]).toEqual([0, saying(/"missing" is not configured.*conflict="siblings".*"atomic"/)])
+    expect(stderr).not.toContain('"exists"')
+  })
 })
 
 const RELEASES = ['0.1.0', '0.2.0']

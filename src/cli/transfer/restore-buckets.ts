@@ -30,7 +30,8 @@ export async function prepareBuckets(
   const configured = new Set((await configuredBuckets(connection)).map(({ name }) => name))
   const changes = new Map<string, Settings>()
   const conflicts: string[] = []
-  for (const { name, settings, configured: wasConfigured } of keepSettings ? [] : entries) {
+  for (const { name, settings, configured: wasConfigured } of entries) {
+    if (keepSettings && configured.has(name)) continue
     const current = await lookUpBucket(connection, name)
     const wanted = (setting: string): unknown => settings[setting] ?? DEFAULTS[setting]
     const held = (setting: string): unknown => current.settings[setting] ?? DEFAULTS[setting]
@@ -38,13 +39,15 @@ export async function prepareBuckets(
       (one) => !isDeepStrictEqual(wanted(one), held(one)),
     )
     const fixed = differing.filter((one) => FIXED.includes(one))
-    const describe = (names: readonly string[]): string => {
+    const describe = (names: readonly string[], state = 'exists with'): string => {
       const each = names.map(
         (one) => `${one}=${JSON.stringify(held(one))} (the backup has ${JSON.stringify(wanted(one))})`,
       )
-      return escapeText(`the bucket ${quote(name)} exists with ${each.join(', ')}`)
+      return escapeText(`the bucket ${quote(name)} ${state} ${each.join(', ')}`)
     }
-    if (differing.length === 0) {
+    if (keepSettings) {
+      if (fixed.length > 0) warn(io, describe(fixed, 'is not configured, so --keep-settings leaves it with'))
+    } else if (differing.length === 0) {
       if (wasConfigured && !configured.has(name)) changes.set(name, settings)
     } else if (!configured.has(name) && !(await holdsKeys(connection, current))) changes.set(name, settings)
     else if (fixed.length > 0) conflicts.push(describe(fixed))
@@ -52,7 +55,9 @@ export async function prepareBuckets(
     else warn(io, `${describe(differing)}; it keeps its settings, which --overwrite would replace`)
   }
   if (conflicts.length > 0) {
-    const advice = 'delete such a bucket, or add --keep-settings to restore into it as it is'
+    const missing = [...changes.keys()].filter((name) => !configured.has(name)).map((name) => quote(name))
+    const caveat = missing.length === 0 ? '' : `. That flag configures no bucket, so first create ${missing.join(', ')}`
+    const advice = `delete such a bucket, or add --keep-settings to restore into it as it is${caveat}`
     throw new CommandError(
       `${conflicts.join('\n')}\nnothing was restored, because these settings cannot change; ${advice}`,
     )
