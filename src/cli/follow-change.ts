@@ -22,7 +22,7 @@ export async function followChange(node: NodeClient, io: CommandIo, isLeaving: b
         if (!(error instanceof CommandError) || (++silent === SILENT_MAX && !isLeaving)) throw error
         return null
       })
-      if (silent === SILENT_MAX) return printStatus(io, 'the node has exited')
+      if (silent === SILENT_MAX) return printStatus(io, 'the member has exited')
       if (answer === null) continue
       silent = 0
       // A leaving node responds with 503 until it exits.

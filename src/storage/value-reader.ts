@@ -67,7 +67,7 @@ export class ValueReader {
     this.discoveries++
     this.#logger.error(
       { file: valuesName(file), what },
-      'a value file is damaged; it will be rewritten with the help of peers',
+      'a value file is damaged; it will be rewritten, with the damaged values from other replicas if they have them',
     )
   }
 

@@ -66,7 +66,7 @@ test('leave --wait succeeds when the leaving node exits', async () => {
     return { status: 200, body: method === 'GET' ? { ...settled, change, members: [] } : plan }
   })
   const { status, stderr } = await runCli(['cluster', 'leave', '--wait', '--url', leaver.url])
-  expect([status, stderr]).toEqual([0, expect.stringContaining('the node has exited')])
+  expect([status, stderr]).toEqual([0, expect.stringContaining('the member has exited')])
 })
 
 test('leave --wait succeeds when the named member is the node at --url and exits', async () => {

@@ -181,7 +181,7 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
   const id = textAt(cluster, 'id') ?? '?'
   printStatus(
     io,
-    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${members.length} members${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
+    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
   )
   for (const warning of textsAt(cluster, 'warnings')) warn(io, warning)
   const pending = cluster.get('change')
