@@ -244,22 +244,27 @@ describe('quorate mirror', () => {
     expect(await mirrorOnce('copy', '--prune')).toMatchObject({ deleted: 49 })
   })
 
-  test('copies everything again after a clear or deletion of the target, also one that is no longer empty', async () => {
-    const bucket = await filled('refill', keysUpTo(5), { changesSeconds: 8 })
-    const copied = async () => Object.keys(await contents(to, 'refill')).sort()
-    const mirror = new Mirror('refill', '--metrics-port', '0')
-    for (const drop of [() => to.bucket('refill').clear(), () => to.deleteBucket('refill'), () => null]) {
-      await expect.poll(copied, POLL).toEqual(keysUpTo(5))
-      await drop()
-      await bucket.set('key-0', Math.random())
-    }
-    expect(await to.bucketSettings('refill')).toEqual(await from.bucketSettings('refill'))
-    expect(await mirror.metric('full_copies_total')).toBeGreaterThanOrEqual(3)
-    expect(await mirror.kill('SIGTERM')).toBe(0)
-    await to.bucket('refill').clear()
-    await to.bucket('refill').set('key-0', 'written by the mirror just before it stopped')
-    expect(await mirrorOnce('refill')).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
-  })
+  test.for(['siblings', 'lww'] as const)(
+    'fills a cleared or deleted %s target again, even after a write',
+    async (conflict) => {
+      const name = `refill-${conflict}`
+      const bucket = await filled(name, keysUpTo(5), { conflict, n: 2 })
+      const copied = async () => Object.keys(await contents(to, name)).sort()
+      const mirror = new Mirror(name, '--metrics-port', '0')
+      for (const drop of [() => to.bucket(name).clear(), () => to.deleteBucket(name), () => null]) {
+        await expect.poll(copied, POLL).toEqual(keysUpTo(5))
+        await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+        await drop()
+        await bucket.set('key-0', Math.random())
+      }
+      expect(await to.bucketSettings(name)).toEqual(await from.bucketSettings(name))
+      expect(await mirror.metric('full_copies_total')).toBeGreaterThanOrEqual(3)
+      expect(await mirror.kill('SIGTERM')).toBe(0)
+      await to.bucket(name).clear()
+      await to.bucket(name).set('key-0', 'written by the mirror just before it stopped')
+      expect(await mirrorOnce(name)).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
+    },
+  )
 
   test('outlasts clears of the source, and exits if the source comes back in another mode', async () => {
     const bucket = await filled('cleared', [], { conflict: 'lww' })

@@ -38,7 +38,7 @@ export interface MirrorParts {
   readonly flags: { readonly shard?: string; readonly once?: boolean; readonly prune?: boolean }
   readonly io: CommandIo
   /** Checks both buckets as at the start, and configures the target's if necessary. */
-  readonly prepare: () => Promise<unknown>
+  readonly prepare: () => Promise<readonly [source: Bucket, target: Bucket]>
 }
 
 const PAGE_KEYS = 1000
@@ -87,6 +87,21 @@ export class MirrorLoop {
 
   /** Returns false when `--once` is done. */
   async step(): Promise<boolean> {
+    try {
+      return await this.#step()
+    } catch (error) {
+      // A deleted bucket refuses the writes that expect its mode.
+      if (
+        error instanceof CommandError &&
+        error.message.includes('wrong-bucket-mode') &&
+        (await this.#checkGeneration())
+      )
+        return true
+      throw error
+    }
+  }
+
+  async #step(): Promise<boolean> {
     const { target, flags } = this.#parts
     if (performance.now() >= this.#generationCheckAt) await this.#checkGeneration()
     if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
@@ -97,8 +112,7 @@ export class MirrorLoop {
     const isDone = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
     if (!(flags.once && isDone && (target.doubts.size === 0 || (this.#wholeSince === null && this.#recheckAt > 0))))
       return true
-    await this.#checkGeneration()
-    return !this.isCaughtUp
+    return await this.#checkGeneration()
   }
 
   /** `writing` are the keys that are about to be written. */
@@ -110,18 +124,20 @@ export class MirrorLoop {
     )
   }
 
-  async #checkGeneration(): Promise<void> {
+  /** Starts over and returns true if the target has lost its keys. */
+  async #checkGeneration(): Promise<boolean> {
     const { to, source } = this.#parts
     const known = this.#generation
     const current = (await to.ask(generationOf(to.connection, source.name))) ?? known
-    if (known !== null && current !== known)
-      await this.#startOver('the target was cleared or deleted, so all keys are copied again')
+    const isDropped = known !== null && current !== known
+    if (isDropped) await this.#startOver('the target was cleared or deleted, so all keys are copied again')
     this.#generation = current
     this.#generationCheckAt = performance.now() + RECHECK_MS
+    return isDropped
   }
 
   async #startOver(warning: string): Promise<void> {
-    const { flags, io, prepare } = this.#parts
+    const { source, flags, io, prepare } = this.#parts
     if (this.#cursor !== null) {
       warn(io, warning)
       this.fullCopies++
@@ -130,7 +146,9 @@ export class MirrorLoop {
     this.#passes = 0
     this.isCaughtUp = false
     if (flags.prune) this.#pruneCursor = null
-    await prepare()
+    const [{ settings }] = await prepare()
+    if (settings['conflict'] !== source.settings['conflict'])
+      throw new CommandError(`${quote(source.name)} now has another mode in both clusters; start the mirror again`)
   }
 
   #waitMs(): number {
@@ -169,6 +187,8 @@ export class MirrorLoop {
       ]),
     )
     if (values.size > 0) {
+      // A write to a deleted bucket would fix its default settings.
+      if (await this.#checkGeneration()) return
       await this.save([...values.keys()])
       const records = [...values].flatMap(([key, known]) => (known === null ? [] : [{ key, values: known }]))
       await to.ask(target.apply(records, 'quorum'))

@@ -96,7 +96,9 @@ export class MirrorTarget {
     for (const record of records) await writer.add(record, '')
     await writer.finish()
     await this.#delete(this.#absent.splice(0), level)
-    if (this.#failure !== null) throw this.#failure
+    const failure = this.#failure
+    this.#failure = null
+    if (failure !== null) throw failure
   }
 
   /** Whether every member can be reached, so that none holds a write that the others cannot see. */
