@@ -4,10 +4,11 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { mayRead, mayWrite } from '../../src/console/api/scopes.ts'
 import type { Member, Vitals } from '../../src/console/api/types.ts'
-import { fromEditable, indented, textOf, toEditable } from '../../src/console/data/bytes.ts'
+import { fromEditable, indented, isHash, textOf, toEditable } from '../../src/console/data/bytes.ts'
 import { type Facts, findingsAbout, findingsOf } from '../../src/console/overview/health.ts'
 import { extended } from '../../src/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../src/console/state/events.ts'
+import { decodeHash, HASH_TYPE } from '../../src/core/atomic/hash.ts'
 import { Scopes } from '../../src/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -187,5 +188,34 @@ test('the console reads scopes as the node does', () => {
         node.grant('write', bucket),
       ])
     }),
+  )
+})
+
+test('the editor takes the same values for a Redis hash as a node does', () => {
+  const item = fc.constantFrom<unknown>(
+    'a',
+    'é',
+    '\ud800',
+    1,
+    null,
+    { base64: 'YQ==' },
+    { base64: 'w6k=' },
+    { base64: 'YQ' },
+    { base64: '!' },
+  )
+  const pair = fc.oneof({ weight: 5, arbitrary: fc.tuple(item, item) }, fc.array(item), item)
+  const text = fc.oneof(
+    fc.array(pair, { maxLength: 2 }).map((pairs) => JSON.stringify(pairs)),
+    fc.json(),
+    fc.string(),
+  )
+  const agree = (bytes: Buffer): boolean =>
+    isHash(bytes) === (decodeHash({ contentType: HASH_TYPE, meta: [], bytes }) !== null)
+  fc.assert(
+    fc.property(
+      text.map((one) => Buffer.from(one)),
+      agree,
+    ),
+    { numRuns: 3000 },
   )
 })

@@ -115,3 +115,29 @@ function rowsOf(bytes: Bytes): Bytes[] {
 function hexOf(bytes: Bytes): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ')
 }
+
+export const HASH_TYPE = 'application/vnd.quorate.hash+json'
+
+/** Whether Redis clients see a value of that type as a hash. These are the rules of `core/atomic/hash.ts`. */
+export function isHash(bytes: Uint8Array): boolean {
+  const base64Of = (item: unknown): string | null => {
+    if (typeof item === 'string')
+      return item.isWellFormed()
+        ? btoa(Array.from(new TextEncoder().encode(item), (byte) => String.fromCharCode(byte)).join(''))
+        : null
+    const { base64 } = item as { readonly base64: string }
+    return btoa(atob(base64)) === base64 ? base64 : null
+  }
+  try {
+    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
+    const pairs = (JSON.parse(text) as unknown[][]).map((pair) => pair.map(base64Of))
+    const fields = new Set(pairs.map(([field]) => field))
+    return (
+      pairs.length > 0 &&
+      fields.size === pairs.length &&
+      pairs.every((pair) => pair.length === 2 && !pair.includes(null))
+    )
+  } catch {
+    return false
+  }
+}

@@ -29,7 +29,11 @@ export function Events({ snapshot, member }: { snapshot: Snapshot; member?: stri
   return (
     <Card
       title="Recent events"
-      note={`What ${snapshot.node} has seen since it started, newest first.`}
+      note={
+        snapshot.isShared
+          ? 'What the members of this host have seen, newest first.'
+          : `What ${snapshot.node} has seen since it started, newest first.`
+      }
       actions={toggle}
     >
       {events.length === 0 && <Empty title="No recent events" />}

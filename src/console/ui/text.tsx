@@ -1,7 +1,7 @@
 // Shows text that users have stored. Characters that are invisible, or that reorder their neighbours, appear as escapes,
 // so that one name cannot pass for another.
 
-const HIDDEN = /([\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|^ | $)/u
+const HIDDEN = /([\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}]|(?! )\p{Z}|^ | $)/u
 
 export function Visible({ text }: { readonly text: string }) {
   const parts = text.split(HIDDEN)
