@@ -25,9 +25,9 @@ import type { Computations } from './computations.ts'
 import { keyId } from './context-memory.ts'
 import { amountOf, fieldsOf, namesOf, updateContent } from './data-types.ts'
 import { QuorateError } from './errors.ts'
-import { followFeed, followKey } from './following.ts'
+import { endable, followFeed, followKey } from './following.ts'
 import { change as sendChange, create, read, replace, write } from './key-operations.ts'
-import { pages } from './listing.ts'
+import { pages, untilAborted } from './listing.ts'
 import type { Locks } from './locks.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
 import type { Session } from './session.ts'
@@ -297,7 +297,8 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   async *keys(options: ListOptions = {}): AsyncIterableIterator<string> {
-    for await (const page of pages(this.#session, this.name, this.#listOptions(options), false)) yield* page.keys
+    for await (const page of pages(this.#session, this.name, this.#listOptions(options), false))
+      yield* untilAborted(page.keys, options.signal)
   }
 
   async *entries(options: ListOptions = {}): AsyncIterableIterator<ListedEntry<T>> {
@@ -308,7 +309,7 @@ export class BucketHandle<T> implements Bucket<T> {
           const { context, values } = items.get(key) ?? (await this.#read(key, { r, timeout, signal }))
           return { key, context, values }
         })
-        for (const { key, context, values } of group) {
+        for (const { key, context, values } of untilAborted(group, signal)) {
           const { value, ...rest } = this.#values.resolve(key, values)
           if (value !== undefined) yield { ...rest, value, context }
         }
@@ -316,19 +317,31 @@ export class BucketHandle<T> implements Bucket<T> {
     }
   }
 
-  async *watch(key: string, options: WatchOptions = {}): AsyncIterableIterator<Entry<T>> {
+  watch(key: string, options: WatchOptions = {}): AsyncIterableIterator<Entry<T>> {
+    return endable((ended) => this.#watch(key, options, ended))
+  }
+
+  changes(options: ChangesOptions = {}): AsyncIterableIterator<ChangePage<T>> {
+    return endable((ended) => this.#changes(options, ended))
+  }
+
+  async *#watch(key: string, options: WatchOptions, ended: AbortController): AsyncGenerator<Entry<T>> {
     checkName('key', key)
     checkOptions(options, WATCH)
     const { timeout = this.#defaults.timeout } = options
     const after = options.after === null ? 'none' : etagOf(options.after, 'after')
-    for await (const found of followKey(this.#session, this.name, key, { ...options, after, timeout }))
+    for await (const found of followKey(this.#session, this.name, key, { ...options, after, timeout, ended }))
       yield this.#entryOf(key, found)
   }
 
-  async *changes(options: ChangesOptions = {}): AsyncIterableIterator<ChangePage<T>> {
+  async *#changes(options: ChangesOptions, ended: AbortController): AsyncGenerator<ChangePage<T>> {
     checkOptions(options, CHANGES)
     const { timeout = this.#defaults.timeout } = options
-    for await (const { keys, items, cursor, more } of followFeed(this.#session, this.name, { ...options, timeout })) {
+    for await (const { keys, items, cursor, more } of followFeed(this.#session, this.name, {
+      ...options,
+      timeout,
+      ended,
+    })) {
       const changes = keys.map((key): Change<T> => {
         const item = items.get(key)
         if (item === undefined) return { key, deleted: true }

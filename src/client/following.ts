@@ -73,11 +73,30 @@ export async function pollKey(
   return (await poll(session, request, options)).found
 }
 
+/**
+ * A generator queues `return` and `throw` behind a pending `next`, which an idle watch never resolves. Here they first
+ * abort the controller that `start` gets.
+ */
+export function endable<T>(start: (ended: AbortController) => AsyncGenerator<T>): AsyncGenerator<T> {
+  const ended = new AbortController()
+  const generator = start(ended)
+  for (const name of ['return', 'throw'] as const) {
+    const finish = generator[name].bind(generator)
+    generator[name] = (value: unknown) => {
+      ended.abort()
+      return finish(value)
+    }
+  }
+  return generator
+}
+
+type Endable<Options> = Options & { readonly ended: AbortController }
+
 /** Yields the results of `next`, and repeats it while the cluster is unavailable, until the caller or the client ends. */
 async function* follow<T>(
   session: Session,
   describe: () => string,
-  { wait = WAIT_MS.usual / 1000, timeout, signal, onError }: FollowOptions,
+  { wait = WAIT_MS.usual / 1000, timeout, signal: given, onError, ended }: Endable<FollowOptions>,
   next: (options: PollOptions) => Promise<T | 'unchanged'>,
 ): AsyncGenerator<T> {
   const waitMs = Math.round(millisecondsOf(wait, 1000))
@@ -85,29 +104,35 @@ async function* follow<T>(
     throw invalid(`wait must be from 1ms to 60s, as seconds or a duration such as "20s" (got ${shown(wait)})`)
   if (onError !== undefined && typeof onError !== 'function')
     throw invalid(`onError must be a function (got ${shown(onError)})`)
-  session.checkCall(describe, false, signal)
-  const hasEnded = (): boolean => signal?.aborted === true || session.closing.signal.aborted
-  while (!hasEnded()) {
-    const result = await next({ waitMs, timeout, signal }).catch(async (error: unknown) => {
-      if (hasEnded()) return 'unchanged' as const
-      if (!(error instanceof UnavailableError)) throw error
-      onError?.(error)
-      await pause(RETRY_MS * Math.random(), [session.closing.signal, signal])
-      return 'unchanged' as const
-    })
-    if (result !== 'unchanged' && !hasEnded()) yield result
+  session.checkCall(describe, false, given)
+  const { signal } = ended
+  const hasEnded = (): boolean => given?.aborted === true || signal.aborted || session.closing.signal.aborted
+  const stopListening = given && onAbort(given, () => ended.abort())
+  try {
+    while (!hasEnded()) {
+      const result = await next({ waitMs, timeout, signal }).catch(async (error: unknown) => {
+        if (hasEnded()) return 'unchanged' as const
+        if (!(error instanceof UnavailableError)) throw error
+        onError?.(error)
+        await pause(RETRY_MS * Math.random(), [session.closing.signal, signal])
+        return 'unchanged' as const
+      })
+      if (result !== 'unchanged' && !hasEnded()) yield result
+    }
+  } finally {
+    stopListening?.()
   }
 }
 
-function pause(ms: number, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+function pause(ms: number, signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => {
     const wake = (): void => {
       clearTimeout(timer)
-      for (const stop of stops) stop?.()
+      for (const stop of stops) stop()
       resolve()
     }
     const timer = setTimeout(wake, ms)
-    const stops = signals.map((signal) => signal && onAbort(signal, wake))
+    const stops = signals.map((signal) => onAbort(signal, wake))
   })
 }
 
@@ -115,7 +140,7 @@ export function followKey(
   session: Session,
   bucket: string,
   key: string,
-  options: FollowOptions & { readonly after: string | undefined },
+  options: Endable<FollowOptions> & { readonly after: string | undefined },
 ): AsyncGenerator<Success> {
   let { after } = options
   return follow(
@@ -137,7 +162,11 @@ interface FeedPage extends Page {
   readonly more: boolean
 }
 
-export function followFeed(session: Session, bucket: string, options: ChangesOptions): AsyncGenerator<FeedPage> {
+export function followFeed(
+  session: Session,
+  bucket: string,
+  options: Endable<ChangesOptions>,
+): AsyncGenerator<FeedPage> {
   const { prefix, shard, pageSize: limit = 1000 } = options
   if (prefix !== undefined) checkName('prefix', prefix)
   const describe = (): string => `following the changes of bucket ${shown(bucket)}`

@@ -1,7 +1,7 @@
 // Reads a bucket's listing page by page. A cursor is valid on every node, so each page fails over on its own.
 
 import { checkName, invalid, shown } from './arguments.ts'
-import { ConflictError } from './errors.ts'
+import { AbortError, ConflictError } from './errors.ts'
 import { queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
@@ -81,4 +81,12 @@ export function itemsOf(listed: unknown): Map<string, ListedItem> {
       items.set(key, { context: typeof context === 'string' ? context : null, values })
   }
   return items
+}
+
+/** A page may have a thousand keys, and the caller must not get the rest of them after an abort. */
+export function* untilAborted<T>(items: readonly T[], signal: AbortSignal | undefined): Generator<T> {
+  for (const item of items) {
+    if (signal?.aborted) throw new AbortError('aborted', 'the listing was aborted', { cause: signal.reason })
+    yield item
+  }
 }

@@ -44,6 +44,7 @@ export class Topology {
   #refreshAt = 0
   #turn = 0
   #isClosed = false
+  #hasWarned = false
 
   constructor(origins: readonly string[], options: ClientOptions, onNewCluster: () => void) {
     this.#options = options
@@ -156,7 +157,7 @@ export class Topology {
   #accept(endpoint: Endpoint, report: ClusterReport): void {
     const now = clock.now()
     if (this.#clusterId !== null && report.id !== this.#clusterId) {
-      if (!this.#isReplaced(endpoint)) return endpoint.failed(OTHER_CLUSTER)
+      if (!this.#isReplaced(endpoint)) return this.#refuse(endpoint)
       this.#ringVersion = 0
       this.#rings.clear()
       this.#onNewCluster()
@@ -170,6 +171,15 @@ export class Topology {
     if (report.members.length > 0)
       this.#members = report.members.map((member) => ({ name: member.name, url: this.#urlOf(member, endpoint) }))
     this.#index(now)
+  }
+
+  /** Clients with the same URLs may each find another cluster first, so a given URL of a second cluster gets a warning. */
+  #refuse(endpoint: Endpoint): void {
+    endpoint.failed(OTHER_CLUSTER)
+    if (!endpoint.isSeed || endpoint.wasReached || this.#hasWarned) return
+    this.#hasWarned = true
+    const warning = `${endpoint.url} leads to another cluster than the client's other URLs and is not used; list one cluster's nodes, or clients may split their data between the two`
+    process.emitWarning(warning, { type: 'QuorateWarning', code: 'QUORATE_TWO_CLUSTERS' })
   }
 
   /**

@@ -1,5 +1,6 @@
 // Watches and feeds against scripted nodes: what they send, what they retry and how they end.
 
+import { Readable } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Client, createClient, CursorExpiredError, UnavailableError } from '../../src/client/index.ts'
 import { type Answer, problem, stubNode, success } from './stub-node.ts'
@@ -73,6 +74,28 @@ test('idle watches delay no other call, and end on abort and on close', async ()
   await db.close()
   expect(await Promise.all(closed)).toEqual([[], []])
   await expect(bucket.watch('k').next()).rejects.toMatchObject({ code: 'closed' })
+})
+
+test('an idle watch or feed ends when its stream is destroyed, with or without an error', async () => {
+  const node = await stubNode('hang')
+  const bucket = open(node.url).bucket('b')
+  const streams = [bucket.watch('k'), bucket.changes()].map((iterator) => Readable.from(iterator).resume())
+  await expect.poll(() => node.received.length, POLL).toBe(2)
+  streams[0]?.destroy()
+  streams[1]?.on('error', () => {}).destroy(new Error('the visitor has left'))
+  await expect.poll(() => streams.map(({ closed }) => closed)).toEqual([true, true])
+})
+
+test('an aborted listing yields no more of its page', async () => {
+  const items = ['a', 'b'].map((key) => ({ key, version: 'v', contentType: 'application/json', text: '1' }))
+  const bucket = open((await stubNode({ status: 200, body: { keys: ['a', 'b'], items, more: false } })).url).bucket('b')
+  for (const method of ['keys', 'entries'] as const) {
+    const stop = new AbortController()
+    const listing = bucket[method]({ signal: stop.signal })
+    await listing.next()
+    stop.abort()
+    await expect(listing.next()).rejects.toMatchObject({ name: 'AbortError' })
+  }
 })
 
 test('a watch keeps trying while the cluster is unavailable, until onError throws', async () => {

@@ -180,6 +180,16 @@ test('a node of another cluster at a member’s address gets no call and no toke
   expect(atStranger().filter(({ path, hasToken }) => path !== '/healthz' || hasToken)).toEqual([])
 })
 
+test('URLs of two clusters cause one warning', async () => {
+  const other = await startCluster({ nodes: 1, memory: true })
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  onTestFinished(() => other.stop().finally(() => warn.mockRestore()))
+  await coordinators(await open([cluster.urls[0], other.urls[0]]), 'two')
+  await expect
+    .poll(() => warn.mock.calls, patiently)
+    .toMatchObject([[expect.any(String), { code: 'QUORATE_TWO_CLUSTERS' }]])
+})
+
 test('the client follows its only node when that comes back as a new cluster', async () => {
   const lone = await startCluster({ nodes: 1, memory: true })
   onTestFinished(() => lone.stop())
