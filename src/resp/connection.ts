@@ -92,10 +92,14 @@ export class Connection implements Caller, Reader {
     this.#parser = new Parser(shared.limits.valueBytesMax)
     const isAlone = (): boolean => this.#state === 'open' && this.#slots.length === 1 && this.#waiting === null
     this.#session = new Session(id, this, shared, isAlone)
-    this.#queues = new KeyQueues(shared, {
-      resolve: (reply, slot) => this.#end(slot, reply),
-      reject: (error, slot) => this.#fail(slot, error),
-    })
+    this.#queues = new KeyQueues(
+      shared,
+      {
+        resolve: (reply, slot) => this.#end(slot, reply),
+        reject: (error, slot) => this.#fail(slot, error),
+      },
+      (bucket, key) => this.#session.isWatching(bucket, key),
+    )
     this.finished = new Promise((resolve) => socket.once('finish', resolve).once('close', () => resolve()))
     socket.on('error', () => this.destroy()).on('close', () => this.destroy())
     socket.on('data', (chunk: Buffer) => {

@@ -20,6 +20,7 @@ interface Waiter {
   readonly operation: KeyOperation
   readonly target: Target
   readonly isWrite: boolean
+  readonly isWatched: boolean
   readonly receiver: Receiver<readonly Result[]>
 }
 
@@ -55,18 +56,24 @@ export class KeyQueues<Tag = unknown> {
   readonly #queues = new Map<string, Waiter[] | null>()
 
   readonly #ends: PlainEnds<Tag>
+  readonly #isWatched: (bucket: string, key: string) => boolean
   readonly #gathered: Record<'get' | 'put', Gathered<Tag> | null> = { get: null, put: null }
 
-  constructor({ service, databases, counters }: Shared, ends: PlainEnds<Tag>) {
+  constructor(
+    { service, databases, counters }: Shared,
+    ends: PlainEnds<Tag>,
+    isWatched: (bucket: string, key: string) => boolean,
+  ) {
     this.#service = service
     this.#databases = databases
     this.#counters = counters
     this.#ends = ends
+    this.#isWatched = isWatched
   }
 
-  /** Adds a command to those that `flush` sends. Returns false if its key is busy or its database is not ready. */
+  /** Adds a command to those that `flush` sends. Returns false if its key is busy or watched, or its database is not ready. */
   gather(target: Target, plain: Plain, tag: Tag): boolean {
-    if (this.#queues.has(plain.key)) return false
+    if (this.#queues.has(plain.key) || this.#isWatched(target.bucket, plain.key)) return false
     const method = plain.content ? 'put' : 'get'
     let gathered = this.#gathered[method]
     if (gathered?.target !== target) {
@@ -110,7 +117,8 @@ export class KeyQueues<Tag = unknown> {
 
   /** The receiver gets one result for each step, or a `ReplyError`. */
   submit(target: Target, operation: KeyOperation, receiver: Waiter['receiver']): void {
-    const waiter = { operation, target, isWrite: !operation.steps.every(isRead), receiver }
+    const isWatched = this.#isWatched(target.bucket, operation.key)
+    const waiter = { operation, target, isWrite: !operation.steps.every(isRead), isWatched, receiver }
     const queue = this.#queues.get(operation.key)
     if (queue) return void queue.push(waiter)
     this.#queues.set(operation.key, queue === null ? [waiter] : null)
@@ -142,18 +150,26 @@ export class KeyQueues<Tag = unknown> {
     const queue = this.#queues.get(key)
     const run = queue ? [first, ...queue.splice(0, countSharing(first, queue, mode))] : [first]
     const whole = run.length === 1 ? operation : { key, steps: run.flatMap((waiter) => waiter.operation.steps) }
-    runSteps(this.#service, target, whole, isWrite ? mode : null, {
-      resolve: (results) => {
-        const refusal = mode === 'absent' && results[0]?.existed ? this.#databases.whyUnusable(target.bucket) : null
-        if (refusal) return this.#fail(run, refusal)
-        if (!isWrite) for (const { existed } of results) this.#counters.countRead(existed)
-        let at = 0
-        for (const { operation: one, receiver } of run)
-          receiver.resolve(run.length === 1 ? results : results.slice(at, (at += one.steps.length)))
-        this.#next(key)
+    // A cache's read with R=1 could be older than the revision that WATCH got, and EXEC would then lose an update.
+    const isExact = mode === 'cache' && !isWrite && run.some(({ isWatched }) => isWatched)
+    runSteps(
+      this.#service,
+      target,
+      isExact ? { ...whole, atomicFeature: 'WATCH' } : whole,
+      isWrite || isExact ? mode : null,
+      {
+        resolve: (results) => {
+          const refusal = mode === 'absent' && results[0]?.existed ? this.#databases.whyUnusable(target.bucket) : null
+          if (refusal) return this.#fail(run, refusal)
+          if (!isWrite) for (const { existed } of results) this.#counters.countRead(existed)
+          let at = 0
+          for (const { operation: one, receiver } of run)
+            receiver.resolve(run.length === 1 ? results : results.slice(at, (at += one.steps.length)))
+          this.#next(key)
+        },
+        reject: (error) => this.#fail(run, error),
       },
-      reject: (error) => this.#fail(run, error),
-    })
+    )
   }
 
   #fail(run: readonly Waiter[], error: unknown): void {

@@ -47,6 +47,10 @@ export class Session {
     return this.#transaction?.heldBytes ?? 0
   }
 
+  isWatching(bucket: string, key: string): boolean {
+    return this.#watch?.guard?.key === key && this.#watch.bucket === bucket
+  }
+
   accept(parsed: Parsed): Action {
     if (parsed.type === 'too-large') return this.#refuseSupport(new ReplyError(`ERR ${parsed.detail}`))
     const { words, bytes } = parsed
