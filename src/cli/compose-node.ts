@@ -93,7 +93,12 @@ export async function composeNode(
     const { access, certificate } = security
     const traffic = new TrafficMeter()
     // A node without the Redis port runs the programs of the others.
-    const programs = new RedisPrograms(settings.valueBytesMax, (request) => node.askAboutScript(request))
+    const random = new OsRandom()
+    const programs = new RedisPrograms(
+      settings.valueBytesMax,
+      (request) => node.askAboutScript(request),
+      () => random.next(),
+    )
     const node: QuorateNode = new QuorateNode({
       ...nodeSettings(settings, budget.openValueFilesMax),
       version,
@@ -109,7 +114,7 @@ export async function composeNode(
         isRequired: settings.peerEncryption === 'required',
       }),
       disk,
-      random: new OsRandom(),
+      random,
       logger,
       ...(tracer !== null && { tracer }),
       traffic,

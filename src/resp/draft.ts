@@ -2,7 +2,7 @@
 
 import { applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
-import { ReplyError } from './reply.ts'
+import { ValueTooLarge } from './reply.ts'
 
 export class Draft {
   cell: Cell
@@ -27,7 +27,7 @@ export class Draft {
   replace(content: Content): void {
     const { valueBytesMax } = this.limits
     if (content.bytes.length > valueBytesMax)
-      throw new ReplyError(
+      throw new ValueTooLarge(
         `ERR a value has at most ${valueBytesMax} bytes, and this one would have ${content.bytes.length}`,
       )
     this.apply({ ...GET, op: 'replace', content })

@@ -5,7 +5,7 @@ import type { Failure } from '../coordinator/operations.ts'
 import type { BucketOutcome } from '../node/api.ts'
 import type { ExecuteResult, ListResult, Rejected } from '../service/requests.ts'
 import { REPLY_BYTES_MAX } from './limits.ts'
-import { type Reply, ReplyError } from './reply.ts'
+import { type Reply, ReplyError, ValueTooLarge } from './reply.ts'
 
 export const NO_AUTH: ReplyError = new ReplyError('NOAUTH Authentication required.')
 export const REPLY_TOO_LARGE: ReplyError = new ReplyError(
@@ -53,6 +53,7 @@ export function isFailure(reply: Reply): boolean {
 export function errorOfRejected({ reason, detail }: Rejected): ReplyError {
   if (reason === 'unauthenticated') return NO_AUTH
   if (reason === 'forbidden') return new ReplyError(`NOPERM ${detail}`)
+  if (reason === 'value-too-large') return new ValueTooLarge(`ERR ${detail}`)
   if (reason === 'not-ready') return tryAgain(`this node is not ready: ${detail}`)
   return reason === 'overloaded' ? tryAgain(detail) : new ReplyError(`ERR ${detail}`)
 }

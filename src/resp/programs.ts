@@ -35,6 +35,7 @@ interface Task {
 export class RedisPrograms implements Programs {
   readonly scripts: ScriptCache
   readonly #valueBytesMax: number
+  readonly #random: () => number
   readonly #tasks: Task[] = []
   #watchdog: { readonly script: Script; readonly context: Context } | null = null
   #needsLua = false
@@ -43,7 +44,8 @@ export class RedisPrograms implements Programs {
   #isWatched = false
   #runner: ScriptRunner | null = null
 
-  constructor(valueBytesMax: number, ask: AskMembers) {
+  constructor(valueBytesMax: number, ask: AskMembers, random: () => number) {
+    this.#random = random
     this.#valueBytesMax = valueBytesMax
     this.scripts = new ScriptCache(ask)
   }
@@ -72,7 +74,7 @@ export class RedisPrograms implements Programs {
       await setImmediate()
       // If Lua cannot be loaded, scripts fail and other commands still run.
       if (this.#needsLua && this.#runner?.isUsable !== true)
-        this.#runner = await ScriptRunner.load(this.scripts).catch(() => null)
+        this.#runner = await ScriptRunner.load(this.scripts, this.#random()).catch(() => null)
       for (const { resolve } of tasks.splice(0, this.#runSlice())) resolve()
     }
   }

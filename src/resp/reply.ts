@@ -5,6 +5,9 @@ export type Protocol = 2 | 3
 /** An error reply. Its text starts with a code such as `ERR`. Commands throw it, and an array can contain it. */
 export class ReplyError extends Error {}
 
+/** A value is over the size limit, which Redis would have accepted. */
+export class ValueTooLarge extends ReplyError {}
+
 /** A string or bytes are a bulk string, and a number is an integer. */
 export type Reply =
   | null

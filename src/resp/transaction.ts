@@ -22,7 +22,7 @@ const TOO_LARGE = new ReplyError(
   `ERR a transaction has at most ${TRANSACTION_COMMANDS_MAX} commands and ${COMMAND_BYTES_MAX} bytes`,
 )
 const SEVERAL_KEYS = new ReplyError(
-  'ERR MULTI is atomic on one key only, and this transaction uses several; use a pipeline or a cache database, or start the nodes with --resp-loose-multi to run it as a plain batch',
+  'ERR MULTI is atomic on one key only, and this transaction uses several, a scan or a script without a key; use a pipeline or a cache database, or start the nodes with --resp-loose-multi to run it as a plain batch',
 )
 const UNWATCHED_KEY = new ReplyError('ERR a transaction can use only the one key that it watches')
 /** A command has at most two steps for each key. */

@@ -16,6 +16,12 @@ return coroutine.wrap(function() coroutine.yield(redis.call('exists', KEYS[1])) 
 return { #KEYS, #ARGV, #ARGV[1], ARGV[1]:upper(), tonumber(ARGV[1]), unpack(KEYS) }
 return { 1, 2.9, -2.9, true, false, 'a', {}, nil, 3 }
 return { 2 ^ 53, tostring(1e15), string.format('%5.2f', 1 / 3), #redis.call('time'), redis.call('ping'), redis.call('echo', 'a') }
+local all = {} for _, n in ipairs { 7, -7, 2 ^ 31, -2 ^ 31 - 1.5, '1798431251000', 2 ^ 53, -2 ^ 40, -0.5 } do for form in ('d i u o x X 020d +d -20d 20.15d #x #o #020X .0d'):gmatch('%S+') do all[#all + 1] = ('%s%%<%' .. form .. '>%s'):format('a', n, n) end end return all
+return { string.format('% d %d %d %x', 2 ^ 40, 2 ^ 63, 0 / 0, 2 ^ 63), string.format(12), (pcall(string.format, '%d')), (pcall(string.format, '%d', 'x')) }
+redis.call('set', KEYS[1], 1) redis.call('pexpire', KEYS[1], string.format('%d', 30 * 86400 * 1000)) return redis.call('exists', KEYS[1])
+local all = {} for _, case in ipairs { { redis.sha1hex('a'):sub(1, 12), 16 }, { ' 0xFFFFFFFFF ', 16 }, { '-1', 2 }, { ('z'):rep(30), 36 }, { 'g', 16 }, { 77777777777, 8 }, { '1e10', 10 } } do all[#all + 1] = tostring(tonumber(unpack(case))) end return all
+return { ('hello'):sub(2, 2 ^ 40), ('hello'):sub(2 ^ 40), ('hello'):sub(-2 ^ 40), ('hello'):find('5000000000', 2 ^ 40) or 0, ('hello'):match('.', 2 ^ 40) or 0, ('ab'):byte(1, 2 ^ 40) }
+local function first(seed) math.randomseed(seed) return math.random(1e9) end return { first(1798431251000) ~= first(1798431251001), first(5) == first(5) }
 return false
 return cjson.null
 return { ok = 'a', err = 'b' }

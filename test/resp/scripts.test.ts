@@ -104,6 +104,15 @@ it('--resp-cache creates a cache, which runs a MULTI of several keys as a batch 
   expect(metrics).toMatch(/^quorate_redis_commands_total\{command="setex"\} 1$/m)
 })
 
+it('a misspelled flag in a shebang is refused', async () => {
+  const client = await clientOf(0)
+  const run = (flags: string) => client.send('EVAL', `#!lua flags=${flags}\nreturn 1`, 0)
+  expect([await run('no-writes,allow-oom'), await run('no-write')]).toEqual([
+    ':1',
+    matching(/Unexpected flag.*no-write/),
+  ])
+})
+
 it('a hash is JSON over HTTP, and a value of its type that does not parse is a string', async () => {
   const client = await clientOf(0)
   const url = `${cluster.urls[1]}/v1/kv/redis-1/user`
@@ -146,6 +155,14 @@ describe('the sandbox', () => {
   it.each([
     ['a second key', "pcall(redis.call, 'get', 'other')", /^-CROSSSLOT .*only one key/],
     ['an unsupported command', "redis.pcall('lpush', KEYS[1], 1)", /does not support 'lpush'/],
+    ['a command that only Redis allows there', "redis.pcall('select', 1)", /does not support 'select'/],
+    ['a value that is too large', "redis.pcall('set', KEYS[1], ('a'):rep(2 ^ 20 + 1))", /at most 1048576 bytes/],
+    ['an append beyond the limit', "redis.pcall('append', KEYS[1], ('a'):rep(2 ^ 20))", /maximum allowed size/],
+    [
+      'a hash beyond the limit',
+      "redis.call('del', KEYS[1]) redis.pcall('hset', KEYS[1], 'f', ('a'):rep(2 ^ 20))",
+      /at most 1048576 bytes/,
+    ],
     ['an endless loop', 'while true do pcall(function() while true do end end) end', /stopped after 250 ms/],
     ['a pattern that backtracks', "return (('a'):rep(5000)):find(('.-'):rep(12) .. 'x')", /stopped after 250 ms/],
     ['a memory bomb', "pcall(function() local s = 'x' while true do s = s .. s end end)", /memory limit|stopped after/],
@@ -169,6 +186,13 @@ describe('the sandbox', () => {
       ['EVAL', "return redis.call('get', KEYS[1])", 1, 'safe'],
     )
     expect(replies).toEqual([matching(why), '$-1'])
+  })
+
+  it('gives new random numbers after a script was stopped', async () => {
+    const client = await clientOf(0)
+    const stopAndDraw = async () =>
+      (await client.pipeline(['EVAL', 'while true do end', 0], ['EVAL', 'return tostring(math.random())', 0]))[1]
+    expect(await stopAndDraw()).not.toEqual(await stopAndDraw())
   })
 
   it('keeps heartbeats on time during many endless loops', async () => {
@@ -198,4 +222,16 @@ describe('the sandbox', () => {
     for (const body of [write, read])
       expect(await client.send('EVAL', `for at, t in pairs(${targets}) do ${body} end return 0`, 0)).toBe(':0')
   })
+})
+
+it('a cache never answers a read of the watched key from a replica that has missed a write', async () => {
+  const [watcher, other] = [await clientOf(2, CACHE), await clientOf(0, CACHE)]
+  const reads = ['GET stale', 'MGET stale', ['EVAL_RO', "return redis.call('get', KEYS[1])", 1, 'stale']]
+  await watcher.pipeline('SET stale old', 'WATCH stale')
+  expect(await watcher.pipeline(...reads)).toEqual(['$old', ['*1', '$old'], '$old'])
+  await cluster.partition([2])
+  onTestFinished(() => cluster.heal())
+  await other.send('SET', 'stale', 'new')
+  expect(await watcher.pipeline(...reads)).toEqual(reads.map(() => matching(/^-TRYAGAIN/)))
+  expect(await watcher.pipeline('UNWATCH', 'GET stale')).toEqual(['+OK', '$old'])
 })

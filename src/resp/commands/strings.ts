@@ -5,7 +5,7 @@ import type { Content } from '../../core/causality/version.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import type { Words } from '../parser.ts'
-import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
+import { asReply, OK, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
 import {
   contentOf,
   type Expiry,
@@ -119,7 +119,7 @@ function counting(arity: number, amountOf: (words: Words) => bigint): KeyCommand
 }
 
 function tooLong({ limits }: Context): ReplyError {
-  return new ReplyError(`ERR string exceeds maximum allowed size (${limits.valueBytesMax} bytes)`)
+  return new ValueTooLarge(`ERR string exceeds maximum allowed size (${limits.valueBytesMax} bytes)`)
 }
 
 function append(words: Words, context: Context): Plan {

@@ -14,13 +14,17 @@ import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
 import type { Draft } from '../draft.ts'
 import type { Words } from '../parser.ts'
 import type { Program } from '../program-codec.ts'
-import { attempt, isArray, NULL_ARRAY, type Reply, ReplyError } from '../reply.ts'
+import { attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
 import { decodeJson, encodeJson, formatNumber } from './cjson.ts'
+import { formatInteger, parseUnsigned, WIDE_INTEGERS } from './integers.ts'
 import { SANDBOX } from './sandbox.ts'
 import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './vm.ts'
 
 const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
+/** Redis lets a script call these. */
+const NOT_IN_SCRIPTS = ['select', 'info', 'command']
+const SHEBANG_FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']
 const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 
 interface Run {
@@ -37,11 +41,12 @@ export class ScriptRunner {
   readonly #scripts: ScriptCache
   #run!: Run
 
-  static async load(scripts: ScriptCache): Promise<ScriptRunner> {
-    return new ScriptRunner(await LuaVm.load(), scripts)
+  /** `random` is from 0 to 1. It seeds `math.random`, or every new interpreter would repeat the same numbers. */
+  static async load(scripts: ScriptCache, random: number): Promise<ScriptRunner> {
+    return new ScriptRunner(await LuaVm.load(), scripts, random)
   }
 
-  private constructor(vm: LuaVm, scripts: ScriptCache) {
+  private constructor(vm: LuaVm, scripts: ScriptCache, random: number) {
     this.#vm = vm
     this.#scripts = scripts
     vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
@@ -56,7 +61,9 @@ export class ScriptRunner {
     })
     vm.define('host_encode', (...values) => encodeJson(onlyOf('encode', values)))
     vm.define('host_decode', (...values) => decodeJson(textOf(onlyOf('decode', values), 14) ?? ''))
-    vm.start(SANDBOX)
+    vm.define('host_format', (conversion, value) => formatInteger(conversion as string, value as number))
+    vm.define('host_unsigned', (text, base) => parseUnsigned(text as string, base as number))
+    vm.start(`${WIDE_INTEGERS} math.randomseed(${Math.floor(random * 2 ** 31)}) ${SANDBOX}`)
   }
 
   get isUsable(): boolean {
@@ -83,6 +90,11 @@ export class ScriptRunner {
     if (source === undefined) throw NO_SCRIPT
     const sha = name.startsWith('evalsha') ? wordOf(words[1]) : hash('sha1', source)
     const shebang = source[0] === 0x23 ? (/^#!lua\b.*/.exec(source.toString('latin1'))?.[0] ?? '') : ''
+    const flag = /\bflags=(\S+)/
+      .exec(shebang)?.[1]
+      ?.split(',')
+      .find((one) => !SHEBANG_FLAGS.includes(one))
+    if (flag !== undefined) throw errorOf(`ERR Unexpected flag in script shebang: ${flag}`)
     const readOnly = name.endsWith('_ro') || shebang.includes('no-writes') ? READ_ONLY : mayWrite ? null : NO_PERMISSION
     const run: Run = (this.#run = { key: key === null ? null : Buffer.from(key), draft, readOnly, refusal: undefined })
     const texts = words.slice(3).map((word) => word.toString('latin1'))
@@ -112,7 +124,7 @@ export class ScriptRunner {
     const name = wordOf(words[0])
     const command = COMMANDS.get(name)
     const refuse = (why: string): Reply => (run.refusal ??= new ReplyError(`${why}; nothing was written`))
-    if (UNSUPPORTED.has(name) || (command?.kind === 'scan' && name !== 'script'))
+    if (UNSUPPORTED.has(name) || NOT_IN_SCRIPTS.includes(name) || (command?.kind === 'scan' && name !== 'script'))
       return refuse(`ERR Quorate does not support '${name}' in a script`)
     if (command === undefined) return new ReplyError('ERR Unknown Redis command called from script')
     if (!hasArity(words, command.arity))
@@ -122,7 +134,10 @@ export class ScriptRunner {
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
     const other = keysOf(command, words).find((key) => !run.key?.equals(key))
-    if (other === undefined) return runOnDraft(run.draft, command, words)
+    if (other === undefined) {
+      const reply = runOnDraft(run.draft, command, words)
+      return reply instanceof ValueTooLarge ? refuse(reply.message) : reply
+    }
     if (run.key !== null)
       return refuse(
         `CROSSSLOT a script can use only one key, and this one uses '${quoted(run.key)}' and '${quoted(other)}'`,
