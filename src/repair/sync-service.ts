@@ -155,7 +155,8 @@ export class SyncService {
         if (held.versions.some(isReferenced)) {
           // A value that no replica supplies is sent as lost. Leaving it out would present it as deleted. During a
           // membership change the sync waits for every primary instead, because one may be about to drop the last copy.
-          const recourse = clusterView()?.ring.pending ? 'conclusive' : 'best-effort'
+          // It must not wait for a later version: a bootstrapping replica shares its own only after this sync.
+          const recourse = clusterView()?.ring.pending ? 'exhaustive' : 'best-effort'
           const loading = storage.load({ partition, bucket, key }, decodeRecord(kept(entry.bytes)).versions, recourse)
           const loaded = loading.then((versions) => ({ bucket, key, keyState: encodeKeyState({ ...held, versions }) }))
           loaded.catch(() => {})

@@ -26,7 +26,7 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
   const ask = async (member: string): Promise<Fetched> => {
     const answer = await read(member, name, dot)
     const version = answer?.keyState?.versions.find((one) => sameDot(one.dot, dot))
-    if (version === undefined) return answer === null || answer.hasSeen ? 'unknown' : 'lost'
+    if (version === undefined) return answer === null ? 'unknown' : answer.hasSeen ? 'replaced' : 'lost'
     const bytes = isReferenced(version) ? undefined : version.content?.bytes
     return bytes && isValueOf(ref, bytes) ? bytes : 'lost'
   }
@@ -35,7 +35,10 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
     .filter((member) => member !== view.self && view.participants.includes(member))
     .map(ask)
   const all = Promise.all(asked).then(
-    (answers) => answers.find((one) => typeof one !== 'string') ?? (answers.includes('unknown') ? 'unknown' : 'lost'),
+    (answers) =>
+      answers.find((one) => typeof one !== 'string') ??
+      (['unknown', 'replaced'] as const).find((one) => answers.includes(one)) ??
+      'lost',
   )
   return await Promise.race(asked.map(async (one) => (typeof (await one) === 'string' ? all : one)).concat(all))
 }

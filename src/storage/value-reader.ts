@@ -19,14 +19,18 @@ export interface Located {
   readonly ref: ValueRef
 }
 
-/** `lost`: no other replica has an intact copy. `unknown`: some replica did not answer, or holds a later version. */
-export type Fetched = Uint8Array | 'lost' | 'unknown'
+/**
+ * `lost`: no other replica has an intact copy. `replaced`: the same, but one holds a later version. `unknown`:
+ * some replica did not answer.
+ */
+export type Fetched = Uint8Array | 'lost' | 'replaced' | 'unknown'
 
 /**
  * What a load does about a damaged value. `none` returns it as lost. `best-effort` first asks the other replicas.
- * `conclusive` asks them too, and rejects with `storage-damaged` if their answers do not prove that it is lost.
+ * `exhaustive` rejects with `storage-damaged` unless all of them answer. `conclusive` also rejects if one holds a later
+ * version, which a read should return instead.
  */
-export type Recourse = 'none' | 'best-effort' | 'conclusive'
+export type Recourse = 'none' | 'best-effort' | 'exhaustive' | 'conclusive'
 
 export class ValueReader {
   reads = 0
@@ -91,7 +95,11 @@ export class ValueReader {
     this.reads++
     const value =
       (await this.read(ref)) ?? (recourse === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref }))
-    if (value === 'unknown' && recourse === 'conclusive')
+    if (
+      recourse === 'conclusive'
+        ? value === 'unknown' || value === 'replaced'
+        : recourse === 'exhaustive' && value === 'unknown'
+    )
       throw new QuorateError('storage-damaged', 'a value is damaged, and no other replica has supplied it')
     return withValue(version, typeof value === 'string' ? { ...ref, file: NO_FILE, offset: 0 } : value)
   }

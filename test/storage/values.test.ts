@@ -183,7 +183,11 @@ describe('values on disk', { timeout: 60_000 }, () => {
     const { storage, peer, get, versionsOf, nameOf } = await open(damaged, 'disk')
     await eventually(() => expect(storage.valueStats.unreadable).toBe(damage === 'a missing file' ? 5 : 1))
     expect([await get(2, 'conclusive'), storage.memtable.totalKeys]).toEqual([['lost'], 5])
+    peer.copy = () => 'replaced'
+    expect(await get(2, 'exhaustive')).toEqual(['lost'])
+    await expect(get(2, 'conclusive')).rejects.toMatchObject({ code: 'storage-damaged' })
     peer.copy = () => 'unknown'
+    await expect(get(2, 'exhaustive')).rejects.toMatchObject({ code: 'storage-damaged' })
     await expect(get(2, 'conclusive')).rejects.toMatchObject({ code: 'storage-damaged' })
     storage.values?.restore(nameOf(2), [withValue(versionsOf(2)[0], bytesOf(2, 9))])
     expect(await get(2, 'best-effort')).toEqual(['lost'])
