@@ -22,6 +22,14 @@ describe('seeds', () => {
     }
   })
 
+  test.for([
+    [50_745, 'a lost value has a later version only on an arriving replica'],
+    [50_690, 'only followers see a write before its actor retires'],
+    [50_797, 'a write that may leave a duplicate is never acknowledged'],
+  ] as const)('%i violates nothing: %s', { timeout: 120_000 }, async ([seed]) => {
+    expect((await runSeed(seed)).violations).toEqual([])
+  })
+
   test(
     `1..${COUNT} of the workload of counters, sets and maps match the ledger`,
     { timeout: 10_000 * COUNT },

@@ -3,7 +3,7 @@
 // G13 hold for every stored version.
 
 import { formatDot } from '../../core/causality/dot.ts'
-import type { DotSet } from '../../core/causality/dot-set.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
 import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
 import type { GetOutcome } from '../../coordinator/operations.ts'
 import { isDataType } from '../data-types/plan.ts'
@@ -57,12 +57,9 @@ export function checkFinalRead(
     )
   }
   // A shown version must not have seen another shown version, whether or not either was acknowledged.
-  const shown = new Set(versions.map((version) => key.writeOf(version)))
-  for (const write of shown) {
-    for (const other of shown)
-      if (write && other && write !== other && other.covers(write))
-        violations.add('G6', `${key.name} shows ${describe(write)} beside ${describe(other)}`)
-  }
+  const shown = DotSet.of(...versions.flatMap((version) => key.writeOf(version)?.dots ?? []))
+  for (const { write, by } of judge(key, shown, answer, expirySlackMs(world), shown).risen)
+    violations.add('G6', `${key.name} shows ${describe(write)} beside ${describe(by)}`)
 }
 
 /** Checks every version in every running node's memtable. `value-copies.ts` judges those whose value is damaged. */

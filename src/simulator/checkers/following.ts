@@ -70,6 +70,8 @@ export class FollowerCopy {
     if (revision < shown.revision || isRevived)
       this.#violate(key, `${what} has the revision ${revision} after ${shown.revision} and ${previous?.type}`)
     const dots = DotSet.of(...state.versions.map((version) => (history?.asWritten(version) ?? version).dot))
+    // These dots have reached a replica, so a context that covers their retired actor covers them.
+    history?.noteNamed(dots)
     this.#shown.set(key, { dots: shown.dots.union(dots), revision: state.revision ?? 0 })
   }
 
