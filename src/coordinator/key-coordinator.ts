@@ -6,7 +6,7 @@
 //
 // Invariant: the dot is allocated before anything is sent.
 
-import { areDuplicateAttempts, isObsoleteAttempt } from '../core/causality/attempts.ts'
+import { areDuplicateAttempts, isObsoleteAttempt, isTouchOfAttempt } from '../core/causality/attempts.ts'
 import { CONTENT_ENCODING_LEVEL, contentEncodingOf } from '../core/causality/content-encoding.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
@@ -270,7 +270,11 @@ export class KeyCoordinator {
     // context that has seen a value covers its later touches too. In `lww`, the attempt that the context names may have
     // lost to another attempt; then only the idempotency token shows that both are the same write.
     const gone = found.keyState.versions.filter(
-      (v) => context.seen.has(v.dot) || context.seen.has(originOf(v)) || isObsoleteAttempt(v, context.tokenTombstones),
+      (v) =>
+        context.seen.has(v.dot) ||
+        context.seen.has(originOf(v)) ||
+        isObsoleteAttempt(v, context.tokenTombstones) ||
+        isTouchOfAttempt(v, found.keyState.tokenTombstones, context.tokenTombstones),
     )
     const superseded = versions.filter((shown) =>
       gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),

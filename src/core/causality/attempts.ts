@@ -6,7 +6,7 @@
 // removes a version that should survive.
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
-import { compareDots, type Dot } from './dot.ts'
+import { compareDots, type Dot, sameDot } from './dot.ts'
 import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
 import { isLive, type IdempotencyToken, type Version } from './version.ts'
@@ -111,6 +111,19 @@ export function isObsoleteAttempt(version: Version, tokenTombstones: readonly To
   return tokenTombstones.some(
     (dead) => dead.supersedesDuplicates && contextTimestamp < dead.timestamp && isSameWrite(used, dead),
   )
+}
+
+/**
+ * Whether the version is a touch of a write of which `seen` has an attempt. A touch has no token, but the attempt that
+ * it replaced has left a token tombstone in `held`.
+ */
+export function isTouchOfAttempt(
+  { touch }: Version,
+  held: readonly TokenTombstone[],
+  seen: readonly TokenTombstone[],
+): boolean {
+  const origin = touch && held.find(({ dot }) => sameDot(dot, touch.origin))
+  return origin !== undefined && seen.some((attempt) => isSameWrite(origin, attempt))
 }
 
 function haveTokens(versions: readonly Version[]): boolean {

@@ -184,16 +184,23 @@ test('the token tombstones in a context stay bounded over a session of reads', a
   expect(context.tokenTombstones.length).toBe(CONTEXT_TOMBSTONES_MAX)
 })
 
-test('in lww, a DELETE with the context of one attempt removes the attempt that has won over it', async () => {
-  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
-  const { r0, r2, cluster } = scenario
-  await scenario.cutOff(r2)
-  const context = await scenario.write(r0, 'paid', ORDER)
-  await scenario.write(r2, 'paid', ORDER)
-  await scenario.reunite()
-  await scenario.untilNoHints()
-  const asked = { bucket: 'kitchen', key: 'kettle', timeoutMs: 4000, context }
-  const outcome = await cluster.time.runToCompletion(r0.node!.coordinator.delete(asked))
-  expect(outcome).toMatchObject({ type: 'deleted', receipt: { superseded: 1 } })
-  expect(await scenario.shows(r2)).toBeNull()
-})
+test.for([0, 1, 2])(
+  'in lww, a DELETE with the context of one attempt removes the winning one after %i touches',
+  async (touches) => {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
+    const { r0, r2, cluster } = scenario
+    await scenario.cutOff(r2)
+    const context = await scenario.write(r0, 'paid', ORDER)
+    await scenario.write(r2, 'paid', ORDER)
+    await scenario.reunite()
+    await scenario.untilNoHints()
+    const asked = { bucket: 'kitchen', key: 'kettle', timeoutMs: 4000, context }
+    for (let done = 0; done < touches; done++) {
+      const touch = r2.node!.coordinator.touch({ ...asked, context: undefined, ttlMs: 60_000 })
+      expect(await cluster.time.runToCompletion(touch)).toMatchObject({ type: 'touched' })
+    }
+    const outcome = await cluster.time.runToCompletion(r0.node!.coordinator.delete(asked))
+    expect(outcome).toMatchObject({ type: 'deleted', receipt: { superseded: 1 } })
+    expect(await scenario.shows(r2)).toBeNull()
+  },
+)
