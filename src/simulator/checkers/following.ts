@@ -87,6 +87,8 @@ export class FollowerCopy {
   /** Whether the copy differs from a strict read. `isExpiryTold` is false for a feed, which need not report an expiry. */
   differs(key: string, read: State, isExpiryTold: boolean): boolean {
     const held = this.states.get(key)
+    // A touch keeps the ETag, so a watcher does not hear of it.
+    if (isExpiryTold && held?.type === 'found' && read.type === 'found' && held.etag === read.etag) return false
     const slackMs = expirySlackMs(this.#world)
     const nowMs = WALL_EPOCH_MS + this.#world.cluster.time.now
     const isClear = (atMs: number): boolean => atMs > nowMs + slackMs || (isExpiryTold && atMs < nowMs - slackMs)
