@@ -141,10 +141,10 @@ const NOT_LIVE = 'refused:not-live'
 
 /**
  * Raises R towards a quorum that overlaps the bucket's writes, since a touch of an outdated version has no effect. It
- * stays within W, which the touch has to reach anyway. In a bucket with eviction, a replica that refused may evict the
- * value again as it arrives, so later rounds read W replicas, and find the miss.
+ * stays within W, which the touch has to reach anyway. Later rounds read W replicas. Only that can prove strictly that
+ * a delete has beaten a partial touch, or find that a replica evicts the value again as it arrives.
  */
 function withLatestVersion(plan: Plan, round: number): Plan {
-  const r = round > 1 && plan.settings.eviction ? plan.w : Math.min(plan.w, plan.n - plan.bucketW + 1)
+  const r = round > 1 ? plan.w : Math.min(plan.w, plan.n - plan.bucketW + 1)
   return r > plan.r ? { ...plan, r } : plan
 }

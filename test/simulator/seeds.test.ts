@@ -27,6 +27,7 @@ describe('seeds', () => {
     [50_690, 'only followers see a write before its actor retires'],
     [50_797, 'a write that may leave a duplicate is never acknowledged'],
     [51_375, 'the last change of a watched key is a touch'],
+    [51_529, 'a delete overtakes a touch in a bucket with W above R'],
   ] as const)('%i violates nothing: %s', { timeout: 120_000 }, async ([seed]) => {
     expect((await runSeed(seed)).violations).toEqual([])
   })
