@@ -28,6 +28,7 @@ describe('seeds', () => {
     [50_797, 'a write that may leave a duplicate is never acknowledged'],
     [51_375, 'the last change of a watched key is a touch'],
     [51_529, 'a delete overtakes a touch in a bucket with W above R'],
+    [60_403, 'the write of a retired actor is retried while its only replica is replaced'],
   ] as const)('%i violates nothing: %s', { timeout: 120_000 }, async ([seed]) => {
     expect((await runSeed(seed)).violations).toEqual([])
   })

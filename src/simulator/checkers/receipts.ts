@@ -125,7 +125,13 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
   const others = observed.ring?.quorumsOf(key.partition).others
   if (!others) return
   const { length: n } = others
-  const there = holdersOf(world, observed, others, dot)
+  // Every complete primary has a retired actor's writes, so a bootstrapping one gets them before it counts in a read.
+  const view = world.cluster.host(observed.host).node?.components?.clusterViewCache.current()
+  const isRetired = view ? dot.actor <= view.epochBounds.retired : false
+  const willHold = (node: string): boolean =>
+    isRetired && world.cluster.host(node).node?.components?.bootstrap.isBootstrapping(key.partition) === true
+  const holders = holdersOf(world, observed, others, dot)
+  const there = others.filter((node) => holders.includes(node) || willHold(node))
   if (there.length < strictPrimariesNeeded(n, effectiveQuorum(key.settings.r, n), effectiveQuorum(key.settings.w, n)))
     report(`is known only to ${there.join() || 'none'} of ${others.join()}, the primaries of the other ring layout`)
 }
