@@ -57,9 +57,11 @@ export function checkFinalRead(
     )
   }
   // A shown version must not have seen another shown version, whether or not either was acknowledged.
-  const shown = DotSet.of(...versions.flatMap((version) => key.writeOf(version)?.dots ?? []))
-  for (const { write, by } of judge(key, shown, answer, expirySlackMs(world), shown).risen)
-    violations.add('G6', `${key.name} shows ${describe(write)} beside ${describe(by)}`)
+  for (const other of new Set(versions.map((version) => key.writeOf(version)))) {
+    const dots = DotSet.of(...(other?.dots ?? []))
+    for (const { write, by } of judge(key, dots, answer, expirySlackMs(world), dots).risen)
+      violations.add('G6', `${key.name} shows ${describe(write)} beside ${describe(by)}`)
+  }
 }
 
 /** Checks every version in every running node's memtable. `value-copies.ts` judges those whose value is damaged. */
