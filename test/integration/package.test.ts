@@ -248,7 +248,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     const entryPoints = ['client', 'session', 'keyv', 'unstorage'].map((name) => `quorate/${name}`)
     const files = await run(project, process.execPath, 'loaded.mjs', ...entryPoints)
     const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+/g))]
-    expect(folders.sort()).toEqual(['adapters', 'client'])
+    expect(folders.sort()).toEqual(['adapters', 'client', 'message-pack.js'])
     expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|prom-client|typebox)\//)
   })
 
