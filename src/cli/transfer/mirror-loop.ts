@@ -187,7 +187,7 @@ export class MirrorLoop {
       ]),
     )
     if (values.size > 0) {
-      // A write to a deleted bucket would fix its default settings.
+      // A write to a deleted bucket would create it with default settings, some of which cannot change later.
       if (await this.#checkGeneration()) return
       await this.save([...values.keys()])
       const records = [...values].flatMap(([key, known]) => (known === null ? [] : [{ key, values: known }]))

@@ -46,7 +46,7 @@ export async function prepareTarget(
   return bucket
 }
 
-/** It rises with every clear or deletion of the bucket. Nodes before release 0.3.0 do not report it. */
+/** A generation rises with every clear or deletion of the bucket. Null from nodes before release 0.3.0. */
 export async function generationOf(connection: Connection, bucket: string): Promise<number | null> {
   const answer = await connection.ask(() => ({ method: 'GET', path: bucketPath(bucket) }))
   expectJson(answer, 'n', false)

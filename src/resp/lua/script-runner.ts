@@ -22,7 +22,7 @@ import { SANDBOX } from './sandbox.ts'
 import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './vm.ts'
 
 const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
-/** Redis lets a script call these. */
+/** Redis allows these commands in a script, so Quorate refuses the whole script instead of running part of it. */
 const NOT_IN_SCRIPTS = ['select', 'info', 'command']
 const SHEBANG_FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']
 const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
