@@ -1,15 +1,17 @@
 // Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API, the
 // Redis port and the command line. Every kind of record is written three times: into a checkpoint, into the WAL alone, and
-// while one node is down.
+// while one node is down. From feature level 2 on, the cluster has values on disk and so disk format 6, while the single
+// node keeps format 5.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Cluster } from '../torture/cluster.ts'
-import { type Answer, type CallOptions, kvPath } from '../torture/http-client.ts'
-import { until } from '../torture/waiting.ts'
+import { Cluster } from '../harness/cluster.ts'
+import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
+import { until } from '../harness/waiting.ts'
 import { featureLevelOf } from './checkout.ts'
-import { MODE_BUCKETS, type Retry, writeModeSamples } from './mode-samples.ts'
+import { FOLLOWED, FOLLOWED_SETTINGS, type Follower, writeFollowerSamples } from './follower-samples.ts'
+import { DISK_BUCKETS, DISK_SAMPLES, MODE_BUCKETS, type Retry, writeModeSamples } from './mode-samples.ts'
 import { runCommand } from './surface/probe.ts'
 
 export interface FixtureKind {
@@ -68,6 +70,8 @@ export interface Fixture extends FixtureKind {
   readonly idempotentPuts: readonly (Put & { readonly version: string })[]
   /** Writes to counters, sets and maps. A release has them, and a backup file, from feature level 1 on. */
   readonly retries?: readonly Retry[]
+  /** A release has these, and the directory of a mirror's standby, from feature level 2 on. */
+  readonly followers?: readonly Follower[]
   readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
 }
 
@@ -90,29 +94,32 @@ export function contentOf({ status, headers, body }: Answer): Content {
   }
 }
 
-export function storageStats(
-  cluster: Cluster,
-  index: number,
-): Promise<Record<'keys' | 'hints' | 'checkpoints', number>> {
-  return cluster
-    .json<{ storage: Record<'keys' | 'hints' | 'checkpoints', number> }>(cluster.node(index), '/v1/stats')
-    .then(({ storage }) => storage)
+interface StorageStats extends Record<'keys' | 'hints' | 'checkpoints', number> {
+  readonly values?: Record<'onDisk' | 'reads' | 'corrupt', number>
 }
 
-/** Writes `<name>.tar.gz`, `<name>.json` and `<name>.backup` into the folder. */
+export async function storageStats(cluster: Cluster, index: number): Promise<StorageStats> {
+  return (await cluster.json<{ storage: StorageStats }>(cluster.node(index), '/v1/stats')).storage
+}
+
+/** Writes `<name>.tar.gz`, `<name>.json`, `<name>.backup` and `<name>.standby.tar.gz` into the folder. */
 export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
   // A reopened node connects to the addresses stored in its directory, so use ones that no other test or local cluster
   // listens on.
   const addressOf = (index: number) => ({ host: '127.81.0.1', client: 23_900 + 10 * index, peer: 23_901 + 10 * index })
   await using cluster = await Cluster.prepare({ ...kind, main, addressOf })
-  const fixture = await new Recorder(cluster).record(kind, join(folder, `${kind.name}.backup`))
+  const fixture = await new Recorder(cluster).record(kind, join(folder, kind.name))
+  archive(cluster, join(folder, `${kind.name}.tar.gz`))
+  writeFileSync(join(folder, `${kind.name}.json`), `${JSON.stringify(fixture, null, 2)}\n`)
+}
+
+function archive(cluster: Cluster, path: string): void {
   const files = cluster.nodes.flatMap(({ name, plan }) =>
     readdirSync(plan.dir)
       .filter((file) => statSync(join(plan.dir, file)).isFile())
       .map((file) => `${name}/${file}`),
   )
-  execFileSync('tar', ['-czf', join(folder, `${kind.name}.tar.gz`), '-C', cluster.folder, ...files])
-  writeFileSync(join(folder, `${kind.name}.json`), `${JSON.stringify(fixture, null, 2)}\n`)
+  execFileSync('tar', ['-czf', path, '-C', cluster.folder, ...files])
 }
 
 class Recorder {
@@ -121,32 +128,48 @@ class Recorder {
   readonly #partialContexts: Fixture['partialContexts'][number][] = []
   readonly #idempotentPuts: Fixture['idempotentPuts'][number][] = []
   readonly #retries: Retry[] = []
+  readonly #level: number
   readonly #hasModes: boolean
   #requests = 0
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
-    this.#hasModes = featureLevelOf(cluster.node(0).main) >= 1
+    this.#level = featureLevelOf(cluster.node(0).main)
+    this.#hasModes = this.#level >= 1
   }
 
   /** Leaves all nodes stopped: the first and the last by SIGKILL, the others by SIGTERM. */
-  async record(kind: FixtureKind, backupFile: string): Promise<Fixture> {
+  async record(kind: FixtureKind, basePath: string): Promise<Fixture> {
     const cluster = this.#cluster
     const { nodes } = cluster
     const first = cluster.node(0)
     await this.#start('--checkpoint-bytes-min', '64KiB', '--segment-bytes-max', '64KiB')
-    for (const [name, settings] of Object.entries({ ...BUCKETS, ...(this.#hasModes && MODE_BUCKETS) })) {
+    const hasFeeds = this.#level >= 2
+    const onDisk = hasFeeds && nodes.length > 1
+    for (const [name, settings] of Object.entries({
+      ...BUCKETS,
+      ...(this.#hasModes && MODE_BUCKETS),
+      ...(hasFeeds && { ...DISK_BUCKETS, [FOLLOWED]: FOLLOWED_SETTINGS }),
+    })) {
       const headers = { 'content-type': 'application/json' }
-      const body = JSON.stringify(nodes.length === 1 ? { ...settings, r: 1 } : settings)
+      const body = JSON.stringify({
+        ...settings,
+        ...(nodes.length === 1 && { r: 1 }),
+        ...(onDisk && name in DISK_BUCKETS && { values: 'disk' }),
+      })
       await this.#send('PUT', `/v1/buckets/${name}`, { headers, body })
     }
     await this.#writeSamples('checkpoint')
+    if (onDisk) await this.#untilOnDisk(DISK_SAMPLES)
     await this.#forceCheckpoints()
     await Promise.all(nodes.map((node) => node.terminate()))
     await this.#start()
     await this.#writeSamples('wal')
-    const changed = ['a', 'b', 'c', 'd'].map((key) => kvPath('samples', `changed/${key}`))
-    for (const path of changed) await this.#put(path, 'before', { 'quorate-w': 'all' })
+    const changedIn = (bucket: string) => ['a', 'b', 'c', 'd'].map((key) => kvPath(bucket, `changed/${key}`))
+    const changed = [...changedIn('samples'), ...(onDisk ? changedIn('files') : [])]
+    for (const path of changed) await this.#put(path, 'before'.repeat(20), { 'quorate-w': 'all' })
+    if (onDisk) await this.#untilOnDisk(2 * DISK_SAMPLES + changedIn('files').length)
+    const followers = hasFeeds ? await this.#follow(`${basePath}.standby.tar.gz`) : null
 
     const stored = [await storageStats(cluster, nodes.length - 1)]
     if (nodes.length > 1) {
@@ -167,11 +190,12 @@ class Recorder {
       keys.push({ path, content: contentOf(answer), context: answer.headers['quorate-context'] ?? null })
     }
     const listings = [await this.#list('/v1/kv/samples?limit=7'), await this.#list('/v1/kv/samples?limit=3&prefix=wal')]
+    if (hasFeeds) listings.push(await this.#list('/v1/kv/files?limit=2&order=desc&start=checkpoint/t'))
     const { id: clusterId } = await cluster.json<{ id: string }>(first, '/v1/cluster')
     const { preferenceLists } = await cluster.json<{ preferenceLists: unknown }>(first, '/v1/ring')
     const buckets = await cluster.json<unknown>(first, '/v1/buckets')
     if (this.#hasModes) {
-      const { status } = await runCommand(first.main, ['backup', backupFile, '--url', first.url])
+      const { status } = await runCommand(first.main, ['backup', `${basePath}.backup`, '--url', first.url])
       if (status !== 0) throw new Error(`quorate backup exited with ${status}`)
     }
     const running = await Promise.all(cluster.serving.map((_, index) => storageStats(cluster, index)))
@@ -188,6 +212,7 @@ class Recorder {
       partialContexts: this.#partialContexts,
       idempotentPuts: this.#idempotentPuts,
       ...(this.#hasModes && { retries: this.#retries }),
+      ...(followers && { followers }),
       listings,
     }
   }
@@ -239,11 +264,31 @@ class Recorder {
     await this.#put(at('lease', 'leases'), 'held')
     if (prefix !== 'hinted') await this.#put(at('pair', 'pairs'), 'twice', { 'quorate-w': 'all' })
     if (!this.#hasModes) return
-    const { paths, retries } = await writeModeSamples(prefix, this.#cluster.node(0), (...request) =>
+    const { paths, retries } = await writeModeSamples(prefix, this.#level, this.#cluster.node(0), (...request) =>
       this.#send(...request),
     )
     for (const path of paths) this.#paths.add(path)
     this.#retries.push(...retries)
+  }
+
+  async #follow(standbyArchive: string): Promise<Follower[]> {
+    const cluster = this.#cluster
+    // A small value limit makes the mirror store its state in parts.
+    const args = [...ARGS, ...(cluster.nodes.length > 1 ? ['--value-bytes-max', '200'] : [])]
+    await using standby = await Cluster.start({ nodes: 1, main: cluster.node(0).main, args })
+    const followers = await writeFollowerSamples(cluster, standby, (...request) => this.#send(...request))
+    await standby.node(0).terminate()
+    archive(standby, standbyArchive)
+    return followers
+  }
+
+  /** Waits until value files hold all three replicas of this many values. */
+  async #untilOnDisk(count: number): Promise<void> {
+    const haveMoved = async (): Promise<boolean> => {
+      const stats = await Promise.all(this.#cluster.nodes.map((_, index) => storageStats(this.#cluster, index)))
+      return stats.reduce((sum, { values }) => sum + (values?.onDisk ?? 0), 0) >= 3 * count
+    }
+    await until(`${count} values have moved to disk`, haveMoved, WITHIN_MS)
   }
 
   /** Overwrites filler keys until each node has replaced its early WAL segments by checkpoints. */

@@ -1,10 +1,11 @@
 // The kinds of stored data that feature level 1 adds to a fixture: caches, atomic keys, counters, sets, maps, touches,
-// encoded values, keys written through the Redis port, and a bucket that was deleted and created again.
+// encoded values, keys written through the Redis port, and a bucket that was deleted and created again. Level 2 adds
+// values on disk, hashes, an ordered bucket and a cleared one.
 
 import { gzipSync } from 'node:zlib'
 import { RawClient } from '../../test/resp/raw-client.ts'
-import { type Answer, type CallOptions, kvPath } from '../torture/http-client.ts'
-import type { NodeProcess } from '../torture/node-process.ts'
+import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
+import type { NodeProcess } from '../harness/node-process.ts'
 
 /** A POST to `path/operation` that has taken effect. Repeating it must have no further effect. */
 export interface Retry {
@@ -14,7 +15,7 @@ export interface Retry {
   readonly body: string
 }
 
-type Send = (method: 'PUT' | 'POST' | 'DELETE', path: string, options?: CallOptions) => Promise<Answer>
+export type Send = (method: 'PUT' | 'POST' | 'DELETE', path: string, options?: CallOptions) => Promise<Answer>
 
 export const MODE_BUCKETS: Readonly<Record<string, object>> = {
   cache: { preset: 'cache', r: 'quorum', staleWhileRevalidateSeconds: 60, negativeTtlSeconds: 60 },
@@ -24,11 +25,19 @@ export const MODE_BUCKETS: Readonly<Record<string, object>> = {
   set: { conflict: 'set' },
   map: { conflict: 'map' },
 }
+/** These hold the values that are large enough to move to disk. */
+export const DISK_BUCKETS: Readonly<Record<string, object>> = {
+  files: { ordered: true },
+  'latest-files': { conflict: 'lww' },
+}
+/** The live values that each call of `writeModeSamples` leaves in those buckets. */
+export const DISK_SAMPLES = 8
 const JSON_TYPE = { 'content-type': 'application/json' }
 
 /** Returns the paths of the keys. `redisNode` serves the Redis port. */
 export async function writeModeSamples(
   prefix: string,
+  level: number,
   redisNode: NodeProcess,
   send: Send,
 ): Promise<{ paths: Set<string>; retries: Retry[] }> {
@@ -89,11 +98,34 @@ export async function writeModeSamples(
     for (const key of ['both', 'after']) await put(at(bucket, key), 'in the new bucket')
   }
 
+  for (const bucket of level >= 2 ? Object.keys(DISK_BUCKETS) : []) {
+    const large = (text: string): string => `${text} in ${prefix}/${bucket}. `.repeat(5)
+    await put(at(bucket, 'text'), large('text'), { 'quorate-meta-owner': 'alice' })
+    await put(at(bucket, 'expires-in-a-week'), large('soon'), { 'quorate-ttl': '7d' })
+    for (const value of ['first', 'second']) await put(at(bucket, 'written-twice'), large(value))
+    if (bucket === 'files') continue
+    await put(at(bucket, 'touched-for-good'), large('stays'), { 'quorate-ttl': '30m' })
+    await touch(at(bucket, 'touched-for-good'), 'none')
+  }
+  if (level >= 2 && prefix !== 'hinted') {
+    const bucket = `cleared-${prefix}`
+    await send('PUT', `/v1/buckets/${bucket}`, { headers: JSON_TYPE, body: '{"conflict":"atomic"}' })
+    for (const key of ['before', 'both']) await put(at(bucket, key), 'cleared')
+    await send('POST', `/v1/buckets/${bucket}/clear`)
+    for (const key of ['both', 'after']) await put(at(bucket, key), 'after the clear')
+  }
+
+  const hashCommands = [
+    ['HSET', 'hash', 'name', 'alice', 'visits', '1', 'gone', 'x'],
+    ['HDEL', 'hash', 'gone'],
+    ['HSET', 'binary-hash', Buffer.from([255]), Buffer.from([0, 128])],
+  ] as const
   using redis = await RawClient.connect(redisNode.respPort, redisNode.host)
   for (const [command, key, ...rest] of [
     ['SET', 'text', 'good day'],
     ['INCRBY', 'number', '42'],
     ['SET', 'expires-in-a-week', 'soon', 'EX', '604800'],
+    ...(level >= 2 ? hashCommands : []),
   ] as const) {
     const path = at('redis-0', key)
     const reply = String(await redis.send(command, `${prefix}/${key}`, ...rest))

@@ -22,6 +22,8 @@ const TRANSIENT = [
   /\.(lastError|error): string$/,
   /\.failed\[\]/,
   /traffic[._]closed[._](?!broken|closing)/,
+  /traffic\..*\.nudge/,
+  /^quorate hot-keys .*\.keys\[\]/,
 ]
 
 const USAGE = `npx node scripts/release/record.ts <version> <commit> [--surface-only]

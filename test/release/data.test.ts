@@ -5,13 +5,21 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { type Content, contentOf, type Fixture, FIXTURE_KINDS, type Page } from '../../scripts/release/fixture.ts'
-import { recordingOf, releases } from '../../scripts/release/releases.ts'
+import {
+  type Content,
+  contentOf,
+  type Fixture,
+  FIXTURE_KINDS,
+  type Page,
+  storageStats,
+} from '../../scripts/release/fixture.ts'
+import { follow, mirrorOnce } from '../../scripts/release/follower-samples.ts'
+import { recordingOf, releaseOf, releases } from '../../scripts/release/releases.ts'
 import { runCommand } from '../../scripts/release/surface/probe.ts'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import type { Answer, CallOptions } from '../../scripts/torture/http-client.ts'
-import { MAIN } from '../../scripts/torture/node-process.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import type { Answer, CallOptions } from '../../scripts/harness/http-client.ts'
+import { MAIN } from '../../scripts/harness/node-process.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { RawClient } from '../resp/raw-client.ts'
 
 const HOUR_MS = 3_600_000
@@ -50,7 +58,8 @@ function clockFlag(fixture: Fixture, ageMs: number): string {
 /** Unpacks the directories for nodes on free ports. No node is started yet. */
 async function unpack(fixture: Fixture, archive: string, ageMs: number): Promise<Cluster> {
   const flag = clockFlag(fixture, ageMs)
-  const cluster = await Cluster.prepare({ nodes: fixture.nodes, args: fixture.args, runtimeFlags: () => [flag] })
+  const args = [...fixture.args, ...SLOW_FAILURE_DETECTION]
+  const cluster = await Cluster.prepare({ nodes: fixture.nodes, args, runtimeFlags: () => [flag] })
   execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', cluster.folder])
   return cluster
 }
@@ -114,11 +123,62 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
       // Replicas purge tombstones and expired versions independently.
       if (content.status === 404 || path.endsWith('partly-deleted')) continue
       // These leave no hints.
-      if (isIn(path, 'atomic', 'redis-0') || path.includes('hinted%2Ftouched')) continue
+      if (isIn(path, 'atomic', 'redis-0', 'cleared-checkpoint', 'cleared-wal') || path.includes('hinted%2Ftouched'))
+        continue
       const versions = answer.headers['quorate-explain']?.match(/versions="[^"]*"/g) ?? []
       expect(new Set(versions).size, `${path}: ${answer.headers['quorate-explain']}`).toBe(1)
     }
   })
+
+  if (fixture.followers && fixture.nodes > 1)
+    test('each node has read its own value files', async () => {
+      for (const index of cluster.nodes.keys()) {
+        const { values } = await storageStats(cluster, index)
+        expect(values).toMatchObject({ corrupt: 0, repaired: 0 })
+        expect(values?.reads).toBeGreaterThan(0)
+      }
+    })
+
+  // Older recordings have no samples of later features.
+  if (fixture.followers) {
+    test('its feed cursors deliver what their consumers have missed', async () => {
+      for (const [index, recorded] of fixture.followers!.entries()) {
+        const { follower, delivered } = await follow(cluster, recorded)
+        expect(follower.copy).toEqual((await follow(cluster, { query: recorded.query, copy: {} })).follower.copy)
+        if (index === 0) expect(new Set(delivered)).toEqual(new Set(['key-0', 'key-1', 'key-12']))
+      }
+    })
+
+    test('its feed cursor resumes an event stream', async () => {
+      const headers = { accept: 'text/event-stream', 'last-event-id': fixture.followers![0]!.cursor! }
+      const { body } = await fetch(`${cluster.node(0).url}/v1/changes/followed`, { headers })
+      const deletion = '{"key":"key-1","deleted":true}'
+      let text = ''
+      for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
+        text += chunk
+        if (text.includes(deletion)) break
+      }
+      expect(text).toContain(deletion)
+    })
+
+    test('a mirror continues from the state in its standby', async () => {
+      await using standby = await unpack({ ...fixture, nodes: 1 }, archive.replace(/tar\.gz$/, 'standby.$&'), HOUR_MS)
+      await standby.startNodes(standby.nodes)
+      const { status, stdout } = await mirrorOnce(cluster, standby, { NODE_OPTIONS: clockFlag(fixture, HOUR_MS) })
+      expect(status, stdout).toBe(0)
+      expect(JSON.parse(stdout)).toMatchObject({ written: 2, deleted: 1, unchanged: 0 })
+      const copyOf = async (side: Cluster) => (await follow(side, { query: {}, copy: {} })).follower.copy
+      expect(await copyOf(standby)).toEqual(await copyOf(cluster))
+    })
+
+    test('the Redis port serves its hashes', async () => {
+      using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
+      expect(await redis.pipeline('HGETALL checkpoint/hash', 'HGETALL wal/binary-hash')).toEqual([
+        ['*4', '$name', '$alice', '$visits', '$1'],
+        ['*2', '$\u00FF', '$\0\u0080'],
+      ])
+    })
+  }
 
   test('its cursors continue the same listings', async () => {
     for (const { path, pages } of fixture.listings) {
@@ -150,27 +210,29 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     }
   })
 
-  test.runIf(fixture.retries)('a retry in a counter, set or map changes nothing, and a new write does', async () => {
-    for (const { path, operation, headers, body } of fixture.retries ?? []) {
-      const read = async () => (await call('GET', path, {})).body.toString()
-      const before = await read()
-      expect((await call('POST', `${path}/${operation}`, headers, body)).status, path).toBe(200)
-      expect(await read(), path).toBe(before)
-      await call('POST', `${path}/${operation}`, { ...headers, 'idempotency-key': 'another' }, body)
-      expect(await read(), path).not.toBe(before)
-    }
-  })
+  if (fixture.retries) {
+    test('a retry in a counter, set or map changes nothing, and a new write does', async () => {
+      for (const { path, operation, headers, body } of fixture.retries ?? []) {
+        const read = async () => (await call('GET', path, {})).body.toString()
+        const before = await read()
+        expect((await call('POST', `${path}/${operation}`, headers, body)).status, path).toBe(200)
+        expect(await read(), path).toBe(before)
+        await call('POST', `${path}/${operation}`, { ...headers, 'idempotency-key': 'another' }, body)
+        expect(await read(), path).not.toBe(before)
+      }
+    })
 
-  test.runIf(fixture.retries)('the Redis port serves the keys that were written through it', async () => {
-    using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
-    const replies = await redis.pipeline('GET checkpoint/text', 'GET wal/number', 'TTL wal/text', 'DBSIZE')
-    expect(replies).toEqual([
-      '$good day',
-      '$42',
-      ':-1',
-      `:${fixture.keys.filter(({ path }) => isIn(path, 'redis-0')).length}`,
-    ])
-  })
+    test('the Redis port serves the keys that were written through it', async () => {
+      using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
+      const replies = await redis.pipeline('GET checkpoint/text', 'GET wal/number', 'TTL wal/text', 'DBSIZE')
+      expect(replies).toEqual([
+        '$good day',
+        '$42',
+        ':-1',
+        `:${fixture.keys.filter(({ path }) => isIn(path, 'redis-0')).length}`,
+      ])
+    })
+  }
 
   test('a write with one of its contexts replaces exactly what that context had seen', async () => {
     for (const { path, context, unseen } of fixture.partialContexts) {
@@ -190,7 +252,8 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
   })
 })
 
-test.each(recordings)(
+// Every release's files age on a single node, and only the latest release's hints do in a cluster.
+test.each(recordings.filter(([name, { nodes }]) => nodes === 1 || name.endsWith(releaseOf().version)))(
   '%s has lost only expired values after twenty years',
   { timeout: 2 * WITHIN_MS },
   async (_name, fixture, archive) => {

@@ -4,18 +4,18 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { recordingOf, releases } from '../../scripts/release/releases.ts'
+import { recordingOf, releaseOf, releases } from '../../scripts/release/releases.ts'
 import { type Area, AREAS, Facts } from '../../scripts/release/surface/facts.ts'
 import { observeOffline } from '../../scripts/release/surface/offline.ts'
 import { observeCluster } from '../../scripts/release/surface/running.ts'
-import { MAIN } from '../../scripts/torture/node-process.ts'
+import { MAIN } from '../../scripts/harness/node-process.ts'
 
 /** The metrics client reads these from /proc. */
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
 /** This field is null if the planned nodes have room for all hints, which depends on the measured costs. It must exist. */
 const NULLABLE = /(?<=^quorate plan-capacity --items 1M .*\.hintSeconds): number$/
 /**
- * The changelog lists these changes: a refused transaction answers an array, and a cache (database 1) runs the commands that
+ * The changelog lists these changes since 0.2.0: a refused transaction answers an array, and a cache (database 1) runs the commands that
  * it refused. Step 18 reads what one of them writes.
  */
 const CHANGED = /^database (?:0, step 06[34]|1, step 0(?:1[2-8]|3[4-7]|4[1-57]|5[89]|6[02-4])):/
@@ -33,7 +33,8 @@ function areasOf(version: string): readonly Area[] {
 }
 
 function missing(commit: string, area: Area): string[] {
-  return recorded(commit, area).filter((fact) => !CHANGED.test(fact) && !today.has(area, fact.replace(NULLABLE, '')))
+  const hasChanged = (fact: string): boolean => CHANGED.test(fact) && commit === releaseOf('0.2.0').commit
+  return recorded(commit, area).filter((fact) => !hasChanged(fact) && !today.has(area, fact.replace(NULLABLE, '')))
 }
 
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 // Observes what needs no running node: commands and flags by their help texts, settings from each source, and the
 // package manifest.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Facts } from './facts.ts'
@@ -43,6 +43,8 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   respPort: '1236',
   respDatabases: '0=cache,20=locks',
   respLooseMulti: true,
+  respCache: true,
+  processes: '2',
   peerEncryption: 'required',
   authFile: '/sample/auth.json',
   tlsCert: '/sample/cert.pem',
@@ -75,14 +77,10 @@ const LATER_COMMANDS = [
 export async function observeOffline(facts: Facts, main: string): Promise<void> {
   await observeHelp(facts, main, [])
   for (const line of COMMANDS) await probeCommand(facts, main, line)
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'))
-  try {
-    for (const line of facts.has('commands', 'quorate token exists') ? LATER_COMMANDS : [])
-      await probeCommand(facts, main, line, { FILE: join(folder, 'auth.json') })
-    await observeSettings(facts, main, folder)
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'quorate-settings-'))
+  for (const line of facts.has('commands', 'quorate token exists') ? LATER_COMMANDS : [])
+    await probeCommand(facts, main, line, { FILE: join(folder.path, 'auth.json') })
+  await observeSettings(facts, main, folder.path)
   await observePackage(facts, join(dirname(main), '..'))
 }
 

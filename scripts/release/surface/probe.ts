@@ -1,15 +1,11 @@
 // Probes a build over HTTP and through its command line, and records the shape of each response as facts.
 
 import { execFile } from 'node:child_process'
-import { join } from 'node:path'
-import { WITHOUT_SETTINGS, type NodeProcess } from '../../torture/node-process.ts'
-import type { Answer, CallOptions, HttpClient } from '../../torture/http-client.ts'
-import { PROJECT_ROOT } from '../checkout.ts'
+import { WITHOUT_SETTINGS, type NodeProcess } from '../../harness/node-process.ts'
+import type { Answer, CallOptions, HttpClient } from '../../harness/http-client.ts'
 import type { Facts } from './facts.ts'
 
 const COMMAND_WITHIN_MS = 120_000
-/** About sixty commands run, and without a cache each would strip the types from the same sources again. */
-const COMPILE_CACHE = join(PROJECT_ROOT, 'node_modules/.cache/quorate')
 /** Transport details, which clients do not depend on. */
 const IGNORED_HEADERS = new Set(['connection', 'keep-alive', 'content-length', 'transfer-encoding', 'date'])
 
@@ -31,7 +27,7 @@ export function runCommand(
     const child = execFile(
       process.execPath,
       ['--disable-warning=ExperimentalWarning', main, ...args],
-      { env: { NODE_COMPILE_CACHE: COMPILE_CACHE, ...WITHOUT_SETTINGS, ...env }, timeout: COMMAND_WITHIN_MS },
+      { env: { ...WITHOUT_SETTINGS, ...env }, timeout: COMMAND_WITHIN_MS },
       (_error, stdout) => done({ status: child.exitCode, stdout }),
     )
     child.stdin?.end()

@@ -14,6 +14,16 @@ const EXACT = `
   MSET a 1 b 2; MGET a missing b; EXISTS a b missing; DBSIZE; KEYS a*; SCAN 0 MATCH b COUNT 999 TYPE string; DEL a missing; UNLINK b
   MULTI; INCR t; EXPIRE t 3600; EXEC; MULTI; SET t 1; SET u 1; EXEC; MULTI; DISCARD; EXEC
   GET; SET a 1 EX 0; SET a 1 NOSUCHOPTION; NOSUCHCOMMAND; SELECT 9999; CONFIG GET databases; FLUSHALL; DBSIZE`
+/** The same for the commands of feature level 2. The hash is that of the script `return(1)`. */
+const EXACT_AT_LEVEL_2 = `
+  HSET h a 1 b 2; HMSET h c 3; HSETNX h a 9; HGET h a; HMGET h a missing; HGETALL h; HEXISTS h a; HLEN h; HKEYS h; HVALS h
+  HSTRLEN h a; HINCRBY h a 2; HINCRBYFLOAT h a 0.5; HSCAN h 0; TYPE h; GET h; HDEL h a missing; HDEL h b c; EXISTS h
+  INCRBYFLOAT f 1.5; SETRANGE f 1 xy; GETRANGE f 0 1; HGET f a; EXPIREAT f 4000000000; EXPIRETIME f; PEXPIRETIME f; TOUCH f missing
+  WATCH w; MULTI; SET w 1; EXEC; WATCH w; SET w 2; MULTI; SET w 3; EXEC; WATCH w; UNWATCH
+  EVAL return(redis.call('incrby',KEYS[1],ARGV[1])) 1 w 5; EVAL_RO return(redis.call('del',KEYS[1])) 1 w; EVAL return{1,cjson.encode({2})} 0
+  EVAL return(redis.call('mget','a','b')) 0; SCRIPT LOAD return(1); SCRIPT EXISTS 930269f31393d0be681588b6ab08dccee7d6bb67
+  EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0; EVALSHA_RO 930269f31393d0be681588b6ab08dccee7d6bb67 0
+  SCRIPT FLUSH; EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0; FLUSHDB; RESET`
 /** The replies to these commands vary between runs, so only their type is recorded. */
 const VARYING = 'CLIENT ID; CLIENT INFO; COMMAND COUNT; COMMAND LIST; COMMAND INFO get; INFO; HELLO 2; HELLO 3; QUIT'
 
@@ -23,12 +33,13 @@ const shown = (reply: Wire): string =>
   typeof reply === 'string' ? reply.replace(/^(-\S+).*/s, '$1') : `[${reply.map(shown).join(' ')}]`
 
 /** Database 1 must be a cache bucket. */
-export async function probeRedis(facts: Facts, port: number): Promise<void> {
+export async function probeRedis(facts: Facts, port: number, level: number): Promise<void> {
   const add = (fact: string): void => facts.add('redis', fact)
   using redis = await RawClient.connect(port)
   const send = (line: string): Promise<Wire> => redis.send(...line.split(' '))
+  const exact = [...commandsIn(EXACT), ...(level >= 2 ? commandsIn(EXACT_AT_LEVEL_2) : [])]
   for (const database of [0, 1]) {
-    for (const [index, line] of [`SELECT ${database}`, ...commandsIn(EXACT)].entries())
+    for (const [index, line] of [`SELECT ${database}`, ...exact].entries())
       add(`database ${database}, step ${String(index).padStart(3, '0')}: ${line} -> ${shown(await send(line))}`)
   }
   for (const [, field] of String(await send('INFO')).matchAll(/^(\w+):/gm)) add(`INFO has ${field}`)

@@ -1,11 +1,12 @@
 // Observes a running cluster while it is healthy, has a node down and hints pending, changes members, and has lost its
 // quorum. Many fields and metrics exist only in one of these states.
 
-import { Cluster } from '../../torture/cluster.ts'
-import type { NodeProcess } from '../../torture/node-process.ts'
-import { until } from '../../torture/waiting.ts'
+import { Cluster } from '../../harness/cluster.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { until } from '../../harness/waiting.ts'
 import { featureLevelOf } from '../checkout.ts'
 import type { Facts } from './facts.ts'
+import { probeFollowing } from './following.ts'
 import { addMetrics } from './metrics.ts'
 import { probeModeCommands, probeModes } from './modes.ts'
 import { addOpenApi } from './openapi.ts'
@@ -20,7 +21,8 @@ const WITHIN_MS = 180_000
 
 export async function observeCluster(facts: Facts, main: string): Promise<void> {
   await using cluster = await Cluster.prepare({ nodes: 4, main, args: ARGS })
-  const hasModes = featureLevelOf(main) >= 1
+  const level = featureLevelOf(main)
+  const hasModes = level >= 1
   const probeOf = (node: NodeProcess): NodeProbe => new NodeProbe(facts, cluster.http, node)
   const first = cluster.node(0)
   const probe = probeOf(first)
@@ -49,9 +51,10 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   if (hasModes) {
     await probeModes(probe)
     await probeModeCommands(probe, cluster.folder)
-    await probeRedis(facts, first.respPort)
+    await probeRedis(facts, first.respPort, level)
     await observeClient(facts, main, first.url)
   }
+  if (level >= 2) await probeFollowing(probe, first)
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.
