@@ -1,5 +1,10 @@
 // The closed list of error codes for operational failures that cross module boundaries. Expected outcomes are returned
-// as unions instead, and broken invariants are assertions. `http` maps each code to a status in one place.
+// as unions instead. `http` maps each code to a status in one place.
+//
+// Any other exception is a bug. A node must outlive failed peers and disks, so it catches errors in many places, and
+// each of them could hide a bug. Bugs therefore go to the listeners of `onBug`, whoever catches them afterwards. A
+// server logs them and exits on a broken invariant, and the simulator fails the run on any of them. A process without
+// listeners, such as an application that uses the client, only sees the exception.
 
 export type ErrorCode =
   | 'closed' // the node, link or WAL is shutting down
@@ -24,9 +29,44 @@ export class QuorateError extends Error {
   }
 }
 
-/** Throws if an invariant is broken, which stops the process. Use it to catch bugs, never to validate input. */
+export class InvariantError extends Error {}
+
+const bugListeners = new Set<(bug: unknown) => void>()
+
+/** Calls `listener` synchronously for every bug in this process, until the result is disposed. */
+export function onBug(listener: (bug: unknown) => void): Disposable {
+  bugListeners.add(listener)
+  return { [Symbol.dispose]: () => void bugListeners.delete(listener) }
+}
+
+/**
+ * For a `catch` that drops or wraps its error. Reports anything but a `QuorateError` or an error of the operating
+ * system, such as ENOSPC.
+ */
+export function reportIfBug(error: unknown): void {
+  if (error instanceof QuorateError || /^E(?!RR_)[A-Z_]+$/.test(codeOf(error))) return
+  for (const listener of bugListeners) listener(error)
+}
+
+/** `Promise.race`, which also reports a bug in a promise that has lost. */
+export function race<T extends readonly unknown[] | []>(promises: T): Promise<Awaited<T[number]>> {
+  for (const promise of promises) Promise.resolve(promise).catch(reportIfBug)
+  return Promise.race(promises)
+}
+
+/**
+ * Stops the node if an invariant is broken. Use it to catch bugs, never to validate what a client, a peer or a file
+ * supplies. The bug is reported before it is thrown, so no `catch` can hide it.
+ */
 export function invariant(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new Error(`invariant broken: ${message}`)
+  if (!condition) brokenInvariant(message)
+}
+
+/** `invariant`, for a branch that must not be reached or a message that is costly to build. */
+export function brokenInvariant(message: string): never {
+  const error = new InvariantError(`invariant broken: ${message}`)
+  reportIfBug(error)
+  throw error
 }
 
 export function messageOf(error: unknown): string {

@@ -2,6 +2,7 @@
 // from the member table and from hellos. An address is only a guess: the handshake shows which node is there.
 // Invariant: each target has at most one attempt in progress, and failed attempts back off.
 
+import { reportIfBug } from '../errors.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import { Backoff } from './backoff.ts'
@@ -185,7 +186,8 @@ export class Dialing {
     let addresses: readonly string[] = []
     try {
       addresses = await this.#options.resolve(seed)
-    } catch {
+    } catch (error) {
+      reportIfBug(error)
       // A name that does not resolve yet is retried, like a seed that does not answer.
     }
     const now = this.#options.clock.monotonic()

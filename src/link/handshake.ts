@@ -30,7 +30,7 @@ export type HandshakeStep =
  * - `deferred`: it is sent after the peer's, and without the id if that is of another cluster. Only acceptors defer, or
  *   both would wait.
  */
-export type Opening = 'open' | 'anonymous' | 'deferred'
+export type HelloMode = 'open' | 'anonymous' | 'deferred'
 
 export const SECRETS_DIFFER = 'the secrets differ; --secret must be the same on all nodes'
 export const PLAIN_TEXT_REFUSED =
@@ -76,8 +76,8 @@ export class Handshake {
     this.#send = send
   }
 
-  begin(opening: Opening): void {
-    if (opening !== 'deferred') this.#sendHello(opening === 'anonymous')
+  begin(helloMode: HelloMode): void {
+    if (helloMode !== 'deferred') this.#sendHello(helloMode === 'anonymous')
   }
 
   #sendHello(isAnonymous: boolean): Uint8Array {

@@ -1,6 +1,6 @@
 // This node's requests that are waiting for replies on one link, matched by id and bounded by deadlines.
-// Invariants: each request completes once, by its reply, its deadline, its abort signal or the closing of the link. It
-// never times out early, and at most one tick late.
+// Invariants: each request completes once, by its reply, its deadline or the closing of the link. It never times out
+// early, and at most one tick late.
 //
 // Ids are assigned in order without gaps, because the peer has to remember every gap. Requests are kept in a chained
 // hash table indexed by id modulo its size. A Map with this much turnover leaves behind old hash tables that point to
@@ -16,7 +16,6 @@ import type { Answer, AnswerTo } from './peers.ts'
 export interface Asked<R extends Request> {
   readonly request: R
   readonly budgetMs: number
-  readonly signal: AbortSignal | undefined
   readonly done: (answer: AnswerTo<R> | QuorateError) => void
 }
 
@@ -27,8 +26,6 @@ interface Waiting {
   readonly weight: number
   readonly budgetMs: number
   readonly dueAt: number
-  readonly signal: AbortSignal | undefined
-  readonly abort: (() => void) | undefined
   /** The next request in the same slot; usually none. */
   next: Waiting | undefined
   done(answer: Answer<Reply> | QuorateError): void
@@ -69,17 +66,15 @@ export class InFlight {
 
   /** Registers a request that was sent under `nextId()`. */
   add<R extends Request>(id: number, asked: Asked<R>, now: number): void {
-    const { request, signal, done } = asked
+    const { request, done } = asked
     const budgetMs = Math.max(0, asked.budgetMs)
-    const abort = signal && ((): void => this.#abort(id))
     const dueAt = now + budgetMs
     const weight = weightOf(request)
-    const waiting: Waiting = { id, type: request.type, weight, budgetMs, dueAt, signal, abort, next: undefined, done }
+    const waiting: Waiting = { id, type: request.type, weight, budgetMs, dueAt, next: undefined, done }
     if (this.#count * 2 >= this.#waiting.length) this.#grow()
     this.#lastId = id
     this.#put(waiting)
     this.#count += weight
-    if (signal && abort) signal.addEventListener('abort', abort, { once: true })
     if (dueAt <= this.#wakeAt - TICK_MS) this.#wake(dueAt, now)
   }
 
@@ -104,11 +99,6 @@ export class InFlight {
     for (const one of this.#all().sort((a, b) => a.id - b.id)) this.#fail(one, error)
   }
 
-  #abort(id: number): void {
-    const waiting = this.#find(id)
-    if (waiting) this.#fail(waiting, new QuorateError('timeout', `gave up waiting for the reply to ${waiting.type}`))
-  }
-
   /** Does nothing if the request has completed in the meantime. */
   #fail(waiting: Waiting, error: QuorateError): void {
     if (this.#find(waiting.id) !== waiting) return
@@ -125,7 +115,6 @@ export class InFlight {
       if (before) before.next = waiting.next
     }
     this.#count -= waiting.weight
-    if (waiting.signal && waiting.abort) waiting.signal.removeEventListener('abort', waiting.abort)
   }
 
   #wake(dueAt: number, now: number): void {

@@ -1,7 +1,7 @@
 // Passes the peer's requests on one link to this node's handler and sends the replies.
 // Invariant: a request is handled once and gets at most one reply; it gets none if its handler fails.
 
-import { QuorateError } from '../errors.ts'
+import { QuorateError, reportIfBug } from '../errors.ts'
 import { type Reply, type ReplyFrame, type RequestFrame, weightOf } from '../protocol/messages.ts'
 import type { RequestHandler } from './peers.ts'
 import { RequestDeduplicator } from './request-deduplicator.ts'
@@ -75,6 +75,7 @@ export class InboundRequests {
   #failed({ request }: RequestFrame, peer: string, error: unknown): void {
     const { counters, logger } = this.#environment
     this.#count -= weightOf(request)
+    reportIfBug(error)
     // The budget ran out, so the peer has already stopped waiting.
     if (error instanceof QuorateError && error.code === 'timeout') return
     counters.handlerErrors++

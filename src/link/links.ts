@@ -2,7 +2,7 @@
 // `cluster` module decides through hooks which peers are admitted, and `dialing.ts` decides where to connect.
 // Invariant: at most one link per member carries new requests, and both ends choose the same one.
 
-import { invariant, QuorateError } from '../errors.ts'
+import { invariant, QuorateError, reportIfBug } from '../errors.ts'
 import type { Connection, EncryptionRefusal, Listener, Transport } from '../ports/transport.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
@@ -17,7 +17,7 @@ import {
   isLater,
   newIncarnation,
   nonceOf,
-  type Opening,
+  type HelloMode,
   PLAIN_TEXT_REFUSED,
   printable,
   SECRETS_DIFFER,
@@ -32,7 +32,7 @@ import { isPreferred } from './duplicate-links.ts'
 import { ProbeOrder } from './probe-order.ts'
 import { LogRateLimiter } from './log-rate-limiter.ts'
 import { DEFAULT_LINK_SETTINGS, RENEWAL_LEVEL } from './settings.ts'
-import type { Admission, LinkEnvironment, LinkHooks, LinkSettings } from './settings.ts'
+import type { PeerAdmission, LinkEnvironment, LinkHooks, LinkSettings } from './settings.ts'
 import { PauseDetector } from './pause-detector.ts'
 
 export interface PeerLinksOptions {
@@ -90,10 +90,8 @@ export class PeerLinks implements Peers {
   readonly #givenUp = new Map<string, string>()
   readonly #probeOrder: ProbeOrder
   #timer: Timer | null = null
-  /** The software version that each member reported when it was last linked. */
-  readonly #software = new Map<string, string>()
-  /** Whether each member served HTTPS when it was last linked. */
-  readonly #clientTls = new Map<string, boolean>()
+  /** What each member reported of itself when it was last linked. */
+  readonly #reported = new Map<string, { readonly software: string | null; readonly clientTls: boolean }>()
   readonly #listeners = new Set<(member: string, reachable: boolean) => void>()
   #listener: Listener | null = null
   #greetings = 0
@@ -144,7 +142,7 @@ export class PeerLinks implements Peers {
    */
   attach(hooks: LinkHooks): void {
     invariant(this.#attached === null, 'link hooks are attached once')
-    const admit = (hello: HelloFrame): Admission => this.#refusalOfDuplicate(hello) ?? hooks.admit(hello)
+    const admit = (hello: HelloFrame): PeerAdmission => this.#refusalOfDuplicate(hello) ?? hooks.admit(hello)
     this.#attached = { ...this.#unattached, hooks: { ...hooks, admit } }
   }
 
@@ -227,12 +225,12 @@ export class PeerLinks implements Peers {
 
   /** The software version that the member last reported, or null. */
   softwareOf(member: string): string | null {
-    return this.#software.get(member) ?? null
+    return this.#reported.get(member)?.software ?? null
   }
 
   /** Whether the member last reported that it serves HTTPS, or null if it has never been linked. */
   clientTlsOf(member: string): boolean | null {
-    return this.#clientTls.get(member) ?? null
+    return this.#reported.get(member)?.clientTls ?? null
   }
 
   /** Null without a link to the member. */
@@ -338,19 +336,20 @@ export class PeerLinks implements Peers {
       return
     }
     this.#greetings++
-    const opening = this.#environment.hooks.foreignPeers?.mustAuthenticate ? 'deferred' : 'open'
-    this.#add(connection, 'acceptor', null, opening, () => {
+    const helloMode = this.#environment.hooks.foreignPeers?.isUnestablished ? 'deferred' : 'open'
+    this.#add(connection, 'acceptor', null, helloMode, () => {
       this.#greetings--
     })
   }
 
-  async #dial(address: string, expected: string | null, opening: Opening = 'open'): Promise<DialOutcome> {
+  async #dial(address: string, expected: string | null, helloMode: HelloMode = 'open'): Promise<DialOutcome> {
     this.counters.dials++
     const { settings, logger, hooks } = this.#environment
     let connection: Connection
     try {
       connection = await this.#transport.connect(address, settings.connectTimeoutMs)
     } catch (error) {
+      reportIfBug(error)
       logger.debug({ address, member: expected, error: String(error) }, 'peer not reached')
       const refusal = encryptionRefusalOf(error)
       if (refusal === 'secrets-differ') hooks.onGoodbye(expected, 'bad-secret', SECRETS_DIFFER)
@@ -362,11 +361,11 @@ export class PeerLinks implements Peers {
       return { kind: 'failed', problem: null }
     }
     return new Promise((resolve) => {
-      this.#add(connection, 'initiator', expected, opening, (link, reason) => {
+      this.#add(connection, 'initiator', expected, helloMode, (link, reason) => {
         const found = link.claimed?.name ?? null
         if (reason === 'self') resolve({ kind: 'self' })
         else if (link.isOpen && found !== null) resolve({ kind: 'open', found })
-        else if (opening === 'open' && reason === 'wrong-cluster' && this.#needsAuthentication(link.claimed))
+        else if (helloMode === 'open' && reason === 'wrong-cluster' && this.#needsAuthentication(link.claimed))
           resolve(this.#dial(address, null, 'anonymous'))
         else resolve({ kind: 'failed', problem: handshakeProblem(reason, hooks.localHello(), link.claimed) })
       })
@@ -376,7 +375,7 @@ export class PeerLinks implements Peers {
   /** Whether to call a peer of another cluster again, so that it proves the secret. */
   #needsAuthentication(hello: HelloFrame | null): boolean {
     const { foreignPeers, localHello } = this.#environment.hooks
-    return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.mustAuthenticate === true
+    return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.isUnestablished === true
   }
 
   /** `isDone` runs once: when the link opens, or when it closes without having opened. */
@@ -384,7 +383,7 @@ export class PeerLinks implements Peers {
     connection: Connection,
     role: 'initiator' | 'acceptor',
     expected: string | null,
-    opening: Opening,
+    helloMode: HelloMode,
     isDone: (link: PeerLink, reason: CloseReason | null) => void,
   ): void {
     let pending = true
@@ -400,7 +399,7 @@ export class PeerLinks implements Peers {
       ...(connection.encryption !== undefined && { encryptsLinks: true }),
       nonce: nonceOf(this.#incarnation, this.#nextConnection++, this.#environment.random.bytes(FRESH_BYTES)),
     }
-    const link = new PeerLink(this.#environment, connection, role, expected, hello, opening, {
+    const link = new PeerLink(this.#environment, connection, role, expected, hello, helloMode, {
       onOpen: (opened) => {
         complete(opened, null)
         this.#opened(opened)
@@ -419,7 +418,7 @@ export class PeerLinks implements Peers {
    * Detects a clone, a second process with the same name and storage. The first process stays for as long as it is
    * responsive.
    */
-  #refusalOfDuplicate(hello: HelloFrame): Admission | null {
+  #refusalOfDuplicate(hello: HelloFrame): PeerAdmission | null {
     const link = this.#links.get(hello.name)
     const before = link?.peer
     if (!link?.fresh || !before || before.storage !== hello.storage || incarnationOf(hello) === incarnationOf(before))
@@ -439,8 +438,8 @@ export class PeerLinks implements Peers {
     const peer = link.peer
     if (peer === null) return
     this.#dialing.learn(peer.name, peer.peerAddress)
-    if (typeof peer.software === 'string') this.#software.set(peer.name, peer.software)
-    this.#clientTls.set(peer.name, peer.clientTls === true)
+    const software = peer.software ?? this.softwareOf(peer.name)
+    this.#reported.set(peer.name, { software, clientTls: peer.clientTls === true })
     if (this.#givenUp.get(peer.name) === incarnationOf(peer))
       this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(
         link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt),

@@ -9,7 +9,7 @@ import { decodeFrame, encodeFrame } from '../protocol/codec.ts'
 import { DETAIL_BYTES_MAX, NAME_BYTES_MAX } from '../protocol/fields.ts'
 import type { Frame, GoodbyeFrame, HelloFrame, Request, RequestFrame } from '../protocol/messages.ts'
 import { FrameReader, HEAD_BYTES } from './framing.ts'
-import { CLUSTER_IDS_DIFFER, Handshake, type Opening, printable, type Role } from './handshake.ts'
+import { CLUSTER_IDS_DIFFER, Handshake, type HelloMode, printable, type Role } from './handshake.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { InFlight } from './in-flight.ts'
 import { Outbox } from './outbox.ts'
@@ -70,7 +70,7 @@ export class PeerLink {
     role: Role,
     expected: string | null,
     hello: HelloFrame,
-    opening: Opening,
+    helloMode: HelloMode,
     events: LinkEvents,
   ) {
     const { clock, settings } = environment
@@ -114,7 +114,7 @@ export class PeerLink {
       this.#adjustReading()
     }
     connection.onClose = () => this.#end('broken')
-    this.#handshake.begin(opening)
+    this.#handshake.begin(helloMode)
   }
 
   /** The peer's hello; null until it is authenticated. */
@@ -203,11 +203,11 @@ export class PeerLink {
     done: (answer: AnswerTo<R> | QuorateError) => void,
   ): void {
     const { clock, hooks } = this.#environment
-    const { budgetMs, time = hooks.hybridTime(), signal } = options
+    const { budgetMs, time = hooks.hybridTime() } = options
     let trace = options.trace ?? null
     if (trace !== null && (this.#peer?.featureLevel ?? 0) < TRACESTATE_LEVEL) trace = trace.replace(/ .*/, '')
     const now = clock.monotonic()
-    const refused = this.#refusal(now, signal)
+    const refused = this.#refusal(now)
     if (refused !== null) return done(refused)
     const id = this.requests.nextId()
     const frame: RequestFrame = { type: 'request', id, budgetMs: Math.max(0, budgetMs), time, trace, request }
@@ -222,16 +222,15 @@ export class PeerLink {
       throw error
     }
     if (sent) {
-      this.requests.add(id, { request, budgetMs, signal, done }, now)
+      this.requests.add(id, { request, budgetMs, done }, now)
       this.#heartbeats.watch()
     } else done(this.#overloaded(`${pending} bytes are waiting to be sent`))
   }
 
   /** The reason why no request can be sent now, or null. */
-  #refusal(now: number, signal: AbortSignal | undefined): QuorateError | null {
+  #refusal(now: number): QuorateError | null {
     const { settings } = this.#environment
     if (!this.#freshAt(now)) return new QuorateError('unreachable', `no link to ${this.#peer?.name ?? this.remote}`)
-    if (signal?.aborted) return new QuorateError('unreachable', 'the request was aborted before it was sent')
     if (this.requests.count < settings.inFlightMax) return null
     return this.#overloaded(`${settings.inFlightMax} requests are in flight`)
   }

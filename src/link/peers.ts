@@ -21,8 +21,6 @@ export interface RequestOptions {
   /** The HLC time to send; by default the node's current one. */
   readonly time?: number
   readonly trace?: string | null
-  /** Aborts the wait. The peer may still carry out the request. */
-  readonly signal?: AbortSignal
 }
 
 export interface Peers {

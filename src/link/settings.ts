@@ -120,7 +120,7 @@ export function reorderWindow(settings: LinkSettings): number {
 /** This node's hello, without the fields that the link fills in. */
 export type LocalHello = Omit<HelloFrame, 'type' | 'nonce' | 'to'>
 
-export type Admission =
+export type PeerAdmission =
   | { readonly accept: true }
   | { readonly accept: false; readonly reason: GoodbyeFrame['reason']; readonly detail: string }
 
@@ -129,8 +129,8 @@ export type Admission =
  * side proves the secret.
  */
 export interface ForeignPeers {
-  /** Whether such a peer must prove the secret before it is refused. */
-  readonly mustAuthenticate: boolean
+  /** Whether such a peer may stop this node (`cluster/lost-cluster.ts`), and so must first prove the secret. */
+  readonly isUnestablished: boolean
   onAuthenticated(hello: HelloFrame): void
 }
 
@@ -141,7 +141,7 @@ export interface ForeignPeers {
 export interface LinkHooks {
   readonly localHello: () => LocalHello
   /** Called once the peer has proven the secret. The cluster name and id have already been compared. */
-  readonly admit: (hello: HelloFrame) => Admission
+  readonly admit: (hello: HelloFrame) => PeerAdmission
   /** An admitted peer's hello. */
   readonly onHello: (hello: HelloFrame) => void
   readonly foreignPeers?: ForeignPeers

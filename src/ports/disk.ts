@@ -45,6 +45,11 @@ export interface Disk {
   /** Atomically replaces `to` with `from`. */
   rename(from: string, to: string): Promise<void>
   remove(name: string): Promise<void>
+  /**
+   * Durably writes bytes that a file already holds to the same position again. That needs no free space, except on a
+   * copy-on-write file system. A disk need not support it.
+   */
+  rewrite?(name: string, position: number, bytes: Uint8Array): Promise<void>
   /** Makes creations, renames and removals before this call durable. */
   syncDirectory(): Promise<void>
   /** Read-only, so it works on a full disk. Other writers can make the result stale at any time. */

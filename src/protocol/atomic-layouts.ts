@@ -29,7 +29,7 @@ import {
   type Field,
   HASH,
   INTEGER,
-  type Layout,
+  type Layouts,
   listOf,
   nullable,
   oneOf,
@@ -37,11 +37,6 @@ import {
   textOf,
   tuple,
 } from './layout.ts'
-
-interface Layouts<Request, Reply> {
-  readonly request: Layout<Request>
-  readonly reply: Layout<Reply>
-}
 
 /** A ballot, a revision, a counter or a time. The limit leaves room to increment it within the safe integers. */
 const WHOLE: Field<number> = { parse: (fields, at) => integer(fields, at, BALLOT_MAX) }

@@ -35,7 +35,7 @@ export interface ReadExtension extends Traced {
   readonly ofVotes: boolean
 }
 
-interface Batch {
+interface BatchAddress {
   readonly bucket: string
   readonly membersDigest: string
   readonly settingsVersion: number
@@ -43,14 +43,14 @@ interface Batch {
   readonly partitions: readonly PartitionId[]
 }
 
-export interface ReadBatchRequest extends Batch {
+export interface ReadBatchRequest extends BatchAddress {
   readonly type: 'read-batch'
   /** See `ReadRequest.expectDigest`. */
   readonly expectDigests: readonly (string | null)[]
   readonly extension?: ReadExtension | undefined
 }
 
-export interface WriteBatchRequest extends Batch {
+export interface WriteBatchRequest extends BatchAddress {
   readonly type: 'write-batch'
   readonly durable: boolean
   /** Encoded `KeyState`s. */

@@ -3,7 +3,19 @@
 
 import type { Level } from '../core/membership/bucket-settings.ts'
 import { integer, KEY_BYTES_MAX, LABEL_BYTES_MAX, reject, STORED_NAME_BYTES_MAX, text } from './fields.ts'
-import { AMOUNT, BOOLEAN, type Field, INTEGER, type Layout, listOf, nullable, oneOf, textOf, tuple } from './layout.ts'
+import {
+  AMOUNT,
+  BOOLEAN,
+  type Field,
+  INTEGER,
+  type Layout,
+  listOf,
+  nullable,
+  oneOf,
+  optional,
+  textOf,
+  tuple,
+} from './layout.ts'
 
 /** An option that the client left out is null. */
 export interface IncrementRequest {
@@ -28,6 +40,8 @@ export interface IncrementRequest {
   readonly etags: readonly string[] | null
   /** How long a process pause may have delayed the increment. Feature level 2. */
   readonly heldMs?: number
+  /** The sum may exceed 64 bits. Feature level 3. */
+  readonly relaxesLimits?: boolean
 }
 
 /** The names of the coordinator's outcomes. They are sent by index, so only append. */
@@ -110,7 +124,8 @@ export const INCREMENT: { readonly request: Layout<IncrementRequest>; readonly r
     expiresAtMs: nullable(AMOUNT),
     condition: nullable(oneOf(['match', 'none'])),
     etags: nullable(listOf(CLIENT_TEXT)),
-    heldMs: { parse: AMOUNT.parse, optional: { isPresent: (fields, at) => fields.length === at + 1 } },
+    heldMs: optional(AMOUNT),
+    relaxesLimits: optional(BOOLEAN),
   },
   reply: {
     verdict: oneOf(VERDICTS),

@@ -1,10 +1,12 @@
 // The messages that read and write one key at a replica. `batch-messages.ts` has their forms for many keys.
 
 import type { Split } from '../core/bytes.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 
 /** The first feature level that understands `'resyncing'` in a reply. */
 export const RESYNC_LEVEL = 2
+/** The feature level at which writes and increments may have `relaxesLimits`. */
+export const RELAXED_LIMITS_LEVEL = 3
 
 /**
  * Whether the replica is bootstrapping. `'resyncing'` means that it is not, but that a crash may have lost writes to
@@ -12,20 +14,11 @@ export const RESYNC_LEVEL = 2
  */
 export type Bootstrapping = boolean | 'resyncing'
 
-/** Identifies a key; part of every request for a single key. */
-export interface KeyAddress {
-  /** The stored name, which includes the bucket's generation (core/bucket-generation.ts). */
-  readonly bucket: string
-  readonly key: string
-  /** The partition and replication factor, which together are the unit of clocks, Merkle trees and repair. */
-  readonly partition: PartitionId
-}
-
 /**
  * Merges a key state. `intent` distinguishes a client's write, to which limits apply, from repair and handoff, to which
  * they do not.
  */
-export interface WriteRequest extends KeyAddress {
+export interface WriteRequest extends KeyName {
   readonly type: 'write'
   readonly intent: 'client' | 'repair' | 'handoff'
   /** An encoded `KeyState` (core/causality/key-state.ts). A received one is never a `Split`. */
@@ -42,6 +35,8 @@ export interface WriteRequest extends KeyAddress {
    * primary replica. Absent if there are none.
    */
   readonly mergedAway?: Uint8Array
+  /** The higher sibling limits apply. Feature level 3. */
+  readonly relaxesLimits?: boolean
 }
 
 export interface WriteReply {
@@ -67,7 +62,7 @@ export interface WriteReply {
 }
 
 /** Reads the receiver's state of a key. */
-export interface ReadRequest extends KeyAddress {
+export interface ReadRequest extends KeyName {
   readonly type: 'read'
   /** If the receiver's digest equals this one, it leaves the key state out of its reply. */
   readonly expectDigest: string | null

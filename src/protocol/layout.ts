@@ -131,3 +131,5 @@ export function parseFields(slots: Slots, fields: Fields, first: number, target:
 function packed<T>({ pack }: Field<T>, value: T): unknown {
   return pack ? pack(value) : value
 }
+
+export type Layouts<Request, Reply> = { readonly request: Layout<Request>; readonly reply: Layout<Reply> }

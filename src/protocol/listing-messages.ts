@@ -5,6 +5,7 @@ import type { PartitionId } from '../core/ring/partition.ts'
 import type { Bootstrapping } from './key-messages.ts'
 
 export const SCAN_LEVEL = 2
+export const SALVAGE_LEVEL = 3
 
 /** A place in the (hash, key) order of a bucket. The hash is 16 hex digits, and the empty key precedes all others. */
 export interface ListPosition {
@@ -41,6 +42,8 @@ export interface ScanRequest {
    * and `end` may be any key.
    */
   readonly range?: KeyRange | undefined
+  /** Bootstrapping partitions are listed too. Feature level 3. */
+  readonly salvage?: boolean
 }
 
 export interface ScanReply {
@@ -57,7 +60,7 @@ export interface ScanReply {
   readonly resyncing: readonly PartitionId[]
 }
 
-export interface ListRequest extends Omit<ScanRequest, 'type' | 'partitions' | 'range'> {
+export interface ListRequest extends Omit<ScanRequest, 'type' | 'partitions' | 'range' | 'salvage'> {
   readonly type: 'list'
   readonly partition: PartitionId
 }

@@ -51,8 +51,8 @@ import {
 } from './layout.ts'
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
-import { VITALS } from './vitals-messages.ts'
-import { CHANGES, NUDGE, WATCH } from './watch-messages.ts'
+import { REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
+import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
 // Enumerations travel as their position in these lists: append only.
 const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
@@ -142,6 +142,7 @@ const MESSAGES: Table = {
       membersDigest: LABEL,
       settingsVersion: AMOUNT,
       mergedAway: OPTIONAL_BINARY,
+      relaxesLimits: optional(BOOLEAN),
     },
     reply: WRITTEN,
   },
@@ -216,9 +217,10 @@ const MESSAGES: Table = {
   probe: {
     code: 12,
     request: { member: textOf(NAME_BYTES_MAX, 1) },
-    reply: { storage: nullable(LABEL), bootstrapping: BOOLEAN },
+    reply: { storage: nullable(LABEL), bootstrapping: BOOLEAN, resyncing: OPTIONAL_FLAG },
   },
   placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
+  intent: { code: 14, request: { id: INTEGER, subjects: listOf(LABEL) }, reply: { others: listOf(LABEL) } },
   buckets: { code: 44, request: {}, reply: { names: listOf(BUCKET), bootstrapping: BOOLEAN } },
   uses: { code: 50, request: { bucket: BUCKET, uses: BINARY }, reply: {} },
   lease: {
@@ -242,6 +244,7 @@ const MESSAGES: Table = {
     },
   },
   vitals: { code: 64, ...VITALS },
+  stalls: { code: 65, request: {}, reply: { warnings: listOf(textOf(3 * REASON_CHARS_MAX)) } },
   'write-batch': {
     code: 66,
     request: { ...BATCH, durable: BOOLEAN, keyStates: listOf(BINARY), extension: optional(tuple<Traced>(TRACED)) },
@@ -272,12 +275,19 @@ const MESSAGES: Table = {
   },
   scan: {
     code: 80,
-    request: { bucket: BUCKET, partitions: listOf(INTEGER), ...LISTING, range: optional(KEY_RANGE) },
+    request: {
+      bucket: BUCKET,
+      partitions: listOf(INTEGER),
+      ...LISTING,
+      range: optional(KEY_RANGE),
+      salvage: optional(BOOLEAN),
+    },
     reply: { keys: LISTED_KEYS, end: POSITION, bootstrapping: listOf(INTEGER), resyncing: listOf(INTEGER) },
   },
   watch: { code: 81, ...WATCH },
   nudge: { code: 82, ...NUDGE },
   changes: { code: 83, ...CHANGES },
+  cursor: { code: 84, ...CURSOR },
   increment: { code: 90, ...INCREMENT },
 }
 

@@ -2,7 +2,7 @@
 // `core` (key states, dot sets, clocks) and are opaque here. The wire layout is in `message-table.ts`.
 // Invariant: the meaning of a message never changes; a new meaning needs a new type and a new protocol version.
 
-import type { PartitionId } from '../core/ring/partition.ts'
+import type { KeyName, PartitionId } from '../core/ring/partition.ts'
 import type {
   AcceptReply,
   AcceptRequest,
@@ -23,12 +23,14 @@ import type {
   BatchType,
 } from './batch-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
-import type { KeyAddress, ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
+import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
 import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 import type {
   ChangesReply,
   ChangesRequest,
+  CursorReply,
+  CursorRequest,
   NudgeReply,
   NudgeRequest,
   WatchReply,
@@ -152,6 +154,14 @@ export interface ProbeRequest {
   readonly member: string
 }
 
+/** Announces what one of the sender's requests is about to change (cluster/intents.ts). Feature level 3. */
+export interface IntentRequest {
+  readonly type: 'intent'
+  readonly id: number
+  /** Empty to withdraw the announcement. */
+  readonly subjects: readonly string[]
+}
+
 /** Asks for the unconfigured buckets that the receiver holds records or hints of. Feature level 1. */
 export interface BucketsRequest {
   readonly type: 'buckets'
@@ -186,7 +196,7 @@ export interface RatesRequest {
 }
 
 /** Takes, renews, releases or checks a key's lease at its lease owner (cache/lease-table.ts). Feature level 1. */
-export interface LeaseRequest extends KeyAddress {
+export interface LeaseRequest extends KeyName {
   readonly type: 'lease'
   /**
    * `hold` takes, renews or releases the lease, unless another holder has it. `confirm` is a `hold` that a release may have
@@ -220,8 +230,10 @@ export type Request =
   | HandoffRequest
   | ProgressRequest
   | PlacementsRequest
+  | IntentRequest
   | ProbeRequest
   | UsesRequest
+  | StallsRequest
   | RatesRequest
   | ScriptRequest
   | VitalsRequest
@@ -233,20 +245,15 @@ export type Request =
   | FloorRequest
   | IncrementRequest
   | WatchRequest
+  | CursorRequest
   | NudgeRequest
   | ChangesRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-export interface MembersReply {
-  readonly type: 'members'
-  readonly table: Uint8Array
-}
+export type MembersReply = MembersRequest
 
-export interface SettingsReply {
-  readonly type: 'settings'
-  readonly settings: Uint8Array
-}
+export type SettingsReply = SettingsRequest
 
 export interface CompareReply {
   readonly type: 'compare'
@@ -314,6 +321,14 @@ export interface ProbeReply {
   readonly storage: string | null
   /** Whether the replying node is still rebuilding the data of the storage that it replaced. */
   readonly bootstrapping: boolean
+  /** Whether the replying node is resyncing. It tells only members of feature level 3. */
+  readonly resyncing: boolean
+}
+
+export interface IntentReply {
+  readonly type: 'intent'
+  /** The subjects of all other announcements that the receiver holds. */
+  readonly others: readonly string[]
 }
 
 export interface KeyRate {
@@ -343,6 +358,16 @@ export interface LeaseReply {
   readonly isTaken: boolean
 }
 
+/** Asks what a member cannot finish for lack of space. Feature level 3. */
+export interface StallsRequest {
+  readonly type: 'stalls'
+}
+
+export interface StallsReply {
+  readonly type: 'stalls'
+  readonly warnings: readonly string[]
+}
+
 export interface UsesReply {
   readonly type: 'uses'
 }
@@ -370,8 +395,10 @@ export type Reply =
   | HandoffReply
   | ProgressReply
   | PlacementsReply
+  | IntentReply
   | ProbeReply
   | UsesReply
+  | StallsReply
   | RatesReply
   | ScriptReply
   | VitalsReply
@@ -383,6 +410,7 @@ export type Reply =
   | FloorReply
   | IncrementReply
   | WatchReply
+  | CursorReply
   | NudgeReply
   | ChangesReply
   | Refusal

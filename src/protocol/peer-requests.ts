@@ -51,13 +51,7 @@ export class PeerRequests {
 
   /** The handler runs in every state of the node, also before it belongs to a cluster. */
   register<Type extends keyof RequestOf>(type: Type, handler: HandlerOf<Type>): void {
-    this.registerDirect(type, (...asked) => {
-      try {
-        return Promise.resolve(handler(...asked)).catch(refusalFor)
-      } catch (error) {
-        return Promise.reject(error).catch(refusalFor)
-      }
-    })
+    this.registerDirect(type, (...asked) => Promise.try(handler, ...asked).catch(refusalFor))
   }
 
   /**

@@ -1,10 +1,22 @@
-// The messages of watches and the change feed. All need feature level 2.
+// The messages of watches and the change feed. They need feature level 2, and `cursor` needs level 3.
 
 import type { PartitionId } from '../core/ring/partition.ts'
-import { KEY_BYTES_MAX, LABEL_BYTES_MAX, STORED_NAME_BYTES_MAX } from './fields.ts'
-import { AMOUNT, BINARY, BOOLEAN, INTEGER, type Layout, listOf, nullable, textOf, tuple } from './layout.ts'
+import { integer, KEY_BYTES_MAX, LABEL_BYTES_MAX, STORED_NAME_BYTES_MAX } from './fields.ts'
+import {
+  AMOUNT,
+  BINARY,
+  BOOLEAN,
+  type Field,
+  INTEGER,
+  type Layouts,
+  listOf,
+  nullable,
+  textOf,
+  tuple,
+} from './layout.ts'
 
 export const WATCH_LEVEL = 2
+export const EVENT_ID_LEVEL = 3
 
 /** What is watched. The bucket has its plain name, without a generation, and the empty key stands for all keys. */
 export interface Subject {
@@ -86,7 +98,33 @@ export interface ChangesReply {
   readonly isExpired: boolean
 }
 
+/** A cursor that event ids name. */
+export interface StoredCursor {
+  readonly bytes: Uint8Array
+  readonly savedAtMs: number
+  /** The wall time at which it is dropped. */
+  readonly untilMs: number
+  /** Whether many streams may rely on it. */
+  readonly isShared: boolean
+}
+
+/** Asks about a stored cursor, after storing `save` under that name. */
+export interface CursorRequest {
+  readonly type: 'cursor'
+  readonly name: string
+  readonly save: StoredCursor | null
+  readonly wantsBytes: boolean
+}
+
+export interface CursorReply {
+  readonly type: 'cursor'
+  /** 0 if the receiver does not hold the cursor. */
+  readonly untilMs: number
+  readonly bytes: Uint8Array | null
+}
+
 const [BUCKET, KEY] = [textOf(STORED_NAME_BYTES_MAX, 1), textOf(KEY_BYTES_MAX)]
+const TIME: Field<number> = { parse: (fields, at) => integer(fields, at, Number.MAX_SAFE_INTEGER) }
 const SUBJECTS = listOf(tuple<Subject>({ bucket: BUCKET, key: KEY }))
 const CHANGED_KEY = tuple<ChangedKey>({
   key: textOf(KEY_BYTES_MAX, 1),
@@ -94,11 +132,6 @@ const CHANGED_KEY = tuple<ChangedKey>({
   revision: AMOUNT,
   isLive: BOOLEAN,
 })
-
-interface Layouts<Request, Reply> {
-  readonly request: Layout<Request>
-  readonly reply: Layout<Reply>
-}
 
 export const WATCH: Layouts<WatchRequest, WatchReply> = {
   request: { subjects: SUBJECTS, leaseMs: INTEGER },
@@ -124,4 +157,13 @@ export const CHANGES: Layouts<ChangesRequest, ChangesReply> = {
     unavailable: listOf(INTEGER),
     isExpired: BOOLEAN,
   },
+}
+
+export const CURSOR: Layouts<CursorRequest, CursorReply> = {
+  request: {
+    name: textOf(LABEL_BYTES_MAX),
+    save: nullable(tuple<StoredCursor>({ bytes: BINARY, savedAtMs: TIME, untilMs: TIME, isShared: BOOLEAN })),
+    wantsBytes: BOOLEAN,
+  },
+  reply: { untilMs: TIME, bytes: nullable(BINARY) },
 }

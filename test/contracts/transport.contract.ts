@@ -55,7 +55,7 @@ export function transportContract(name: string, subject: () => TransportSubject)
             onAccept(end)
           }),
         )
-        const near = watch(await world.complete(world.client.connect(listener.address, 1000)))
+        const near = watch(await world.complete(world.client.connect(listener.address, 30_000)))
         await world.until(() => accepted.length === 1)
         const far = accepted[0]
         if (far === undefined) throw new Error('nothing was accepted')

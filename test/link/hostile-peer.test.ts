@@ -154,7 +154,7 @@ describe('an unknown peer', () => {
     const node = await alone(world, { secrets: ['secret'] })
     const peer = await unknownPeer(world, 'a')
     peer.send(hello())
-    await world.time.runUntilCondition(() => peer.heard.length === 2, 500)
+    expect(await world.time.runUntilCondition(() => peer.heard.length === 2, 500)).toBe(true)
     const proof = peer.heard[1]
     expect(proof?.type).toBe('proof')
     if (proof !== undefined) peer.send(proof)
@@ -183,13 +183,15 @@ describe('an unknown peer', () => {
     const peer = await unknownPeer(world, 'a')
     peer.send(hello(), { type: 'proof', proof: new Uint8Array(0) })
     peer.send(HEARTBEAT)
-    await world.time.runUntilCondition(() => node.links.reachable('stranger'), 500)
+    expect(await world.time.runUntilCondition(() => node.links.reachable('stranger'), 500)).toBe(true)
     const asked = node.links.request('stranger', write(), { budgetMs: 1000 })
     const outcome = asked.then(
       () => 'resolved',
       (error: unknown) => error,
     )
-    await world.time.runUntilCondition(() => peer.heard.some((frame) => frame.type === 'request'), 500)
+    expect(await world.time.runUntilCondition(() => peer.heard.some((frame) => frame.type === 'request'), 500)).toBe(
+      true,
+    )
     const request = peer.heard.find((frame) => frame.type === 'request')
     peer.send({
       type: 'reply',

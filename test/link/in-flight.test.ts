@@ -16,7 +16,7 @@ interface Table {
   readonly counters: LinkCounters
   readonly outcomes: Map<number, { readonly outcome: string; readonly at: number }>
   /** Returns its id. */
-  ask(budgetMs: number, signal?: AbortSignal): number
+  ask(budgetMs: number): number
 }
 
 function table(): Table {
@@ -25,13 +25,13 @@ function table(): Table {
   const { clock } = new SimulatedProcess(time, 'a')
   const inFlight = new InFlight(clock, counters)
   const outcomes: Table['outcomes'] = new Map()
-  const ask = (budgetMs: number, signal?: AbortSignal): number => {
+  const ask = (budgetMs: number): number => {
     const id = inFlight.nextId()
     const done = (answer: unknown): void => {
       if (outcomes.has(id)) throw new Error('completed twice')
       outcomes.set(id, { outcome: answer instanceof QuorateError ? answer.code : 'answered', at: time.now })
     }
-    inFlight.add(id, { request: write(), budgetMs, signal, done }, clock.monotonic())
+    inFlight.add(id, { request: write(), budgetMs, done }, clock.monotonic())
     return id
   }
   return { time, inFlight, counters, outcomes, ask }
@@ -128,21 +128,10 @@ describe('requests in flight', () => {
     const { inFlight, ask, outcomes } = table()
     const id = inFlight.nextId()
     const done = (): void => void ask(10)
-    inFlight.add(id, { request: write(), budgetMs: 10, signal: undefined, done }, 0)
+    inFlight.add(id, { request: write(), budgetMs: 10, done }, 0)
     inFlight.complete(replyTo(id), 's')
     expect(inFlight.count).toBe(1)
     inFlight.failAll(new QuorateError('closed', 'closed'))
     expect([...outcomes.values()].map(({ outcome }) => outcome)).toEqual(['closed'])
-  })
-
-  test('an abort signal fails only its own requests that are still waiting', () => {
-    const { inFlight, outcomes, ask } = table()
-    const controller = new AbortController()
-    const first = ask(10, controller.signal)
-    const second = ask(10, controller.signal)
-    const third = ask(10)
-    inFlight.complete(replyTo(first), 's')
-    controller.abort()
-    expect([first, second, third].map((id) => outcomes.get(id)?.outcome)).toEqual(['answered', 'timeout', undefined])
   })
 })

@@ -68,7 +68,7 @@ describe('a pair of nodes', () => {
     expect(heard).toEqual(['unreachable'])
     ask('b')
     expect(heard.length).toBe(1)
-    await world.time.runUntilCondition(() => heard.length === 2, 100)
+    expect(await world.time.runUntilCondition(() => heard.length === 2, 100)).toBe(true)
     expect(heard[1]).toBe('write of storage-of-b')
     expect(a.links.counters.sent.get('request.write')?.frames).toBe(1)
     expect(a.links.counters.received.get('reply.write')).toEqual(b.links.counters.sent.get('reply.write'))
@@ -131,10 +131,10 @@ describe('a pair of nodes', () => {
     const b = world.node('b', { members: ['a'], software: '1.3.0-rc.1' })
     expect(a.links.softwareOf('b')).toBeNull()
     await world.time.runToCompletion(Promise.all([a.links.start(), b.links.start()]))
-    await world.time.runUntilCondition(() => a.links.reachable('b') && b.links.reachable('a'), 5000)
+    expect(await world.time.runUntilCondition(() => a.links.reachable('b') && b.links.reachable('a'), 5000)).toBe(true)
     expect([a.links.softwareOf('b'), b.links.softwareOf('a')]).toEqual(['1.3.0-rc.1', '1.2.3'])
     await world.time.runToCompletion(b.links.close())
-    await world.time.runUntilCondition(() => !a.links.reachable('b'), 5000)
+    expect(await world.time.runUntilCondition(() => !a.links.reachable('b'), 5000)).toBe(true)
     expect([a.links.softwareOf('b'), a.links.softwareOf('c')]).toEqual(['1.3.0-rc.1', null])
     // A peer that reports no version.
     const [c] = await new World().pair()
@@ -205,24 +205,13 @@ describe('a pair of nodes', () => {
     expect(lines.filter(({ level }) => level === 'error')).toEqual([])
   })
 
-  test('fails a request when its signal aborts', async () => {
-    const world = new World()
-    const [a] = await world.pair({}, { handler: () => new Promise(() => {}) })
-    const controller = new AbortController()
-    const outcome = codeOf(a.links.request('b', write(), { budgetMs: 60_000, signal: controller.signal }))
-    await world.time.runFor(10)
-    controller.abort()
-    expect(await world.time.runToCompletion(outcome)).toBe('timeout')
-    expect(a.links.status()[0]?.inFlight).toBe(0)
-  })
-
   test('sends no reply if the handler fails, and keeps the link', async () => {
     const world = new World()
     const [a, b] = await world.pair(
       {},
       {
         handler: () => {
-          throw new Error('broken')
+          throw new QuorateError('storage-failed', 'broken')
         },
       },
     )
@@ -287,7 +276,7 @@ describe('a failing network', () => {
     const cutAt = world.time.now
     world.network.cut('a', 'b')
     world.network.cut('b', 'a')
-    await world.time.runUntilCondition(() => a.changes.includes('b down'), 10_000)
+    expect(await world.time.runUntilCondition(() => a.changes.includes('b down'), 10_000)).toBe(true)
     expect(world.time.now - cutAt).toBeLessThan(2600)
     expect(world.time.now - cutAt).toBeGreaterThan(1400)
     await world.time.runFor(20_000)
@@ -494,7 +483,7 @@ describe('discovery and admission', () => {
     expect([a.changes, b.goodbyes, late.changes, alone.changes]).toEqual([['b up'], [], [], []])
     // Once the original is silent, the clone is admitted.
     b.process.kill()
-    await world.time.runUntilCondition(() => a.changes.length === 3, 10_000)
+    expect(await world.time.runUntilCondition(() => a.changes.length === 3, 10_000)).toBe(true)
     expect(a.changes).toEqual(['b up', 'b down', 'b up'])
   })
 
@@ -540,7 +529,7 @@ describe('discovery and admission', () => {
     const world = new World()
     const [a, b] = await world.pair()
     await world.time.runToCompletion(a.links.close())
-    await world.time.runUntilCondition(() => b.changes.includes('a down'), 100)
+    expect(await world.time.runUntilCondition(() => b.changes.includes('a down'), 100)).toBe(true)
     expect(b.goodbyes).toContain('a closing')
     expect(await codeOf(a.links.request('b', write(), { budgetMs: 10 }))).toBe('closed')
   })

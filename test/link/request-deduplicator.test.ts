@@ -44,9 +44,10 @@ test('ids wrap around', () => {
   expect(deduplicator.isNew(1)).toBe(false)
 })
 
-test('huge jumps in the ids are cheap', () => {
+// A set that took every skipped id would exceed its maximum size and throw.
+test('a huge jump in the ids remembers only the latest ones', () => {
   const deduplicator = new RequestDeduplicator(1024)
-  const before = process.cpuUsage().user
-  for (let i = 0; i < 1000; i++) deduplicator.isNew(1 + i * 4_000_000)
-  expect(process.cpuUsage().user - before).toBeLessThan(2_000_000)
+  expect(deduplicator.isNew(2 ** 30)).toBe(true)
+  expect(deduplicator.isNew(2 ** 30 - 1024)).toBe(true)
+  expect(() => deduplicator.isNew(2 ** 30 - 1025)).toThrow('came after too many others')
 })

@@ -1,7 +1,7 @@
 // The fixture of the link tests: nodes that consist only of their links, on a simulated network.
 
 import { PeerLinks } from '../../src/link/links.ts'
-import type { Admission, LinkSettings } from '../../src/link/settings.ts'
+import type { PeerAdmission, LinkSettings } from '../../src/link/settings.ts'
 import type { RequestHandler } from '../../src/link/peers.ts'
 import type { WriteRequest } from '../../src/protocol/key-messages.ts'
 import { type HelloFrame, PROTOCOL_VERSION, type Reply } from '../../src/protocol/messages.ts'
@@ -22,7 +22,7 @@ export interface NodeOptions {
   readonly storage?: string
   /** The member name, if it differs from the host name. */
   readonly calledAs?: string
-  readonly admit?: (hello: HelloFrame) => Admission
+  readonly admit?: (hello: HelloFrame) => PeerAdmission
   readonly settings?: Partial<LinkSettings>
   readonly logger?: Logger
   /** Members that this node's table holds. */

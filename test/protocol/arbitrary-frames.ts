@@ -122,6 +122,7 @@ export const request: Arbitrary<Request> = fc.oneof(
       fc.oneof(
         fc.constant(write),
         binary.map((mergedAway) => ({ ...write, mergedAway })),
+        fc.constant({ ...write, relaxesLimits: true }),
       ),
     ),
   fc.record({
@@ -167,6 +168,12 @@ export const request: Arbitrary<Request> = fc.oneof(
     range: fc.record({ start: label, end: orNull(key), isDescending: fc.boolean() }),
   }),
   fc.record({ type: fc.constant('watch' as const), subjects: fc.array(fc.record({ bucket, key })), leaseMs: uint }),
+  fc.record({
+    type: fc.constant('cursor' as const),
+    name: label,
+    save: orNull(fc.record({ bytes: binary, savedAtMs: whole, untilMs: whole, isShared: fc.boolean() })),
+    wantsBytes: fc.boolean(),
+  }),
   fc.record({ type: fc.constant('nudge' as const), subjects: fc.array(fc.record({ bucket, key: label })) }),
   fc.record({
     type: fc.constant('changes' as const),
@@ -200,6 +207,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('handoff' as const), pendingBytes: amount }),
   fc.record({ type: fc.constant('progress' as const) }),
   fc.record({ type: fc.constant('placements' as const) }),
+  fc.record({ type: fc.constant('stalls' as const) }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
   fc.record({ type: fc.constant('script' as const), action: fc.constantFrom('add', 'find', 'flush'), bytes: binary }),
@@ -256,6 +264,7 @@ export const request: Arbitrary<Request> = fc.oneof(
     etags: orNull(fc.array(hash)),
   }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
+  fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
   fc.record({
     type: fc.constant('atomic-batch' as const),
@@ -323,6 +332,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     { requiredKeys: ['type', 'syncId', 'records', 'next', 'clock', 'root', 'bootstrapping'] },
   ),
   fc.record({ type: fc.constant('watch' as const), areNew: fc.array(fc.boolean()) }),
+  fc.record({ type: fc.constant('cursor' as const), untilMs: whole, bytes: orNull(binary) }),
   fc.record({ type: fc.constant('nudge' as const) }),
   fc.record({
     type: fc.constant('changes' as const),
@@ -343,7 +353,13 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('handoff' as const), bytesGranted: amount }),
   fc.record({ type: fc.constant('script' as const), source: orNull(binary) }),
   fc.record({ type: fc.constant('floor' as const), highest: whole, isKnown: fc.boolean() }),
-  fc.record({ type: fc.constant('probe' as const), storage: orNull(label), bootstrapping: fc.boolean() }),
+  fc.record({
+    type: fc.constant('probe' as const),
+    storage: orNull(label),
+    bootstrapping: fc.boolean(),
+    resyncing: fc.boolean(),
+  }),
+  fc.record({ type: fc.constant('intent' as const), others: fc.array(label, { maxLength: 3 }) }),
   fc.record({
     type: fc.constant('rates' as const),
     keys: fc.array(fc.record({ bucket, key, readsPerSecond: fc.nat().map((n) => n / 4), writesPerSecond: fc.nat() })),
@@ -381,6 +397,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('uses' as const) }),
+  fc.record({ type: fc.constant('stalls' as const), warnings: fc.array(label) }),
   fc.record({
     type: fc.constant('read-batch' as const),
     results: fc.array(
