@@ -5,7 +5,7 @@
 import { MalformedBytes } from '../core/bytes.ts'
 import type { Identity } from '../core/membership/identity.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
-import type { Admission } from '../link/settings.ts'
+import type { PeerAdmission } from '../link/settings.ts'
 import type { HelloFrame } from '../protocol/messages.ts'
 import { decodeTable, type Table } from './tables.ts'
 
@@ -24,11 +24,11 @@ export interface Known extends PeerPresence {
   readonly table: MemberTable | null
 }
 
-type Refusal = Extract<Admission, { accept: false }>
+type Refusal = Extract<PeerAdmission, { accept: false }>
 
-const ACCEPTED: Admission = { accept: true }
+const ACCEPTED: PeerAdmission = { accept: true }
 
-export function admission(hello: HelloFrame, known: Known): Admission {
+export function admission(hello: HelloFrame, known: Known): PeerAdmission {
   let theirs: Table
   try {
     theirs = decodeTable(hello.table)
@@ -52,7 +52,7 @@ export function admission(hello: HelloFrame, known: Known): Admission {
 export function refusalOfOlderNode(
   { clusterId, featureLevel = 0 }: HelloFrame,
   buckets: { readonly newerFeature: string | undefined },
-): Admission | null {
+): PeerAdmission | null {
   const feature = clusterId === null && featureLevel === 0 ? buckets.newerFeature : undefined
   if (feature === undefined) return null
   return refused('unknown-member', `the cluster has ${feature}, which needs feature level 1; upgrade this node`)
@@ -62,7 +62,7 @@ export function refusalOfOlderNode(
  * Initial members need distinct names. If two share one, both apply the same tie-break: the lower storage identity
  * stays.
  */
-function amongInitialMembers(hello: HelloFrame, theirs: Table, self: Identity): Admission {
+function amongInitialMembers(hello: HelloFrame, theirs: Table, self: Identity): PeerAdmission {
   const mustShutDown = theirs.type === 'formation' && hello.name === self.name && self.storage < hello.storage
   return mustShutDown ? refused('name-taken', `another initial member is also named ${self.name}`) : ACCEPTED
 }
@@ -71,7 +71,7 @@ function amongInitialMembers(hello: HelloFrame, theirs: Table, self: Identity): 
  * A peer without a cluster id is asking to join. A peer with one is admitted only if its table shows that other members
  * have added it.
  */
-function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): Admission {
+function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): PeerAdmission {
   const merged = theirs.type === 'formed' ? table.merge(theirs.table) : table
   if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
   if (hello.clusterId === null || merged.member(hello.name)) return ACCEPTED
@@ -88,7 +88,7 @@ function ofNewStorage(
   member: Identity,
   table: MemberTable,
   { self, linkedStorageOf, indirectStorageOf }: Known,
-): Admission {
+): PeerAdmission {
   const owner = table.ownerOf(hello.storage)
   if (owner !== undefined) return refused('name-taken', `storage ${hello.storage} belongs to ${owner}`)
   if (hello.clusterId !== null && theirs.type === 'formed') {
@@ -106,6 +106,6 @@ function ofNewStorage(
     : ACCEPTED
 }
 
-function refused(reason: Refusal['reason'], detail: string): Admission {
+function refused(reason: Refusal['reason'], detail: string): PeerAdmission {
   return { accept: false, reason, detail }
 }

@@ -8,13 +8,13 @@ import { hash64, hexOf } from '../core/hash64.ts'
 import {
   atLevel1,
   type BucketEntry,
-  type BucketSettings,
   type BucketTable,
   decodeBucketTable,
   encodeBucketTable,
   isReserved,
-  mergeBucketTables,
-} from '../core/membership/bucket-settings.ts'
+} from '../core/membership/bucket-entries.ts'
+import { mergeBucketTables } from '../core/membership/bucket-merge.ts'
+import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-view.ts'
 import type { Storage } from '../storage/storage.ts'
 import { TABLE } from './bucket-messages.ts'

@@ -8,12 +8,12 @@
 // - A promise is for the bucket's current generation, and a deletion ends it.
 
 import { MalformedBytes } from '../core/bytes.ts'
-import type { BucketEntry } from '../core/membership/bucket-settings.ts'
+import type { BucketEntry } from '../core/membership/bucket-entries.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import {
   type Asker,
-  type Attempt,
+  type BucketAttempt,
   BEING_FINALIZED,
   CONFLICT,
   DECISION,
@@ -153,7 +153,7 @@ export class BucketFinalizer {
   }
 
   /** Merges the member's table and returns its storage identity; null if it did not reply with a table. */
-  async #askForStatus(member: string, type: number, bucket: string, attempt: Attempt): Promise<string | null> {
+  async #askForStatus(member: string, type: number, bucket: string, attempt: BucketAttempt): Promise<string | null> {
     const { peers, catalog } = this.#deps
     if (!peers.reachable(member)) return null
     const answer = await peers.ask(member, encodeProposal(type, attempt, bucket, NOTHING_PROPOSED))
@@ -163,13 +163,13 @@ export class BucketFinalizer {
   }
 
   /** Rejects the attempt from now on, even if its proposal has not arrived yet. */
-  #giveUp({ storage, attempt }: Attempt): void {
+  #giveUp({ storage, attempt }: BucketAttempt): void {
     if (storage === '' || this.#isGivenUp({ storage, attempt })) return
     this.#givenUp.set(storage, attempt)
     this.#keepPromises()
   }
 
-  #isGivenUp({ storage, attempt }: Attempt): boolean {
+  #isGivenUp({ storage, attempt }: BucketAttempt): boolean {
     return attempt <= (this.#givenUp.get(storage) ?? 0)
   }
 
@@ -238,11 +238,11 @@ export class BucketFinalizer {
     return silent.length > 0 ? { type: 'members-unreachable', members: silent } : null
   }
 
-  get #ownAttempt(): Attempt {
+  get #ownAttempt(): BucketAttempt {
     return { storage: '', attempt: this.#lastAttempt }
   }
 
-  #consider(proposer: Attempt & { readonly by: string }, bucket: string, proposed: BucketEntry): number {
+  #consider(proposer: BucketAttempt & { readonly by: string }, bucket: string, proposed: BucketEntry): number {
     const { catalog } = this.#deps
     // The proposal may arrive before the deletion that preceded it. Apply that now, or it would release the promise.
     if (proposed.generation > catalog.generationOf(bucket))

@@ -3,12 +3,8 @@
 // Invariant: every message begins with its type, so a table cannot be mistaken for another message.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
-import {
-  type BucketEntry,
-  decodeBucketTable,
-  DEFAULT_BUCKET,
-  encodeBucketTable,
-} from '../core/membership/bucket-settings.ts'
+import { type BucketEntry, decodeBucketTable, encodeBucketTable } from '../core/membership/bucket-entries.ts'
+import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 
 export const TABLE = 0
 export const PROPOSAL = 1
@@ -37,7 +33,7 @@ export const DECISION = 8
 export const STATUS_QUERY = 9
 
 /** A promise to the member that is finalizing a bucket. */
-export interface OpenPromise extends Attempt {
+export interface OpenPromise extends BucketAttempt {
   readonly by: string
   /** Set on the proposer's own promise once it may have sent the decision to another member. */
   isDecided: boolean
@@ -52,13 +48,13 @@ export interface Asker {
 }
 
 /** One attempt to finalize a bucket. Attempt numbers increase for each storage. */
-export interface Attempt extends Asker {
+export interface BucketAttempt extends Asker {
   readonly attempt: number
 }
 
 export function encodeProposal(
   type: number,
-  { storage, attempt }: Attempt,
+  { storage, attempt }: BucketAttempt,
   bucket: string,
   entry: BucketEntry,
 ): Buffer {
@@ -70,14 +66,14 @@ export function encodeProposal(
   return writer.finish()
 }
 
-export interface Proposal {
-  readonly attempt: Attempt
+export interface BucketProposal {
+  readonly attempt: BucketAttempt
   readonly bucket: string
   readonly entry: BucketEntry
 }
 
 /** Throws `MalformedBytes`. */
-export function decodeProposal(bytes: Uint8Array): Proposal {
+export function decodeProposal(bytes: Uint8Array): BucketProposal {
   const reader = new ByteReader(bytes)
   const attempt = { storage: reader.text(), attempt: reader.varint() }
   const [proposed] = decodeBucketTable(reader.bytes())
@@ -88,12 +84,12 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
 
 export const NOTHING_PROPOSED: BucketEntry = { settings: DEFAULT_BUCKET, generation: 0, revision: 0 }
 
-export interface Promises {
+export interface BucketPromises {
   readonly open: Map<string, OpenPromise>
   readonly givenUp: Map<string, number>
 }
 
-export function encodePromises({ open, givenUp }: Promises): Buffer {
+export function encodePromises({ open, givenUp }: BucketPromises): Buffer {
   const writer = new ByteWriter()
   writer.varint(open.size)
   for (const [bucket, { by, storage, attempt, isDecided }] of open) {
@@ -110,7 +106,7 @@ export function encodePromises({ open, givenUp }: Promises): Buffer {
 }
 
 /** Throws `MalformedBytes`. */
-export function decodePromises(bytes: Uint8Array): Promises {
+export function decodePromises(bytes: Uint8Array): BucketPromises {
   const reader = new ByteReader(bytes)
   const open = new Map<string, OpenPromise>()
   for (let left = reader.count(5); left > 0; left--) {

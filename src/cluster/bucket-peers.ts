@@ -1,5 +1,6 @@
 // Sends the messages of `bucket-messages.ts` to the other members. A failed or refused request yields null.
 
+import { reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import type { Asker } from './bucket-messages.ts'
@@ -42,12 +43,10 @@ export class BucketPeers {
     settings: Uint8Array,
     budgetMs: number = this.#deps.budgetMs,
   ): Promise<SettingsAnswer | null> {
-    try {
-      const { reply, storage } = await this.#deps.peers.request(member, { type: 'settings', settings }, { budgetMs })
-      return reply.type === 'refused' ? null : { settings: reply.settings, storage }
-    } catch {
-      return null
-    }
+    const answer = await this.#deps.peers
+      .request(member, { type: 'settings', settings }, { budgetMs })
+      .catch(reportIfBug)
+    return answer?.reply.type === 'settings' ? { settings: answer.reply.settings, storage: answer.storage } : null
   }
 
   /** Exchanges tables with the members, and returns those that did not answer. The others hold this table durably. */

@@ -7,6 +7,7 @@
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { hash64 } from '../core/hash64.ts'
+import { editsAfter } from '../core/membership/bucket-entries.ts'
 import {
   type BucketSettings,
   cacheSettingIn,
@@ -24,6 +25,7 @@ import { BucketFinalizer, type FinalizationRefusal } from './bucket-finalizer.ts
 import { type Asker, TABLE } from './bucket-messages.ts'
 import { BucketPeers, type BucketPeersDeps } from './bucket-peers.ts'
 import { BucketReservation, type BucketReservationDeps } from './bucket-reservation.ts'
+import type { Intents } from './intents.ts'
 
 export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
@@ -39,11 +41,14 @@ export interface BucketRegistryDeps
   extends BucketPeersDeps, Pick<BucketReservationDeps, 'reservedMode' | 'advertisedLevel'> {
   readonly storage: Storage
   readonly clock: Clock
+  readonly intents: Intents
   readonly defaults: () => BucketSettings
   /** The members whose feature level is lower. */
   readonly membersBelow: (level: number) => readonly string[]
 }
 
+/** From this feature level on, concurrent changes merge by setting. */
+const EDITS_LEVEL = 3
 const ATTEMPTS_MAX = 8
 const PAUSE_MS_MAX = 400
 
@@ -143,10 +148,32 @@ export class BucketRegistry extends BucketCatalog {
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
-      const outcome = await this.#change(bucket, changes, attempt > 1)
+      const isFree = FIXED_SETTINGS.every((name) => !(name in changes) || changes[name] === current.settings[name])
+      const outcome =
+        precondition && isFree && !changesNothing(current, changes)
+          ? await this.#changeAlone(bucket, changes, precondition)
+          : await this.#change(bucket, changes, attempt > 1)
       if (outcome.type !== 'contended') return outcome
       if (attempt === ATTEMPTS_MAX) return { type: 'members-unreachable', members: outcome.members }
       await this.#backOff(attempt)
+    }
+  }
+
+  /** Two changes under one precondition would merge, so each first makes sure that it is the only one. */
+  async #changeAlone(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    precondition: BucketPrecondition,
+  ): Promise<BucketChange | Contended> {
+    const subject = `configure ${bucket}`
+    const { others, withdraw } = await this.#deps.intents.announce([subject])
+    try {
+      const isOvertaken = others.has(subject) || !precondition(this.stateOf(bucket))
+      return isOvertaken
+        ? { type: 'contended', members: this.#peers.others }
+        : await this.#change(bucket, changes, true)
+    } finally {
+      await withdraw()
     }
   }
 
@@ -174,14 +201,17 @@ export class BucketRegistry extends BucketCatalog {
     } else {
       // Claim a reserved mode first, so that this change outranks the claim by a first write on another member.
       this.reservation.claim(storedNameOf(bucket, generation))
+      const { clock, membersBelow } = this.#deps
+      const entry = this.entryOf(bucket)
+      const edited = membersBelow(EDITS_LEVEL).length === 0 && { edits: editsAfter(entry, changes, clock.now()) }
       if (!changesNothing(this.stateOf(bucket), changes))
-        this.mergeEntry(bucket, { ...next, revision: this.entryOf(bucket).revision + 1 })
+        this.mergeEntry(bucket, { ...next, ...edited, revision: entry.revision + 1 })
     }
     await this.synced()
     const { others } = this.#peers
     await this.#peers.exchangeTables(others)
     const { settings: after } = this.entryOf(bucket)
-    // Of two concurrent changes one wins as a whole, and a deletion wins over any. The loser is retried on top of it.
+    // Of two concurrent changes of a setting one wins, and a deletion wins over any. The loser is retried on top of it.
     const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
     return isLost || isDeleted() ? { type: 'contended', members: others } : { type: 'ok', settings: after }
   }

@@ -13,7 +13,7 @@
 // Invariant: no write starts while its bucket's mode is only reserved.
 
 import { parseStoredName } from '../core/bucket-generation.ts'
-import { type BucketEntry, isReserved } from '../core/membership/bucket-settings.ts'
+import { type BucketEntry, isReserved } from '../core/membership/bucket-entries.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import type { BucketFinalizer } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'

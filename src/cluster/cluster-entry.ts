@@ -5,7 +5,7 @@
 // cluster stops and restarts with a new storage identity.
 
 import { decodeFormationView, encodeFormationView, type FormationView } from '../core/membership/formation-view.ts'
-import { ClusterFormation, type Refused } from '../core/membership/formation.ts'
+import { ClusterFormation, type RefusedCandidate } from '../core/membership/formation.ts'
 import type { Identity } from '../core/membership/identity.ts'
 import type { ClusterParams, MemberTable } from '../core/membership/member-table.ts'
 import { QuorateError } from '../errors.ts'
@@ -253,7 +253,7 @@ export class ClusterEntry {
   }
 }
 
-const REFUSED: Readonly<Record<Refused['reason'], string>> = {
+const REFUSED: Readonly<Record<RefusedCandidate['reason'], string>> = {
   'cluster-name': 'it has a different cluster name',
   partitions: 'it has a different number of partitions',
   defaults: 'it has different bucket defaults, so it runs another version',

@@ -4,9 +4,8 @@
 // storage of a member and is replaced, never merged, so a rollback lowers it.
 
 import type { MemberTable } from '../core/membership/member-table.ts'
-import { QuorateError } from '../errors.ts'
 import type { HelloFrame } from '../protocol/messages.ts'
-import type { Storage } from '../storage/storage.ts'
+import { type Storage, tryToStore } from '../storage/storage.ts'
 
 /**
  * The level of this build. Raise it with any message, field or disk format that the previous level cannot read, and use
@@ -24,12 +23,13 @@ import type { Storage } from '../storage/storage.ts'
  *   It orders touches by the write that they extend.
  *   It can delete buckets, and list the buckets that it holds keys of.
  *   Its hello says whether it encrypts links and serves HTTPS; encryption is negotiated for each link, at any level.
- * - 2: is release 0.3.0 or later. `docs/operations/upgrading.md` lists what it adds.
+ * - 2: is release 0.3.0. `docs/operations/upgrading.md` lists what this level and the next add.
+ * - 3: is release 0.4.0 or later.
  */
-export const FEATURE_LEVEL = 2
+export const FEATURE_LEVEL = 3
 
 export interface FeatureLevelsDeps {
-  readonly storage: Pick<Storage, 'catalog' | 'catalogNames' | 'setCatalog'>
+  readonly storage: Pick<Storage, 'catalogText' | 'catalogNames' | 'setCatalog'>
   readonly self: string
   readonly ownLevel: number
   /** Null until this node belongs to a cluster. */
@@ -51,7 +51,7 @@ export class FeatureLevels {
   constructor(deps: FeatureLevelsDeps) {
     this.#deps = deps
     for (const key of deps.storage.catalogNames(CATALOG_PREFIX)) {
-      const [storage = '', level] = this.#stored(key)?.split(' ') ?? []
+      const [storage = '', level] = deps.storage.catalogText(key)?.split(' ') ?? []
       this.#advertised.set(key.slice(CATALOG_PREFIX.length), { storage, level: Number(level) || 0 })
     }
   }
@@ -95,17 +95,10 @@ export class FeatureLevels {
       const level = member.name === self ? 0 : this.of(member.name)
       if (level > 0) wanted.set(CATALOG_PREFIX + member.name, `${member.storage} ${level}`)
     }
-    try {
+    tryToStore(() => {
       for (const key of storage.catalogNames(CATALOG_PREFIX)) if (!wanted.has(key)) storage.setCatalog(key, null)
-      for (const [key, value] of wanted) if (this.#stored(key) !== value) storage.setCatalog(key, Buffer.from(value))
-    } catch (error) {
-      // A failed storage stops the node through its own listener, and link hooks must not throw.
-      if (!(error instanceof QuorateError)) throw error
-    }
-  }
-
-  #stored(key: string): string | undefined {
-    const bytes = this.#deps.storage.catalog(key)
-    return bytes && Buffer.from(bytes).toString()
+      for (const [key, value] of wanted)
+        if (storage.catalogText(key) !== value) storage.setCatalog(key, Buffer.from(value))
+    })
   }
 }

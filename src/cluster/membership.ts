@@ -13,9 +13,10 @@ import type { Identity } from '../core/membership/identity.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
 import { type ClusterParams, MemberTable } from '../core/membership/member-table.ts'
 import { Ring } from '../core/ring/ring.ts'
-import { invariant, QuorateError } from '../errors.ts'
-import type { Admission } from '../link/settings.ts'
+import { invariant, QuorateError, reportIfBug } from '../errors.ts'
+import type { PeerAdmission } from '../link/settings.ts'
 import type { GoodbyeFrame, HelloFrame } from '../protocol/messages.ts'
+import { tryToStore } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { admission, type PeerPresence, type Known } from './admission.ts'
 import { Departure } from './departure.ts'
@@ -187,7 +188,7 @@ export class Membership {
   }
 
   /** Whether the peer may be linked, as a member or to ask to become one. */
-  admit(hello: HelloFrame): Admission {
+  admit(hello: HelloFrame): PeerAdmission {
     return admission(hello, { ...this.#deps, table: this.#table })
   }
 
@@ -361,7 +362,7 @@ export class Membership {
 
   /** Ignores the rejection, because `#publish` already reports a disk failure. */
   #publishInBackground(next: (table: MemberTable) => MemberTable): void {
-    this.#publish(next).catch(() => {})
+    this.#publish(next).catch(reportIfBug)
   }
 
   /** The nodes to link to. */
@@ -391,6 +392,11 @@ export class Membership {
       )
       return
     }
+    if (before) {
+      invariant(table.clusterId === before.clusterId, "the table is never replaced by another cluster's")
+      invariant(table.transitions.layouts.length >= before.transitions.layouts.length, 'a commit is never undone')
+      invariant(table.epochs.current >= before.epochs.current, 'the actor epoch never decreases')
+    }
     this.#table = table
     this.#entry = null
     if (before?.transitions.digest !== table.transitions.digest) this.#ring = ringOf(table)
@@ -408,11 +414,8 @@ export class Membership {
 
   /** Call periodically; see `placement-cache.ts`. */
   keepPlacements(replicationFactors: readonly number[]): void {
-    try {
-      if (this.#ring) this.#placements.keep(this.#ring, replicationFactors)
-    } catch (error) {
-      this.#failedDisk(error)
-    }
+    const ring = this.#ring
+    if (ring) tryToStore(() => this.#placements.keep(ring, replicationFactors))
   }
 
   /**
@@ -429,7 +432,7 @@ export class Membership {
       this.#attributes = null
       this.#publish((table) => this.#withZones(this.#with(table, attributes), attributes)).then(
         () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
-        () => {},
+        reportIfBug,
       )
     }
     for (const removal of this.#table?.transitions.overdueRemovals ?? [])

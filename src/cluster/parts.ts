@@ -6,6 +6,7 @@ import type { BucketRegistry } from './bucket-registry.ts'
 import type { DiskWatermarks } from './disk-watermarks.ts'
 import type { FeatureLevels } from './feature-levels.ts'
 import type { Gossip } from './gossip.ts'
+import type { Intents } from './intents.ts'
 import type { LostCluster } from './lost-cluster.ts'
 import type { Membership } from './membership.ts'
 import type { PeerClocks } from './peer-clocks.ts'
@@ -21,6 +22,7 @@ export interface ClusterParts {
   readonly featureLevels: FeatureLevels
   readonly lostCluster: LostCluster
   readonly membership: Membership
+  readonly intents: Intents
   readonly buckets: BucketRegistry
   readonly pushPull: PushPullSync
   readonly gossip: Gossip

@@ -5,13 +5,20 @@ import type { PeerRequests } from '../protocol/peer-requests.ts'
 import type { ClusterParts } from './parts.ts'
 import { decodeTable } from './tables.ts'
 
-/** `isRebuilding` says whether this storage still lacks data that its predecessor held. */
+const PROBE_RESYNC_LEVEL = 3
+
+export interface ReplicaCondition {
+  /** Whether this storage still lacks data that its predecessor held. */
+  readonly isRebuilding: () => boolean
+  readonly isResyncing: () => boolean
+}
+
 export function registerClusterHandlers(
   requests: PeerRequests,
   parts: ClusterParts,
-  isRebuilding: () => boolean,
+  { isRebuilding, isResyncing }: ReplicaCondition,
 ): void {
-  const { membership, buckets, reachability } = parts
+  const { membership, buckets, reachability, intents, featureLevels } = parts
   requests.register('members', (from, { table }) => {
     membership.receive(from.name, decodeTable(table))
     return { type: 'members', table: membership.encoded }
@@ -24,9 +31,11 @@ export function registerClusterHandlers(
     type: 'placements',
     placements: buckets.replicationFactors.flatMap((n) => membership.ring?.placement(n) ?? []),
   }))
-  requests.register('probe', async (_from, { member }, budgetMs) => ({
+  requests.register('probe', async (from, { member }, budgetMs) => ({
     type: 'probe',
     storage: await reachability.answer(member, budgetMs),
     bootstrapping: isRebuilding(),
+    resyncing: isResyncing() && featureLevels.of(from.name) >= PROBE_RESYNC_LEVEL,
   }))
+  requests.register('intent', (from, request) => ({ type: 'intent', others: intents.answer(from.name, request) }))
 }

@@ -2,6 +2,8 @@
 // during cluster formation. The tables themselves define the merge.
 // Invariant: at most one sync of each kind runs with a peer at a time.
 
+import { MalformedBytes } from '../core/bytes.ts'
+import { reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
 import type { Membership } from './membership.ts'
@@ -72,8 +74,9 @@ export class PushPullSync {
         const { reply } = await peers.request(member, { type: 'settings', settings: buckets.message }, { budgetMs })
         if (reply.type === 'settings') this.#take(member, what, reply.settings)
       }
-    } catch {
+    } catch (error) {
       // The next heartbeat finds the difference again.
+      if (!(error instanceof MalformedBytes)) reportIfBug(error)
     }
   }
 

@@ -4,6 +4,7 @@
 // Invariant: a node that reaches no other member suspects none, because it is more likely cut off itself.
 
 import type { FailureDetector, Liveness } from '../core/membership/failure-detector.ts'
+import { reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import { ProbeOrder } from '../link/probe-order.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -140,11 +141,7 @@ export class Reachability {
    * not reply.
    */
   async #ask(there: string, member: string, budgetMs: number): Promise<string | null | undefined> {
-    try {
-      const { reply } = await this.#deps.peers.request(there, { type: 'probe', member }, { budgetMs })
-      return reply.type === 'probe' ? reply.storage : undefined
-    } catch {
-      return undefined
-    }
+    const answer = await this.#deps.peers.request(there, { type: 'probe', member }, { budgetMs }).catch(reportIfBug)
+    return answer?.reply.type === 'probe' ? answer.reply.storage : undefined
   }
 }

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { NOT_FINALIZED } from '../../src/core/membership/cluster-view.ts'
 import { BucketRegistry } from '../../src/cluster/bucket-registry.ts'
+import { Intents } from '../../src/cluster/intents.ts'
 import { QuorateError } from '../../src/errors.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { A, type MemoryPrimary, memoryPrimaries, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
@@ -25,6 +26,9 @@ async function registries(): Promise<Member[]> {
     members.push({ primary, registry: registryOf(primary, members), onAsked: () => {}, reachable: true })
   return members
 }
+
+/** One instance stands for the members that every announcement reaches. */
+const intents = new Intents({ self: 'x', members: () => ['x'], clock: TURNING_CLOCK })
 
 function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketRegistry {
   const isReachable = (name: string): boolean =>
@@ -53,6 +57,7 @@ function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketR
     members: () => NAMES,
     self: primary.name,
     defaults: () => DEFAULT_BUCKET,
+    intents,
     budgetMs: 5000,
     membersBelow: () => [],
   })

@@ -4,13 +4,9 @@ import { expect, test } from 'vitest'
 import { GENERATION_MAX, parseStoredName, storedNameOf } from '../../src/core/bucket-generation.ts'
 import { EMPTY_CONTEXT, openContext, sealContext, uniteContexts } from '../../src/core/causality/context-token.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import {
-  type BucketTable,
-  decodeBucketTable,
-  DEFAULT_BUCKET,
-  encodeBucketTable,
-  mergeBucketTables,
-} from '../../src/core/membership/bucket-settings.ts'
+import { type BucketTable, decodeBucketTable, encodeBucketTable } from '../../src/core/membership/bucket-entries.ts'
+import { mergeBucketTables } from '../../src/core/membership/bucket-merge.ts'
+import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { keyHash } from '../../src/core/ring/key-hash.ts'
 import { createSealer } from '../../src/node/sealer.ts'
 

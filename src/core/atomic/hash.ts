@@ -1,9 +1,15 @@
 // A Redis hash as one value: a JSON array of [field, value] pairs, in the order in which the fields were added. Each field
 // and value is a string if it is valid UTF-8, and otherwise {"base64": "…"}. Any other value is a string to Redis clients.
 
+import { valueLengthOf } from '../causality/value-ref.ts'
 import { type Content, NO_META } from '../causality/version.ts'
 
 export const HASH_TYPE = 'application/vnd.quorate.hash+json'
+
+/** Whether both values are hashes and the first is smaller, as after `HDEL`. */
+export function isSmallerHash(next: Content, held: Content | undefined): boolean {
+  return next.contentType === HASH_TYPE && held?.contentType === HASH_TYPE && valueLengthOf(next) < valueLengthOf(held)
+}
 
 /** Fields and values are binary strings: each character stands for one byte. */
 export type Hash = Map<string, string>

@@ -4,6 +4,7 @@
 //
 // Invariant: `of(key)` never decreases, except through `drop`, when the stored proposal takes over the promise.
 
+import { invariant } from '../../errors.ts'
 import { type Ballot, NO_BALLOT } from './paxos.ts'
 
 /** The capacity of `#young`. When it is full, `#old` is folded into the floor and `#young` takes its place. */
@@ -40,8 +41,8 @@ export class Promises {
     if (ballot > this.#highest) this.#highest = ballot
   }
 
-  /** `ballot` must be at least `of(key)`. */
   promise(key: string, ballot: Ballot): void {
+    invariant(ballot >= this.of(key), 'a promise is never lowered')
     this.observe(ballot)
     this.#young.set(key, ballot)
     if (this.#young.size < this.#generationKeysMax) return

@@ -4,6 +4,7 @@
 // A proposal that failed may still be adopted by a later round, so nothing may simply be applied again. A proposer finds
 // its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
 
+import { isSmallerHash } from './hash.ts'
 import type { IdempotencyToken } from '../causality/version.ts'
 import type { Ballot } from './paxos.ts'
 import type { Register } from './register.ts'
@@ -43,7 +44,7 @@ export interface Proposal {
   readonly register: Register
   /** False if the commands changed nothing. The results are then valid without a write, provided that the base is chosen. */
   readonly isChange: boolean
-  /** Whether it stores a new value, which a full replica refuses. */
+  /** Whether it stores a new value other than a hash that has shrunk. A full replica refuses that. */
   readonly addsData: boolean
   readonly results: readonly CommandResult[]
 }
@@ -91,11 +92,12 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     return [result]
   })
   const { revision, value } = cell
+  const held = first.value?.content
   const others = writers.filter((writer) => writer.run !== run).slice(1 - WRITERS_MAX)
   return {
     register: { revision, value, writers: [...others, { run, ballot }], results: window.close() },
     isChange: isRemembering || cell !== first,
-    addsData: value !== null && value.content !== first.value?.content,
+    addsData: value !== null && value.content !== held && !isSmallerHash(value.content, held),
     results,
   }
 }

@@ -7,6 +7,7 @@
 //
 // Invariant: no other reference leaves its node.
 
+import { QuorateError } from '../../errors.ts'
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { Content, Version } from './version.ts'
 
@@ -33,8 +34,14 @@ export class ReferencedContent implements Content {
     this.ref = ref
   }
 
+  /**
+   * Callers load a value before they use it. That is no invariant: a peer can send a lost value for any bucket, and a
+   * node that has lost a bucket's settings may have moved values to disk that the bucket needs in memory.
+   */
   get bytes(): never {
-    throw new Error('invariant broken: a value on disk is loaded before it is used')
+    if (this.ref.file === NO_FILE)
+      throw new QuorateError('storage-damaged', 'this replica has no intact copy of the value')
+    throw new TypeError('a value on disk was used before it was loaded')
   }
 }
 

@@ -42,7 +42,7 @@ export interface Collection {
   readonly updates: readonly Remembered[]
 }
 
-export interface Change {
+export interface ElementChange {
   /** The names to add, each with its JSON text, which is empty in a set. They are applied after the removals. */
   readonly put: readonly (readonly [name: string, json: string])[]
   readonly remove: readonly string[]
@@ -55,7 +55,12 @@ export interface Carrier {
 }
 
 /** With a `scope`, a removal affects only the entries whose dots are in that set. */
-export function change(state: Collection, { put, remove }: Change, by: Carrier, scope: DotSet | null): Collection {
+export function change(
+  state: Collection,
+  { put, remove }: ElementChange,
+  by: Carrier,
+  scope: DotSet | null,
+): Collection {
   const elements = new Map(state.elements)
   for (const name of remove) store(elements, name, unseenBy(scope, elements.get(name) ?? []))
   for (const [name, json] of put) elements.set(name, [{ dot: by.dot, timestamp: json ? by.timestamp : 0, json }])

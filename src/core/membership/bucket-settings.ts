@@ -1,10 +1,7 @@
-// Bucket settings: their defaults, which of them are fixed, and how the tables of two members merge. The higher
-// generation wins, then the higher revision, then the later reservation, and the greater encoding breaks ties, so merging
-// is commutative, associative and idempotent.
+// The settings of one bucket: their defaults and presets, which of them are fixed, and which contradict each other.
+// `bucket-entries.ts` versions and encodes them, and `bucket-merge.ts` merges the versions of two members.
 
-import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
-import { CONFLICT_MODES, type ConflictMode } from '../causality/merge-policy.ts'
-import { sortedByName } from './identity.ts'
+import type { ConflictMode } from '../causality/merge-policy.ts'
 
 /** A replica count: a number, or a name that is resolved against the effective N. */
 export type Level = number | 'one' | 'quorum' | 'all'
@@ -53,7 +50,7 @@ export interface BucketSettings extends CacheSettings, Level2Settings {
   readonly ttlJitter: number
 }
 
-const DEFAULT_CACHE: CacheSettings = {
+export const DEFAULT_CACHE: CacheSettings = {
   eviction: false,
   maxBytes: null,
   staleWhileRevalidateSeconds: 0,
@@ -63,7 +60,7 @@ const DEFAULT_CACHE: CacheSettings = {
 
 const CACHE_SETTINGS = Object.keys(DEFAULT_CACHE) as readonly (keyof CacheSettings)[]
 
-const DEFAULT_LEVEL_2: Level2Settings = {
+export const DEFAULT_LEVEL_2: Level2Settings = {
   values: 'auto',
   ordered: false,
   changesSeconds: 0,
@@ -95,6 +92,7 @@ export const PRESETS: Readonly<Record<Preset, Partial<BucketSettings>>> = {
 
 /** Fixed once the bucket is configured or holds keys, because they determine where and how existing data is stored. */
 export const FIXED_SETTINGS = ['n', 'conflict', 'durability', 'eviction'] as const
+/** These may change at any time. */
 export const FREE_SETTINGS = [
   'r',
   'w',
@@ -110,6 +108,8 @@ export const FREE_SETTINGS = [
   'changesSeconds',
 ] as const
 
+export type FreeSetting = (typeof FREE_SETTINGS)[number]
+
 /** The first cache setting that differs from its default, if there is one. */
 export function cacheSettingIn(settings: Partial<CacheSettings>): keyof CacheSettings | undefined {
   return CACHE_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_CACHE[name])
@@ -118,12 +118,6 @@ export function cacheSettingIn(settings: Partial<CacheSettings>): keyof CacheSet
 /** The first setting of feature level 2 that differs from its default, if there is one. */
 export function level2SettingIn(settings: Partial<Level2Settings>): keyof Level2Settings | undefined {
   return LEVEL_2_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_LEVEL_2[name])
-}
-
-/** The entry as a node of feature level 1 holds it. */
-export function atLevel1(entry: BucketEntry): BucketEntry {
-  const { settings } = entry
-  return level2SettingIn(settings) === undefined ? entry : { ...entry, settings: { ...settings, ...DEFAULT_LEVEL_2 } }
 }
 
 type NewerSettings = CacheSettings & Level2Settings
@@ -181,153 +175,4 @@ export function changesNothing(
   changes: object,
 ): boolean {
   return configured && Object.entries(changes).every(([name, value]) => Reflect.get(settings, name) === value)
-}
-
-export interface BucketEntry {
-  readonly settings: BucketSettings
-  /** Rises when the bucket is deleted or cleared (core/bucket-generation.ts). */
-  readonly generation: number
-  /** The number of changes since the last deletion. A bucket with revision 0 is not configured. */
-  readonly revision: number
-  /**
-   * Only with revision 0: a counter that rises each time the mode is reserved or the reservation is withdrawn
-   * (cluster/bucket-reservation.ts). While it is odd, `settings` has the reserved mode.
-   */
-  readonly reservation?: number
-}
-
-export function isReserved({ reservation = 0 }: BucketEntry): boolean {
-  return reservation % 2 === 1
-}
-
-export type BucketTable = ReadonlyMap<string, BucketEntry>
-
-const REVISIONS = 2 ** 28
-
-/**
- * Generation and revision as one number. Nodes of feature level 0 read it as a revision, so they still merge and pass
- * on a deletion correctly. Without deletions, the encoding is the same as theirs.
- */
-function rankOf({ generation, revision }: BucketEntry): number {
-  return generation * REVISIONS + revision
-}
-
-/** Caches encodings, because there may be many entries of deleted buckets and they share a few settings objects. */
-const texts = new WeakMap<BucketSettings, string>()
-
-function textOf(settings: BucketSettings): string {
-  let text = texts.get(settings)
-  if (text === undefined)
-    texts.set(settings, (text = JSON.stringify(externalSettings(settings), Object.keys(DEFAULT_BUCKET).sort())))
-  return text
-}
-
-const RESERVATION_FIELDS = [...Object.keys(DEFAULT_BUCKET).sort(), 'reservation', 'reserved']
-
-function encodeOne(entry: BucketEntry): Buffer {
-  const writer = new ByteWriter()
-  writer.varint(rankOf(entry))
-  const { settings, reservation } = entry
-  if (reservation === undefined) writer.text(textOf(settings))
-  else {
-    // Older nodes drop the last two fields, and so see a bucket with the default mode.
-    const plain = externalSettings({ ...settings, conflict: DEFAULT_BUCKET.conflict })
-    writer.text(JSON.stringify({ ...plain, reservation, reserved: settings.conflict }, RESERVATION_FIELDS))
-  }
-  return writer.finish()
-}
-
-function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
-  if (!a) return b
-  if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
-  if (a.reservation !== b.reservation) return (a.reservation ?? 0) > (b.reservation ?? 0) ? a : b
-  if (textOf(a.settings) === textOf(b.settings)) return a
-  // A member that was rolled back to level 0 returns the same revision without its cache settings.
-  const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
-  if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
-  // Members of level 1 must pick the same winner, so compare the settings that they know first.
-  const order = Buffer.compare(encodeOne(atLevel1(a)), encodeOne(atLevel1(b)))
-  if (order !== 0) return order > 0 ? a : b
-  // A member of level 1 returns the same revision without the settings of level 2.
-  const hasLevel2Settings = level2SettingIn(a.settings) !== undefined
-  if (hasLevel2Settings !== (level2SettingIn(b.settings) !== undefined)) return hasLevel2Settings ? a : b
-  return Buffer.compare(encodeOne(a), encodeOne(b)) >= 0 ? a : b
-}
-
-export function mergeBucketTables(a: BucketTable, b: BucketTable): BucketTable {
-  const merged = new Map(a)
-  for (const [bucket, entry] of b) merged.set(bucket, mergeEntries(merged.get(bucket), entry))
-  return merged
-}
-
-export function encodeBucketTable(table: BucketTable): Buffer {
-  const writer = new ByteWriter()
-  writer.list(sortedByName(table), ([bucket, entry]) => {
-    writer.text(bucket)
-    writer.bytes(encodeOne(entry))
-  })
-  return writer.finish()
-}
-
-/** Throws `MalformedBytes`. */
-export function decodeBucketTable(bytes: Uint8Array): BucketTable {
-  const reader = new ByteReader(bytes)
-  const count = reader.count(3)
-  const table = new Map<string, BucketEntry>()
-  const parsed = new Map<string, Parsed>()
-  for (let i = 0; i < count; i++) {
-    const bucket = reader.text()
-    const inner = new ByteReader(reader.bytes())
-    const rank = inner.varint()
-    const text = inner.text()
-    const fields = parsed.get(text) ?? parseSettings(text)
-    parsed.set(text, fields)
-    inner.end()
-    table.set(bucket, { generation: Math.floor(rank / REVISIONS), revision: rank % REVISIONS, ...fields })
-  }
-  reader.end()
-  return table
-}
-
-type Parsed = Pick<BucketEntry, 'settings' | 'reservation'>
-
-function parseSettings(text: string): Parsed {
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(text)
-  } catch {
-    throw new MalformedBytes('bucket settings are not JSON')
-  }
-  const given = new Map<string, unknown>([DEFAULT_CACHE, DEFAULT_LEVEL_2, parsed ?? {}].flatMap(Object.entries))
-  const count = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 1
-  const level = (value: unknown): value is Level =>
-    value === 'one' || value === 'quorum' || value === 'all' || (Number.isInteger(value) && (value as number) >= 1)
-  const amount = (value: unknown): value is number => typeof value === 'number' && value >= 0
-  const read = <T>(name: keyof BucketSettings | 'reservation' | 'reserved', ok: (value: unknown) => value is T): T => {
-    const value = given.get(name)
-    if (!ok(value)) throw new MalformedBytes(`invalid bucket setting ${name}`)
-    return value
-  }
-  const boolean = (value: unknown): value is boolean => typeof value === 'boolean'
-  const limit = (value: unknown): value is number | null => value === null || amount(value)
-  const mode = (value: unknown): value is ConflictMode => CONFLICT_MODES.some((one) => one === value)
-  const settings: BucketSettings = {
-    n: read('n', (value): value is number => count(value) && value <= 15),
-    r: read('r', level),
-    w: read('w', level),
-    sloppy: read('sloppy', boolean),
-    conflict: read(given.has('reservation') ? 'reserved' : 'conflict', mode),
-    durability: read('durability', (value): value is 'durable' | 'memory' => value === 'durable' || value === 'memory'),
-    ttlSeconds: read('ttlSeconds', limit),
-    ttlJitter: read('ttlJitter', (value): value is number => amount(value) && value <= 1),
-    eviction: read('eviction', boolean),
-    maxBytes: read('maxBytes', limit),
-    staleWhileRevalidateSeconds: read('staleWhileRevalidateSeconds', amount),
-    negativeTtlSeconds: read('negativeTtlSeconds', amount),
-    localCacheMs: read('localCacheMs', amount),
-    values: read('values', (value): value is ValuePlace => VALUE_PLACES.some((one) => one === value)),
-    ordered: read('ordered', boolean),
-    changesSeconds: read('changesSeconds', amount),
-  }
-  return given.has('reservation') ? { settings, reservation: read('reservation', count) } : { settings }
 }

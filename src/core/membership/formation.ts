@@ -23,7 +23,7 @@ export type FormationStatus =
       readonly state: 'discovering'
       readonly known: readonly string[]
       readonly missing: number
-      readonly refused: readonly Refused[]
+      readonly refused: readonly RefusedCandidate[]
     }
   | {
       readonly state: 'frozen'
@@ -33,12 +33,12 @@ export type FormationStatus =
       readonly disagreeing: readonly string[]
       /** Members of this node's view that returned with different storage. This too is resolved only by new storage. */
       readonly replaced: readonly string[]
-      readonly refused: readonly Refused[]
+      readonly refused: readonly RefusedCandidate[]
     }
   | { readonly state: 'formed'; readonly table: MemberTable }
 
 /** A candidate that cannot be an initial member of this cluster, and why. */
-export interface Refused {
+export interface RefusedCandidate {
   readonly name: string
   readonly reason: 'cluster-name' | 'partitions' | 'defaults' | 'expect' | 'name-taken'
 }
@@ -53,7 +53,7 @@ export class ClusterFormation {
   #frozen: boolean
   /** The view that each candidate published last, by name. */
   readonly #published = new Map<string, { readonly storage: string; readonly digest: string; readonly full: boolean }>()
-  readonly #refused = new Map<string, Refused>()
+  readonly #refused = new Map<string, RefusedCandidate>()
   #formed: MemberTable | null = null
 
   /**
@@ -164,7 +164,7 @@ export class ClusterFormation {
     this.#candidates = byName(kept.candidates)
   }
 
-  #objection(from: Identity, view: FormationView): Refused['reason'] | null {
+  #objection(from: Identity, view: FormationView): RefusedCandidate['reason'] | null {
     if (from.name === this.#self.name) return 'name-taken'
     if (view.clusterName !== this.#params.clusterName) return 'cluster-name'
     if (view.partitions !== this.#params.partitions) return 'partitions'
@@ -189,6 +189,7 @@ export class ClusterFormation {
     }
     const { candidates, clusterName, partitions, defaults } = this.view
     const params: ClusterParams = { clusterName, partitions, defaults }
+    invariant(this.#formed === null && this.#names(this.view), 'a node forms one cluster, of which it is a member')
     this.#formed = MemberTable.formed(clusterIdOf(this.view), params, candidates)
   }
 }

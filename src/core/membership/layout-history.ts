@@ -7,7 +7,7 @@ import { memoByIdentity, memoByText } from '../memo.ts'
 import type { RingLayout } from '../ring/placement.ts'
 import { areSame, type Change, layoutAfter, textOf } from './changes.ts'
 
-export type Step = 'streaming' | 'cutover' | 'committed'
+export type TransitionStep = 'streaming' | 'cutover' | 'committed'
 
 /** The names of the steps in the public API and in digests, which members of different releases compare. */
 export const LEGACY_STEP_NAMES = { streaming: 'gathering', cutover: 'switching', committed: 'settled' } as const
@@ -49,7 +49,7 @@ export class LayoutHistory {
   }
 
   /** A digest (16 hex digits) of this history, followed by a transition with `changes` at `step`. */
-  digestWith(step: Step, changes: readonly Change[]): string {
+  digestWith(step: TransitionStep, changes: readonly Change[]): string {
     return hexOf(hashOfFields([LEGACY_STEP_NAMES[step], ...changes.map(textOf)], this.#seed))
   }
 }

@@ -6,6 +6,7 @@
 // - Tables of different clusters never merge.
 // - The transitions determine which members have a row.
 
+import { invariant } from '../../errors.ts'
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../hash64.ts'
 import { memoByIdentity } from '../memo.ts'
@@ -76,7 +77,7 @@ export class MemberTable {
     this.transitions = transitions
     this.epochs = epochs.among(names)
     this.#byName = new Map(this.members.map((member) => [member.name, member]))
-    if (this.#byName.size !== this.members.length) throw new RangeError('a member name occurs twice')
+    invariant(this.#byName.size === this.members.length, 'no member name occurs twice')
   }
 
   /** 16 hex digits, equal on two nodes iff they agree on every member's storage identity and on key placement. */

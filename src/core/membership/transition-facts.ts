@@ -6,14 +6,14 @@ import type { RingLayout } from '../ring/placement.ts'
 import { type Change, changeOf, textOf } from './changes.ts'
 import { sortedByName } from './identity.ts'
 
-export interface Proposal {
+export interface ProposedChange {
   /** The number of the transition that it belongs to, starting at 1. */
   readonly transition: number
   readonly change: Change
 }
 
 /** A member's acknowledgement in the current transition. Only that member advances it, and never to an earlier step. */
-export interface Acknowledgement {
+export interface StepAck {
   readonly transition: number
   readonly step: 'has-all-data' | 'saw-cutover'
   /** For `has-all-data`, the digest of the changes that were acknowledged. */
@@ -29,8 +29,8 @@ export interface Facts {
   /** How many of the agreed transitions are committed: all, or all but the last. */
   readonly committed: number
   /** Changes for transitions that are not agreed yet. */
-  readonly proposals: readonly Proposal[]
-  readonly acks: ReadonlyMap<string, Acknowledgement>
+  readonly proposals: readonly ProposedChange[]
+  readonly acks: ReadonlyMap<string, StepAck>
 }
 
 export function encodeFacts({ initialMembers, agreed, committed, proposals, acks }: Facts): Buffer {
@@ -61,10 +61,12 @@ export function readFacts(reader: ByteReader): Facts {
     const { name, weight, zone } = initialMember
     return { name, weight, zone }
   })
+  if (new Set(ringMembers.map(({ name }) => name)).size < ringMembers.length)
+    throw new MalformedBytes('an initial member is listed twice')
   const agreed = reader.list(1, () => reader.list(1, () => changeOf(reader.text())))
   const committed = reader.varint()
   const proposals = reader.list(1, () => ({ transition: reader.varint(), change: changeOf(reader.text()) }))
-  const acks = reader.list(1, (): readonly [string, Acknowledgement] => [
+  const acks = reader.list(1, (): readonly [string, StepAck] => [
     reader.text(),
     {
       transition: reader.varint(),

@@ -32,8 +32,8 @@ import {
   layoutAfter,
   textOf,
 } from './changes.ts'
-import { LayoutHistory, type Step } from './layout-history.ts'
-import { encodeFacts, type Facts, type Proposal, readFacts, type Acknowledgement } from './transition-facts.ts'
+import { LayoutHistory, type TransitionStep } from './layout-history.ts'
+import { encodeFacts, type Facts, type ProposedChange, readFacts, type StepAck } from './transition-facts.ts'
 
 /** A decoding cache: most table updates concern addresses or epochs and repeat the same transitions. */
 let lastRead: Transitions | null = null
@@ -47,7 +47,7 @@ export class Transitions {
   readonly #joining: readonly string[]
   /** The initial layout, followed by the layout after each committed transition. */
   readonly layouts: readonly RingLayout[]
-  readonly step: Step
+  readonly step: TransitionStep
   /** The changes of the current transition. */
   readonly changes: readonly Change[]
   /** The layout after the current transition, or the current layout if none is in progress. */
@@ -62,6 +62,7 @@ export class Transitions {
 
   constructor(facts: Facts) {
     const { initialMembers, agreed, committed, proposals } = facts
+    invariant(committed === agreed.length || committed === agreed.length - 1, 'transitions run one at a time')
     let layoutHistory = LayoutHistory.of(initialMembers)
     const layouts = [layoutHistory.layout]
     for (const changes of agreed.slice(0, committed))
@@ -73,6 +74,7 @@ export class Transitions {
     this.step = agreed.length > committed ? 'cutover' : this.changes.length > 0 ? 'streaming' : 'committed'
     this.layouts = layouts
     this.next = layoutAfter(now, this.changes)
+    invariant(this.next.ringMembers.length > 0, 'a ring keeps at least one member')
     // A node that joins and leaves in one transition never owns data, but it may hold hints, which it must hand off
     // first.
     this.#joining = this.changes.flatMap(({ type, name }) => (type === 'join' ? [name] : []))
@@ -123,7 +125,7 @@ export class Transitions {
    * again.
    */
   get overdueRemovals(): readonly Change[] {
-    const isOverdue = ({ transition, change: { type, name } }: Proposal): boolean =>
+    const isOverdue = ({ transition, change: { type, name } }: ProposedChange): boolean =>
       type === 'remove' && transition > this.#facts.committed + 1 && this.waitingFor.includes(name)
     if (this.step !== 'streaming') return []
     return this.#facts.proposals.filter(isOverdue).map(({ change }) => change)
@@ -192,7 +194,7 @@ export class Transitions {
     return ack !== null && (ack.step === 'saw-cutover' || ack.of === this.#digestIn('streaming'))
   }
 
-  #digestIn(step: Step): string {
+  #digestIn(step: TransitionStep): string {
     return this.#layoutHistory.digestWith(step, this.changes)
   }
 
@@ -216,7 +218,7 @@ export class Transitions {
     return this.layouts.at(-1)?.ringMembers.some((ringMember) => ringMember.name === name) === true
   }
 
-  #ackOf(name: string): Acknowledgement | null {
+  #ackOf(name: string): StepAck | null {
     const ack = this.#facts.acks.get(name)
     return ack !== undefined && ack.transition === this.#facts.committed + 1 ? ack : null
   }
@@ -250,7 +252,7 @@ export class Transitions {
   /** Whether both differ at most in their acknowledgements, which is the common case. */
   #hasChangesOf(other: Transitions): boolean {
     const [mine, theirs] = [this.#facts.proposals, other.#facts.proposals]
-    const isTheirs = ({ transition, change }: Proposal, i: number): boolean =>
+    const isTheirs = ({ transition, change }: ProposedChange, i: number): boolean =>
       theirs[i]?.transition === transition && textOf(theirs[i].change) === textOf(change)
     const isAtSameStep = this.#layoutHistory === other.#layoutHistory && this.digest === other.digest
     return isAtSameStep && mine.length === theirs.length && mine.every(isTheirs)
@@ -270,7 +272,7 @@ export class Transitions {
     )
     const committed = Math.max(mine.committed, theirs.committed)
     // Drop pending changes for members that have left, so they do not apply to a new node that reuses the name.
-    const openOf = ({ proposals, ...facts }: Facts): readonly Proposal[] =>
+    const openOf = ({ proposals, ...facts }: Facts): readonly ProposedChange[] =>
       facts.committed === committed || proposals.length === 0
         ? proposals
         : new Transitions(normal({ ...facts, agreed, committed, proposals })).#withoutMootChanges().#facts.proposals
@@ -322,7 +324,7 @@ export class Transitions {
    */
   #withoutMootChanges(): Transitions {
     const { names } = this
-    const isMoot = ({ change }: Proposal): boolean => !names.has(change.name)
+    const isMoot = ({ change }: ProposedChange): boolean => !names.has(change.name)
     const { proposals } = this.#facts
     if (!proposals.some(isMoot)) return this
     return new Transitions({ ...this.#facts, proposals: proposals.filter((proposal) => !isMoot(proposal)) })
@@ -330,7 +332,7 @@ export class Transitions {
 
   #concluded(): Transitions {
     const { agreed, committed, acks } = this.#facts
-    const all = (step: Acknowledgement['step']): boolean =>
+    const all = (step: StepAck['step']): boolean =>
       this.participants.every((name) => {
         const ack = acks.get(name)
         if (ack === undefined || ack.transition < committed + 1) return false
@@ -379,6 +381,6 @@ function withMoreRemovals(one: readonly Change[], other: readonly Change[] = one
   return there.length > 0 ? other : one
 }
 
-function compareAcks(a: Acknowledgement, b: Acknowledgement): number {
+function compareAcks(a: StepAck, b: StepAck): number {
   return a.transition - b.transition || a.revision - b.revision
 }

@@ -4,7 +4,7 @@
 
 import { MalformedBytes } from '../bytes.ts'
 import { hexOf } from '../hash64.ts'
-import { isNode, type MerkleTree } from './merkle-tree.ts'
+import { DEPTH, FAN_OUT, isNode, type MerkleTree } from './merkle-tree.ts'
 
 /** Either the nodes whose `childDigests` to request from the peer next, or the result. */
 export type DiffStep =
@@ -14,7 +14,7 @@ export type DiffStep =
 /** The first step, given the peer's root digest. */
 export function beginDiff(mine: MerkleTree, theirRoot: string): DiffStep {
   if (mine.rootHex === theirRoot) return { type: 'done', leaves: [] }
-  return mine.shape.depth === 0 ? { type: 'done', leaves: [0] } : { type: 'ask', level: 0, nodes: [0] }
+  return { type: 'ask', level: 0, nodes: [0] }
 }
 
 /**
@@ -22,12 +22,11 @@ export function beginDiff(mine: MerkleTree, theirRoot: string): DiffStep {
  * not exist.
  */
 export function childDigests(tree: MerkleTree, level: number, nodes: readonly number[]): readonly string[] {
-  const { fanOut, depth } = tree.shape
-  if (level >= depth || nodes.length > fanOut ** level) throw new MalformedBytes('no such tree nodes')
+  if (level >= DEPTH || nodes.length > FAN_OUT ** level) throw new MalformedBytes('no such tree nodes')
   const digests: string[] = []
   for (const node of nodes) {
-    if (!isNode(tree.shape, level, node)) throw new MalformedBytes('no such tree node')
-    for (let child = 0; child < fanOut; child++) digests.push(hexOf(tree.digest(level + 1, node * fanOut + child)))
+    if (!isNode(level, node)) throw new MalformedBytes('no such tree node')
+    for (let child = 0; child < FAN_OUT; child++) digests.push(hexOf(tree.digest(level + 1, node * FAN_OUT + child)))
   }
   return digests
 }
@@ -40,16 +39,15 @@ export function continueDiff(
   asked: Extract<DiffStep, { type: 'ask' }>,
   theirs: readonly string[],
 ): DiffStep {
-  const { fanOut, depth } = mine.shape
   const own = childDigests(mine, asked.level, asked.nodes)
   if (theirs.length !== own.length) throw new MalformedBytes('tree digests do not match the request')
   const differing: number[] = []
   for (const [i, node] of asked.nodes.entries()) {
-    for (let child = 0; child < fanOut; child++) {
-      const at = i * fanOut + child
-      if (own[at] !== theirs[at]) differing.push(node * fanOut + child)
+    for (let child = 0; child < FAN_OUT; child++) {
+      const at = i * FAN_OUT + child
+      if (own[at] !== theirs[at]) differing.push(node * FAN_OUT + child)
     }
   }
-  if (differing.length === 0 || asked.level + 1 === depth) return { type: 'done', leaves: differing }
+  if (differing.length === 0 || asked.level + 1 === DEPTH) return { type: 'done', leaves: differing }
   return { type: 'ask', level: asked.level + 1, nodes: differing }
 }

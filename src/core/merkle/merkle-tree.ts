@@ -11,31 +11,18 @@
 // between are summed when a sync asks for them. This protects against accidents but not forgery, which is enough
 // between replicas that trust each other.
 
-import { invariant } from '../../errors.ts'
+import { brokenInvariant, invariant } from '../../errors.ts'
 import { type Hash64, hexOf } from '../hash64.ts'
 
-/** Part of the protocol: both sides of a sync must use the same shape. */
-export interface TreeShape {
-  /** Children of an inner node, a power of two. */
-  readonly fanOut: number
-  /** Levels below the root; the last one holds the leaves. */
-  readonly depth: number
-}
-
-const TREE_SHAPE: TreeShape = { fanOut: 16, depth: 2 }
-
-function leavesOf(shape: TreeShape): number {
-  return shape.fanOut ** shape.depth
-}
-
-/** The number of leaves in the default shape, as passed to `leafOfHash`. */
-export const LEAVES: number = leavesOf(TREE_SHAPE)
+// The shape is part of the protocol: both sides of a sync must use the same one.
+export const FAN_OUT = 16
+/** Levels below the root; the last one holds the leaves. */
+export const DEPTH = 2
+export const LEAVES: number = FAN_OUT ** DEPTH
 
 const ZERO: Hash64 = { hi: 0, lo: 0 }
 
 export class MerkleTree {
-  readonly shape: TreeShape
-  readonly leaves: number
   #keys = 0
   /** The root's digest, as two signed words. */
   #high = 0
@@ -43,19 +30,14 @@ export class MerkleTree {
   /** Two words per leaf; null while the tree is empty. */
   #lanes: Uint32Array | null = null
 
-  constructor(shape: TreeShape = TREE_SHAPE) {
-    this.shape = shape
-    this.leaves = leavesOf(shape)
-  }
-
   get keys(): number {
     return this.#keys
   }
 
   /** Replaces a key's digest in `leaf`. `before` is null for an insertion, and `after` is null for a removal. */
   update(leaf: number, before: Hash64 | null, after: Hash64 | null): void {
-    if (!(leaf >= 0 && leaf < this.leaves)) invariant(false, `leaf ${leaf} of ${this.leaves}`)
-    const lanes = (this.#lanes ??= new Uint32Array(2 * this.leaves))
+    if (!(leaf >= 0 && leaf < LEAVES)) brokenInvariant(`leaf ${leaf} of ${LEAVES}`)
+    const lanes = (this.#lanes ??= new Uint32Array(2 * LEAVES))
     const high = ((after?.hi ?? 0) - (before?.hi ?? 0)) | 0
     const low = ((after?.lo ?? 0) - (before?.lo ?? 0)) | 0
     // All sums wrap at 2^32.
@@ -78,14 +60,13 @@ export class MerkleTree {
     return hexOf(this.root)
   }
 
-  /** Level 0 is the root, level `depth` the leaves. */
+  /** Level 0 is the root, level `DEPTH` the leaves. */
   digest(level: number, node: number): Hash64 {
-    if (!isNode(this.shape, level, node)) invariant(false, `node ${node} on level ${level}`)
+    if (!isNode(level, node)) brokenInvariant(`node ${node} on level ${level}`)
     const lanes = this.#lanes
     if (lanes === null) return ZERO
     if (level === 0) return this.root
-    const { fanOut, depth } = this.shape
-    const leavesBelow = fanOut ** (depth - level)
+    const leavesBelow = FAN_OUT ** (DEPTH - level)
     let hi = 0
     let lo = 0
     for (let at = 2 * node * leavesBelow; at < 2 * (node + 1) * leavesBelow; at += 2) {
@@ -96,7 +77,7 @@ export class MerkleTree {
   }
 }
 
-export function isNode(shape: TreeShape, level: number, node: number): boolean {
-  const levelExists = Number.isInteger(level) && level >= 0 && level <= shape.depth
-  return levelExists && Number.isInteger(node) && node >= 0 && node < shape.fanOut ** level
+export function isNode(level: number, node: number): boolean {
+  const levelExists = Number.isInteger(level) && level >= 0 && level <= DEPTH
+  return levelExists && Number.isInteger(node) && node >= 0 && node < FAN_OUT ** level
 }

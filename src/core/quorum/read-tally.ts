@@ -7,6 +7,8 @@
 // - Only complete replicas can establish "not found". A fallback counts only toward a live value, which it need not
 //   hold itself.
 
+import { invariant } from '../../errors.ts'
+
 export interface ReadParams {
   /** The N primary replicas. */
   readonly primaries: readonly string[]
@@ -67,6 +69,7 @@ export type ReadVerdict<Reason extends string = string> =
   | { readonly state: 'lost'; readonly counts: ReadCounts; readonly reason: Reason | null }
 
 export function beginRead<Reason extends string = string>(params: ReadParams): ReadTally<Reason> {
+  invariant(params.required >= 1 && params.required <= params.primaries.length, 'R is from 1 to N')
   return { params, closed: false, replicas: [] }
 }
 
@@ -132,6 +135,7 @@ export function readCounts(tally: ReadTally, live: boolean): ReadCounts {
       if (state === 'stood-in' && counted.length < most) counted.push(replica)
     }
   }
+  invariant(counted.length <= tally.params.primaries.length, 'at most N replies count toward R')
   return { counted, primaries, fallbackCount: counted.length - primaries, replied }
 }
 

@@ -7,6 +7,8 @@
 // Invariants: each replica counts once however often it replies; `met` and `not-applied` are reported only if the
 // events prove them; and a verdict of `met` is final.
 
+import { invariant } from '../../errors.ts'
+
 export interface WriteParams {
   /** The N primary replicas, or both the old and the new ones during a membership change. */
   readonly primaries: readonly string[]
@@ -97,6 +99,7 @@ export type WriteVerdict<Reason extends string = string> =
     }
 
 export function beginWrite<Reason extends string = string>(params: WriteParams): WriteTally<Reason> {
+  invariant(params.required >= 1 && params.required <= params.primaries.length, 'W is from 1 to N')
   return { params, closed: false, replicas: [] }
 }
 
@@ -131,6 +134,28 @@ export function writeVerdict<Reason extends string>(tally: WriteTally<Reason>): 
   return lost(tally, own.counts)
 }
 
+/**
+ * During a membership change: the one of the `uncovered` primaries that needs a fallback most, or none if both sets can
+ * meet W without them. A primary of both sets comes first, because its hint counts in both.
+ */
+export function neediestOf(tally: WriteTally, uncovered: ReadonlySet<string>): string | undefined {
+  const { moving, required } = tally.params
+  if (moving === undefined) return undefined
+  const hasRejected = (primary: string): boolean => {
+    const entry = entryOf(tally, primary)
+    return entry?.state === 'refused' && !entry.absent
+  }
+  const absent = [...uncovered].filter(
+    (one) => entryOf(tally, one)?.state !== 'acknowledged' && !hasRejected(one) && !isHintedFor(tally, one),
+  )
+  const neededBy = (set: readonly string[], quorum: number): string[] =>
+    set.filter((one) => !absent.includes(one) && !hasRejected(one)).length < quorum
+      ? absent.filter((one) => set.includes(one))
+      : []
+  const needed = [...neededBy(moving.readers, required), ...neededBy(moving.others, moving.othersRequired)]
+  return needed.find((one) => moving.readers.includes(one) && moving.others.includes(one)) ?? needed[0]
+}
+
 /** Restricts the tally to the given primary replicas. */
 function among<Reason extends string>(
   { params, closed, replicas }: WriteTally<Reason>,
@@ -158,6 +183,7 @@ function lost<Reason extends string>(tally: WriteTally<Reason>, counts: WriteCou
   const attempted = tally.replicas.filter(({ state, mayHold }) => mayHold || state !== 'unreachable')
   const refusals = attempted.filter((entry) => entry.state === 'refused')
   const applied = attempted.length > refusals.length
+  invariant(applied || counts.replied === 0, 'a write that a replica has acknowledged is never reported as not applied')
   const reasons = [...new Set(refusals.map(({ reason }) => reason))]
   return {
     state: 'lost',
@@ -215,6 +241,7 @@ function slotsOfHints({ params, replicas }: WriteTally): number {
   const slots = new Set(replicas.map((entry) => (entry.state === 'hinted' && counts(entry) ? entry.hintFor : null)))
   for (const entry of replicas) if (entry.state === 'acknowledged' && counts(entry)) slots.delete(entry.replica)
   slots.delete(null)
+  invariant(slots.size <= params.primaries.length, 'hints fill at most one slot for each primary replica')
   return slots.size
 }
 

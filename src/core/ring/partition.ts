@@ -4,6 +4,18 @@
 /** (partition, n) packed into one integer: partition · 16 + n. */
 export type PartitionId = number
 
+export interface KeyName {
+  readonly partition: PartitionId
+  /** The stored name, which includes the bucket's generation (core/bucket-generation.ts). */
+  readonly bucket: string
+  readonly key: string
+}
+
+/** A key for maps and sets, which is unambiguous whatever characters the names contain. */
+export function idOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): string {
+  return `${bucket.length}:${bucket}${key}`
+}
+
 /** The greatest replication factor that a bucket can ask for. */
 export const REPLICAS_MAX = 15
 

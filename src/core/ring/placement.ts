@@ -28,7 +28,7 @@ export interface RingLayout {
  */
 export function placementOf(history: readonly RingLayout[], partitions: number, n: number): Primaries {
   const names = namesOf(history, partitions, n)
-  let change = names.findLastIndex((name) => remembered.has(name))
+  let change = names.findLastIndex((name, at) => fits(remembered.get(name), history[at] as RingLayout, n))
   let primaries = remembered.get(names[change] ?? '') ?? Array.from({ length: partitions }, () => [])
   while (++change < history.length) {
     primaries = placementAfter(
@@ -41,6 +41,14 @@ export function placementOf(history: readonly RingLayout[], partitions: number, 
     if (history.length - change <= LAST_REMEMBERED) remember(names[change] as string, primaries)
   }
   return primaries
+}
+
+/** A cached placement may come from a peer or a file. It is recomputed unless each partition has n distinct members. */
+function fits(placement: Primaries | undefined, { ringMembers: { length } }: RingLayout, n: number): boolean {
+  const isValid = (primaries: readonly number[]): boolean =>
+    primaries.length === Math.min(n, length) &&
+    primaries.every((member, at) => member < length && primaries.indexOf(member) === at)
+  return placement?.every(isValid) ?? false
 }
 
 const remembered = new Map<string, Primaries>()

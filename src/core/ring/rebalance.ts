@@ -6,7 +6,7 @@
 
 import { invariant } from '../../errors.ts'
 import type { DeterministicRng } from './deterministic-rng.ts'
-import { type Bounds, fairShares, type RingMember, zoneBounds } from './shares.ts'
+import { type ShareBounds, fairShares, type RingMember, zoneBounds } from './shares.ts'
 
 /** The primary replicas of each partition, as indexes into the ring members: n of them, or all members if fewer. */
 export type Primaries = readonly (readonly number[])[]
@@ -25,8 +25,8 @@ export class Rebalance {
   readonly #members: readonly number[]
   /** Each member's zone, as an index into `#zoneBounds`. */
   readonly #zones: readonly number[]
-  readonly #zoneBounds: readonly Bounds[]
-  readonly #shares: readonly Bounds[]
+  readonly #zoneBounds: readonly ShareBounds[]
+  readonly #shares: readonly ShareBounds[]
   readonly #n: number
   readonly #rng: DeterministicRng
   readonly #before: (readonly number[])[] = []
@@ -73,8 +73,8 @@ export class Rebalance {
     return this.#held[member] as number[]
   }
 
-  #share(member: number): Bounds {
-    return this.#shares[member] as Bounds
+  #share(member: number): ShareBounds {
+    return this.#shares[member] as ShareBounds
   }
 
   /** Partitions held above the member's maximum share; negative if it can take more. */
@@ -87,8 +87,8 @@ export class Rebalance {
     return this.#heldBy(member).length - this.#share(member).min
   }
 
-  #boundsOf(member: number): Bounds {
-    return this.#zoneBounds[this.#zones[member] as number] as Bounds
+  #boundsOf(member: number): ShareBounds {
+    return this.#zoneBounds[this.#zones[member] as number] as ShareBounds
   }
 
   #inZoneOf(member: number, primaries: readonly number[]): number {

@@ -2,7 +2,7 @@
 // membership change a partition may have old and new primary replicas: both sets take writes, and one serves reads. A
 // ring is immutable, and rings with the same history and Q give the same answers on every node.
 
-import { invariant } from '../../errors.ts'
+import { invariant, QuorateError } from '../../errors.ts'
 import { compareHash64, hash64 } from '../hash64.ts'
 import { nodeNameOf } from './hosts.ts'
 import { isPartitionCount, keyHash, partitionOfHash } from './key-hash.ts'
@@ -94,10 +94,12 @@ export class Ring {
     return this.#placed(id)
   }
 
+  /** Ids also come from peers and from files, so one that this ring lacks is an error and not a broken invariant. */
   #placed(id: PartitionId): PlacedPartition {
-    const placed = this.#placedFor(replicationOf(id))[partitionOf(id)]
-    if (placed === undefined) invariant(false, `partition ${partitionOf(id)} of ${this.partitions}`)
-    return placed
+    const n = replicationOf(id)
+    const placed = n === 0 ? undefined : this.#placedFor(n)[partitionOf(id)]
+    if (placed !== undefined) return placed
+    throw new QuorateError('refused', `a ring of ${this.partitions} has no partition ${partitionOf(id)} with n=${n}`)
   }
 
   #placedFor(n: number): readonly PlacedPartition[] {

@@ -14,7 +14,7 @@ export interface RingMember {
 }
 
 /** An inclusive range. */
-export interface Bounds {
+export interface ShareBounds {
   readonly min: number
   readonly max: number
 }
@@ -23,7 +23,7 @@ export interface Bounds {
  * How many of a partition's n replicas each zone may hold. Replicas are spread as evenly as the zone sizes allow, so
  * losing a zone loses as few copies as possible. `n` must not exceed the number of members.
  */
-export function zoneBounds(ringMembers: readonly RingMember[], n: number): ReadonlyMap<string, Bounds> {
+export function zoneBounds(ringMembers: readonly RingMember[], n: number): ReadonlyMap<string, ShareBounds> {
   const sizes = new Map<string, number>()
   for (const { zone } of ringMembers) sizes.set(zone, (sizes.get(zone) ?? 0) + 1)
   const placedAt = (level: number): number => sizes.values().reduce((sum, size) => sum + Math.min(size, level), 0)
@@ -42,7 +42,7 @@ export function zoneBounds(ringMembers: readonly RingMember[], n: number): Reado
  * For each member, how many of the Q partitions it should hold. Shares follow the weights, except that no member holds
  * a partition twice and every zone stays within its bounds. The other members share any excess.
  */
-export function fairShares(ringMembers: readonly RingMember[], partitions: number, n: number): readonly Bounds[] {
+export function fairShares(ringMembers: readonly RingMember[], partitions: number, n: number): readonly ShareBounds[] {
   invariant(n <= ringMembers.length, `${n} replicas on ${ringMembers.length} ring members`)
   const zones = zoneBounds(ringMembers, n)
   const members = Map.groupBy(ringMembers, ({ zone }) => zone)
@@ -50,7 +50,7 @@ export function fairShares(ringMembers: readonly RingMember[], partitions: numbe
   const zoneAt = (zone: string, level: number): number =>
     (members.get(zone) ?? []).reduce((sum, { weight }) => sum + shareAt(weight, level), 0)
   const boundedAt = (zone: string, level: number): number => {
-    const { min, max } = zones.get(zone) as Bounds
+    const { min, max } = zones.get(zone) as ShareBounds
     return Math.min(max * partitions, Math.max(min * partitions, zoneAt(zone, level)))
   }
   const level = levelOf(partitions, n * partitions, (at) =>

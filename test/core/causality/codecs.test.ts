@@ -4,7 +4,13 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/core/bytes.ts'
-import { decodeRecord, encodeRecord, type KeyRecord, ownDotOf } from '../../../src/core/causality/record.ts'
+import {
+  decodeRecord,
+  EMPTY_RECORD,
+  encodeRecord,
+  type KeyRecord,
+  ownDotOf,
+} from '../../../src/core/causality/record.ts'
 import { expiryOf } from '../../../src/core/causality/steady-record.ts'
 import { decodeKeyState, encodeKeyState } from '../../../src/core/causality/key-state.ts'
 import { NOTHING_DIGEST, sameVersions, keyStateDigest } from '../../../src/core/causality/key-state-digest.ts'
@@ -60,21 +66,28 @@ describe('the encoding of records and key states', () => {
   })
 
   test('the dot and expiry read from raw bytes match the decoded record', () => {
+    // Few arbitrary records have the steady form, which is the only one that these functions read.
+    const plainRecord = anyVersions.map((versions) => ({ ...EMPTY_RECORD, versions: versions.slice(0, 1) }))
+    let steady = 0
     fc.assert(
-      fc.property(anyRecord, fc.nat(9), (record, offset) => {
+      fc.property(fc.oneof(anyRecord, plainRecord), fc.nat(9), (record, offset) => {
         const bytes = encodeRecord(record)
         const [only] = record.versions
         const isPlain = record.past.isEmpty && record.span === null && record.tokenTombstones.length === 0
         const alone = isPlain && record.versions.length === 1 ? only : undefined
         const dot = ownDotOf(bytes)
-        if (dot !== null) expect(dot).toEqual(alone?.dot)
+        if (dot !== null) {
+          steady++
+          expect(dot).toEqual(alone?.dot)
+        }
         const expiry = expiryOf(Buffer.concat([Buffer.alloc(offset), bytes]), offset)
         if (expiry === Infinity) expect(alone?.expiresAtMs).toBeNull()
         else if (expiry >= 0) expect(expiry).toBe(alone?.expiresAtMs)
         else expect(dot === null || alone?.content === null).toBe(true)
       }),
-      { numRuns: 500 },
+      { numRuns: 2000 },
     )
+    expect(steady).toBeGreaterThan(0)
   })
 
   test('a key state round-trips, and equal key states have equal bytes and digests', () => {

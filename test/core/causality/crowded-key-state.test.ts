@@ -1,5 +1,5 @@
-// Guards against quadratic work on the largest key states that fit in one frame: thousands of actors, siblings, or
-// token tombstones with actors outside the table. Times are the thread's CPU time, as the minimum of several runs.
+// Guards against quadratic work on key states with very many actors, siblings, or token tombstones with actors outside
+// the table.
 
 import { expect, it } from 'vitest'
 import { ByteWriter } from '../../../src/core/bytes.ts'
@@ -8,9 +8,10 @@ import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Version } from '../../../src/core/causality/version.ts'
 import { decodeKeyState, mergeKeyStates, type KeyState } from '../../../src/core/causality/key-state.ts'
 
-const ACTORS = 6000
-const TOKENS = 4000
-const SIBLINGS = 10_000
+/** A linear search of the actors for each token would run into the test's timeout. */
+const ACTORS = 150_000
+const TOKENS = 150_000
+const SIBLINGS = 4000
 
 it('a large key state is decoded in near-linear time', () => {
   const writer = new ByteWriter()
@@ -28,25 +29,24 @@ it('a large key state is decoded in near-linear time', () => {
     for (const number of [1, 0]) writer.varint(number)
   }
   writer.varint(0)
-  const bytes = writer.finish()
-  const ms = leastCpuMs(() => expect(decodeKeyState(bytes).tokenTombstones.length).toBe(TOKENS))
-  // Typically 3 ms.
-  expect(ms).toBeLessThan(40)
+  expect(decodeKeyState(writer.finish()).tokenTombstones.length).toBe(TOKENS)
 })
 
-it('a large key state is merged and filtered in near-linear time', () => {
-  const [odd, even] = [1, 0].map((rest) => keyStateOf(siblings().filter((_, i) => i % 2 === rest))) as [
-    KeyState,
-    KeyState,
-  ]
-  const ms = leastCpuMs(() => {
-    const { versions } = mergeKeyStates(odd, even, 'siblings')
-    expect(versions.length).toBe(SIBLINGS)
-    expect(mergeKeyStates(odd, keyStateOf(versions), 'siblings').versions.length).toBe(SIBLINGS)
-    expect(liveOf(versions, 0).length).toBe(SIBLINGS)
-  })
-  // Typically 9 ms. With a linear search per version it would take about 1000 ms.
-  expect(ms).toBeLessThan(100)
+it('merging and filtering a large key state reads each version a bounded number of times', () => {
+  let reads = 0
+  const get = (version: Version, field: keyof Version): unknown => {
+    reads++
+    return version[field]
+  }
+  const counted = siblings().map((version) => new Proxy(version, { get }))
+  const odd = keyStateOf(counted.filter((_, i) => i % 2 === 1))
+  const even = keyStateOf(counted.filter((_, i) => i % 2 === 0))
+  const { versions } = mergeKeyStates(odd, even, 'siblings')
+  expect(versions.length).toBe(SIBLINGS)
+  expect(mergeKeyStates(odd, keyStateOf(versions), 'siblings').versions.length).toBe(SIBLINGS)
+  expect(liveOf(versions, 0).length).toBe(SIBLINGS)
+  // A linear search for each version would read it thousands of times.
+  expect(reads / SIBLINGS).toBeLessThan(200)
 })
 
 function siblings(): Version[] {
@@ -62,15 +62,4 @@ function siblings(): Version[] {
 
 function keyStateOf(versions: readonly Version[]): KeyState {
   return { versions, seen: DotSet.of(...versions.map(({ dot }) => dot)), tokenTombstones: [] }
-}
-
-function leastCpuMs(run: () => void): number {
-  let minMs = Infinity
-  for (let again = 0; again < 15; again++) {
-    const before = process.threadCpuUsage()
-    run()
-    const { user, system } = process.threadCpuUsage(before)
-    minMs = Math.min(minMs, (user + system) / 1000)
-  }
-  return minMs
 }

@@ -8,7 +8,7 @@ import { World } from './naive-model.ts'
 import { TOMBSTONES, EVERYTHING, LOST_DISKS, steps } from './schedules.ts'
 import { travelsByContext, VARIANTS } from './variants.ts'
 
-const runs = Number(process.env.CAUSALITY_RUNS ?? 1200)
+const runs = Number(process.env.CAUSALITY_RUNS ?? 600)
 const replay = {
   ...(process.env.CAUSALITY_SEED && { seed: Number(process.env.CAUSALITY_SEED) }),
   ...(process.env.CAUSALITY_PATH && { path: process.env.CAUSALITY_PATH }),

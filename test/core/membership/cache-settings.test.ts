@@ -1,13 +1,11 @@
 // Settings of later feature levels must be invisible to older nodes wherever they are not in use.
 
 import { expect, test } from 'vitest'
+import { type BucketTable, decodeBucketTable, encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
+import { mergeBucketTables } from '../../../src/core/membership/bucket-merge.ts'
 import {
   type BucketSettings,
-  type BucketTable,
-  decodeBucketTable,
   DEFAULT_BUCKET,
-  encodeBucketTable,
-  mergeBucketTables,
   placeOfValues,
   PRESETS,
 } from '../../../src/core/membership/bucket-settings.ts'

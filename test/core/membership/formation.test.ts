@@ -96,22 +96,36 @@ describe('initial members', () => {
   })
 
   test('never form different clusters that share a storage identity, even if candidates lose their storage', () => {
+    const places = [0, 1, 2, 3, 4, 5, 6]
+    // Random pairs alone almost never complete a formation, so five candidates also meet for some rounds.
+    const step = fc.record({
+      wiped: fc.subarray(places),
+      meetings: someMeetings,
+      group: fc.subarray(places, { minLength: 5, maxLength: 5 }),
+      rounds: fc.nat(3),
+    })
+    let runsWithSeveral = 0
     fc.assert(
-      fc.property(fc.array(fc.tuple(fc.nat({ max: 6 }), fc.nat({ max: 7 })), { maxLength: 160 }), (steps) => {
+      fc.property(fc.array(step), (steps) => {
         const all = candidates(7)
         const committed = new Map<string, string[]>()
         let actors = 0
-        for (const [a, b] of steps) {
-          if (b === 7) all[a] = new Candidate(identity(a, ++actors))
-          else meet(all, [[a, b]])
+        for (const { wiped, meetings, group, rounds } of steps) {
+          for (const at of wiped) all[at] = new Candidate(identity(at, ++actors))
+          meetAll(
+            group.map((at) => all[at]!),
+            rounds,
+          )
+          meet(all, meetings)
           for (const view of committedOf(all)) committed.set(String(view), view)
         }
-        const views = [...committed.values()]
-        for (const x of views)
-          for (const y of views) if (x !== y) expect(x.some((pair) => y.includes(pair))).toBe(false)
+        if (committed.size > 1) runsWithSeveral++
+        const members = [...committed.values()].flat()
+        expect(new Set(members).size).toBe(members.length)
       }),
-      { numRuns: 400 },
+      { numRuns: 200 },
     )
+    expect(runsWithSeveral).toBeGreaterThan(0)
   })
 
   test('are the first by name if too many candidates have all met', () => {

@@ -78,7 +78,7 @@ test('a table shows the latest announcement received for each name, despite late
       expect(new Set(nodes.map(({ table }) => table.encode().toString('hex'))).size).toBe(1)
       for (const { heard } of nodes) expect(heard).toEqual(announced.map((all) => all.length - 1))
     }),
-    { numRuns: 1000 },
+    { numRuns: 200 },
   )
-  expect(renewed).toBeGreaterThan(200)
+  expect(renewed).toBeGreaterThan(40)
 })

@@ -3,8 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { beginDiff, childDigests, continueDiff } from '../../../src/core/merkle/diff.ts'
 import { keyDigest as digestOf } from '../../../src/core/merkle/key-digest.ts'
-import { MerkleTree, LEAVES } from '../../../src/core/merkle/merkle-tree.ts'
-import type { TreeShape } from '../../../src/core/merkle/merkle-tree.ts'
+import { DEPTH, FAN_OUT, MerkleTree, LEAVES } from '../../../src/core/merkle/merkle-tree.ts'
 import { keyHash, leafOfHash } from '../../../src/core/ring/key-hash.ts'
 
 type Data = ReadonlyMap<string, string> // key → dots, as `a1,b1`
@@ -14,18 +13,18 @@ function keyDigest(bucket: string, key: string, dots: string): ReturnType<typeof
   return digestOf(keyHash(bucket, key), versions, [])
 }
 
-const leafOf = (key: string, tree: MerkleTree): number => leafOfHash(keyHash('b', key), 16, tree.leaves)
+const leafOf = (key: string): number => leafOfHash(keyHash('b', key), 16, LEAVES)
 
-function treeOf(data: Data, shape?: TreeShape): MerkleTree {
-  const tree = new MerkleTree(shape)
-  for (const [key, dots] of data) tree.update(leafOf(key, tree), null, keyDigest('b', key, dots))
+function treeOf(data: Data): MerkleTree {
+  const tree = new MerkleTree()
+  for (const [key, dots] of data) tree.update(leafOf(key), null, keyDigest('b', key, dots))
   return tree
 }
 
 function allDigests(tree: MerkleTree): string[] {
   const digests = [tree.rootHex]
-  for (let level = 0; level < tree.shape.depth; level++) {
-    const nodes = Array.from({ length: tree.shape.fanOut ** level }, (_, node) => node)
+  for (let level = 0; level < DEPTH; level++) {
+    const nodes = Array.from({ length: FAN_OUT ** level }, (_, node) => node)
     digests.push(...childDigests(tree, level, nodes))
   }
   return digests
@@ -45,31 +44,25 @@ function diff(mine: MerkleTree, theirs: MerkleTree): { leaves: readonly number[]
 const someKey = fc.constantFrom(...Array.from({ length: 40 }, (_, i) => `key-${i}`))
 const someDots = fc.constantFrom('a1', 'a2', 'a1,b1', 'c9')
 const someData = fc.array(fc.tuple(someKey, someDots), { maxLength: 60 }).map((pairs) => new Map(pairs))
-const someShape = fc.constantFrom<TreeShape>(
-  { fanOut: 16, depth: 2 },
-  { fanOut: 2, depth: 4 },
-  { fanOut: 4, depth: 1 },
-  { fanOut: 2, depth: 0 },
-)
 
 describe('a tree', () => {
   test('that is updated incrementally equals one built from the final data', () => {
     const change = fc.tuple(someKey, fc.option(someDots))
     fc.assert(
-      fc.property(fc.array(change, { maxLength: 80 }), someShape, (changes, shape) => {
-        const tree = new MerkleTree(shape)
+      fc.property(fc.array(change, { maxLength: 80 }), (changes) => {
+        const tree = new MerkleTree()
         const data = new Map<string, string>()
         for (const [key, dots] of changes) {
           const before = data.get(key)
           if (dots === null) data.delete(key)
           else data.set(key, dots)
           tree.update(
-            leafOf(key, tree),
+            leafOf(key),
             before === undefined ? null : keyDigest('b', key, before),
             dots === null ? null : keyDigest('b', key, dots),
           )
         }
-        expect(allDigests(tree)).toEqual(allDigests(treeOf(data, shape)))
+        expect(allDigests(tree)).toEqual(allDigests(treeOf(data)))
         expect(tree.keys).toBe(data.size)
       }),
     )
@@ -102,14 +95,14 @@ describe('a tree', () => {
 
   test('that lost its last key is empty again', () => {
     const tree = treeOf(new Map([['k', 'a1']]))
-    tree.update(leafOf('k', tree), keyDigest('b', 'k', 'a1'), null)
+    tree.update(leafOf('k'), keyDigest('b', 'k', 'a1'), null)
     expect(tree.rootHex).toBe('0000000000000000')
     expect(tree.keys).toBe(0)
   })
 
   test('detects the removal of a digest that it never had', () => {
     const tree = treeOf(new Map([['k', 'a1']]))
-    expect(() => tree.update(leafOf('k', tree), keyDigest('b', 'k', 'a2'), null)).toThrow('invariant')
+    expect(() => tree.update(leafOf('k'), keyDigest('b', 'k', 'a2'), null)).toThrow('invariant')
     expect(() => new MerkleTree().update(LEAVES, null, keyDigest('b', 'k', 'a1'))).toThrow('leaf')
   })
 })
@@ -166,11 +159,11 @@ test('digests of neighbouring names and counters spread over both halves', () =>
 describe('the tree diff', () => {
   test('finds exactly the leaves that differ', () => {
     fc.assert(
-      fc.property(someData, someData, someShape, (a, b, shape) => {
-        const [mine, theirs] = [treeOf(a, shape), treeOf(b, shape)]
+      fc.property(someData, someData, (a, b) => {
+        const [mine, theirs] = [treeOf(a), treeOf(b)]
         const differing = new Set<number>()
         for (const key of new Set([...a.keys(), ...b.keys()])) {
-          if (a.get(key) !== b.get(key)) differing.add(leafOf(key, mine))
+          if (a.get(key) !== b.get(key)) differing.add(leafOf(key))
         }
         expect(diff(mine, theirs).leaves.toSorted((x, y) => x - y)).toEqual([...differing].sort((x, y) => x - y))
       }),

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
-import { attainableShare, leastMoves } from '../../../scripts/bench/placement/oracles.ts'
+import { attainableShare, leastMoves } from './placement-oracles.ts'
 import { placementBytes, placementOf, type RingLayout } from '../../../src/core/ring/placement.ts'
 import { fairShares } from '../../../src/core/ring/shares.ts'
 import { histories, loadOf, named, namesOf } from './layouts.ts'
@@ -114,9 +114,14 @@ test('a new process continues from an encoded placement', async () => {
   const bytes = placementBytes(history, Q, 3)
   vi.resetModules()
   const later = await import('../../../src/core/ring/placement.ts')
-  // The placement is not recomputed: the bytes are trusted, whatever they contain.
-  later.rememberPlacement(Buffer.from(bytes).fill(0, bytes.length - 6), Q)
-  expect(later.placementOf(history, Q, 3).at(-1)).toEqual([0, 0, 0])
+  const lastWith = (primaries: number[]): readonly number[] | undefined => {
+    later.rememberPlacement(Buffer.concat([bytes.subarray(0, -6), Buffer.from(Uint16Array.from(primaries).buffer)]), Q)
+    return later.placementOf(history, Q, 3).at(-1)
+  }
+  // A possible placement is trusted, and an impossible one is recomputed.
+  expect(lastWith([2, 1, 0])).toEqual([2, 1, 0])
+  expect(lastWith([0, 0, 0])).toEqual(before.at(-1))
+  expect(lastWith([0, 1, 999])).toEqual(before.at(-1))
   later.rememberPlacement(bytes, Q)
   expect(later.placementOf(history, Q, 3)).toEqual(before)
   const next = [...history, named(9)]

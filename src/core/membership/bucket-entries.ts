@@ -1,0 +1,178 @@
+// The bucket table, which members store and exchange. It has one entry per bucket: the settings and their version.
+//
+// An entry is encoded as its rank and a JSON object. Older nodes drop the fields that they do not know, and members
+// compare tables by their bytes, so the fields have a fixed order and newer ones are written only where they are in use.
+
+import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import { CONFLICT_MODES, type ConflictMode } from '../causality/merge-policy.ts'
+import {
+  type BucketSettings,
+  DEFAULT_BUCKET,
+  DEFAULT_CACHE,
+  DEFAULT_LEVEL_2,
+  externalSettings,
+  FREE_SETTINGS,
+  type FreeSetting,
+  type Level,
+  level2SettingIn,
+  VALUE_PLACES,
+  type ValuePlace,
+} from './bucket-settings.ts'
+import { sortedByName } from './identity.ts'
+
+export interface BucketEntry {
+  readonly settings: BucketSettings
+  /** Rises when the bucket is deleted or cleared (core/bucket-generation.ts). */
+  readonly generation: number
+  /** The number of changes since the last deletion. A bucket with revision 0 is not configured. */
+  readonly revision: number
+  /**
+   * Only with revision 0: a counter that rises each time the mode is reserved or the reservation is withdrawn
+   * (cluster/bucket-reservation.ts). While it is odd, `settings` has the reserved mode.
+   */
+  readonly reservation?: number
+  /** Nodes below feature level 3 drop this. */
+  readonly edits?: Edits
+}
+
+/** The wall time of the last change of each setting that was changed after the revision `base`. */
+export type Edits = { readonly base: number } & { readonly [Name in FreeSetting]?: number }
+
+/** Stamps the changed settings. Each stamp exceeds the one that it replaces, even if the clock is behind. */
+export function editsAfter(entry: BucketEntry, changes: Partial<BucketSettings>, nowMs: number): Edits {
+  const edits = { base: entry.revision, ...entry.edits }
+  for (const name of FREE_SETTINGS)
+    if (name in changes) edits[name] = Math.max(Math.floor(nowMs), (edits[name] ?? 0) + 1)
+  return edits
+}
+
+/** The entry as a node of feature level 1 holds it. */
+export function atLevel1({ edits: _, ...entry }: BucketEntry): BucketEntry {
+  const { settings } = entry
+  return level2SettingIn(settings) === undefined ? entry : { ...entry, settings: { ...settings, ...DEFAULT_LEVEL_2 } }
+}
+
+export function isReserved({ reservation = 0 }: BucketEntry): boolean {
+  return reservation % 2 === 1
+}
+
+export type BucketTable = ReadonlyMap<string, BucketEntry>
+
+const REVISIONS_PER_GENERATION = 2 ** 28
+
+/**
+ * Generation and revision as one number. Nodes of feature level 0 read it as a revision, so they still merge and pass
+ * on a deletion correctly. Without deletions, the encoding is the same as theirs.
+ */
+export function rankOf({ generation, revision }: BucketEntry): number {
+  return generation * REVISIONS_PER_GENERATION + revision
+}
+
+/** Caches encodings, because there may be many entries of deleted buckets and they share a few settings objects. */
+const texts = new WeakMap<BucketSettings, string>()
+
+export function settingsJson(settings: BucketSettings): string {
+  let text = texts.get(settings)
+  if (text === undefined)
+    texts.set(settings, (text = JSON.stringify(externalSettings(settings), Object.keys(DEFAULT_BUCKET).sort())))
+  return text
+}
+
+const ENTRY_FIELDS = [...Object.keys(DEFAULT_BUCKET).sort(), 'reservation', 'reserved', 'edits', 'base']
+
+export function encodeEntry(entry: BucketEntry): Buffer {
+  const writer = new ByteWriter()
+  writer.varint(rankOf(entry))
+  const { settings, reservation, edits } = entry
+  if (edits) writer.text(JSON.stringify({ ...externalSettings(settings), edits }, ENTRY_FIELDS))
+  else if (reservation === undefined) writer.text(settingsJson(settings))
+  else {
+    // Older nodes drop the last two fields, and so see a bucket with the default mode.
+    const plain = externalSettings({ ...settings, conflict: DEFAULT_BUCKET.conflict })
+    writer.text(JSON.stringify({ ...plain, reservation, reserved: settings.conflict }, ENTRY_FIELDS))
+  }
+  return writer.finish()
+}
+
+export function encodeBucketTable(table: BucketTable): Buffer {
+  const writer = new ByteWriter()
+  writer.list(sortedByName(table), ([bucket, entry]) => {
+    writer.text(bucket)
+    writer.bytes(encodeEntry(entry))
+  })
+  return writer.finish()
+}
+
+/** Throws `MalformedBytes`. */
+export function decodeBucketTable(bytes: Uint8Array): BucketTable {
+  const reader = new ByteReader(bytes)
+  const count = reader.count(3)
+  const table = new Map<string, BucketEntry>()
+  const parsed = new Map<string, Parsed>()
+  for (let i = 0; i < count; i++) {
+    const bucket = reader.text()
+    const inner = new ByteReader(reader.bytes())
+    const rank = inner.varint()
+    const text = inner.text()
+    const fields = parsed.get(text) ?? parseSettings(text)
+    parsed.set(text, fields)
+    inner.end()
+    table.set(bucket, {
+      generation: Math.floor(rank / REVISIONS_PER_GENERATION),
+      revision: rank % REVISIONS_PER_GENERATION,
+      ...fields,
+    })
+  }
+  reader.end()
+  return table
+}
+
+type Parsed = Pick<BucketEntry, 'settings' | 'reservation' | 'edits'>
+
+function parseSettings(text: string): Parsed {
+  let parsed: unknown
+  try {
+    parsed = JSON.parse(text)
+  } catch {
+    throw new MalformedBytes('bucket settings are not JSON')
+  }
+  const given = new Map<string, unknown>([DEFAULT_CACHE, DEFAULT_LEVEL_2, parsed ?? {}].flatMap(Object.entries))
+  const count = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 1
+  const level = (value: unknown): value is Level =>
+    value === 'one' || value === 'quorum' || value === 'all' || (Number.isInteger(value) && (value as number) >= 1)
+  const amount = (value: unknown): value is number => typeof value === 'number' && value >= 0
+  const read = <T>(name: keyof BucketSettings | 'reservation' | 'reserved', ok: (value: unknown) => value is T): T => {
+    const value = given.get(name)
+    if (!ok(value)) throw new MalformedBytes(`invalid bucket setting ${name}`)
+    return value
+  }
+  const boolean = (value: unknown): value is boolean => typeof value === 'boolean'
+  const limit = (value: unknown): value is number | null => value === null || amount(value)
+  const mode = (value: unknown): value is ConflictMode => CONFLICT_MODES.some((one) => one === value)
+  const settings: BucketSettings = {
+    n: read('n', (value): value is number => count(value) && value <= 15),
+    r: read('r', level),
+    w: read('w', level),
+    sloppy: read('sloppy', boolean),
+    conflict: read(given.has('reservation') ? 'reserved' : 'conflict', mode),
+    durability: read('durability', (value): value is 'durable' | 'memory' => value === 'durable' || value === 'memory'),
+    ttlSeconds: read('ttlSeconds', limit),
+    ttlJitter: read('ttlJitter', (value): value is number => amount(value) && value <= 1),
+    eviction: read('eviction', boolean),
+    maxBytes: read('maxBytes', limit),
+    staleWhileRevalidateSeconds: read('staleWhileRevalidateSeconds', amount),
+    negativeTtlSeconds: read('negativeTtlSeconds', amount),
+    localCacheMs: read('localCacheMs', amount),
+    values: read('values', (value): value is ValuePlace => VALUE_PLACES.some((one) => one === value)),
+    ordered: read('ordered', boolean),
+    changesSeconds: read('changesSeconds', amount),
+  }
+  if (given.has('reservation')) return { settings, reservation: read('reservation', count) }
+  return given.has('edits') ? { settings, edits: parseEdits(given.get('edits')) } : { settings }
+}
+
+function parseEdits(parsed: unknown): Edits {
+  const given = Object.entries(parsed ?? {}).filter(([name]) => ['base', ...FREE_SETTINGS].includes(name))
+  if (!given.every(([, value]) => Number.isSafeInteger(value))) throw new MalformedBytes('invalid edits of a bucket')
+  return { base: 0, ...Object.fromEntries(given) }
+}

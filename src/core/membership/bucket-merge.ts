@@ -1,0 +1,63 @@
+// Merges the bucket tables of two members, so that all members end with the same settings.
+//
+// If the later entry simply won, changes to different settings on the two sides of a network partition would undo each
+// other. So two entries that descend from the same revision merge by setting, and the later change of each one wins.
+// The result is valid, because a free setting can contradict only a fixed one, and those are equal in both entries.
+//
+// In every other case one entry wins as a whole, as it does on nodes below feature level 3: the one with the higher
+// generation, then the higher revision, then the later reservation, and then the greater encoding.
+
+import { atLevel1, type BucketEntry, type BucketTable, encodeEntry, rankOf, settingsJson } from './bucket-entries.ts'
+import { cacheSettingIn, FIXED_SETTINGS, FREE_SETTINGS, level2SettingIn } from './bucket-settings.ts'
+
+/** Returns `a` itself if `b` adds nothing to it. */
+function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
+  if (!a) return b
+  const bySetting = mergeBySetting(a, b)
+  if (bySetting) return encodeEntry(bySetting).equals(encodeEntry(a)) ? a : bySetting
+  if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
+  // An older member returns an entry without its edits. Its form prevails, so that the tables' digests become equal.
+  return breakTie(withoutEdits(a), withoutEdits(b))
+}
+
+/** Null unless both entries descend from the same revision. */
+function mergeBySetting(a: BucketEntry, b: BucketEntry): BucketEntry | null {
+  if (!a.edits || a.edits.base !== b.edits?.base || a.generation !== b.generation) return null
+  if (FIXED_SETTINGS.some((name) => a.settings[name] !== b.settings[name])) return null
+  const [settings, edits] = [{ ...a.settings }, { ...a.edits }]
+  for (const name of FREE_SETTINGS) {
+    const changedInAAt = a.edits[name] ?? 0
+    const changedInBAt = b.edits[name] ?? 0
+    const winsTie = changedInBAt === changedInAAt && String(b.settings[name]) > String(a.settings[name])
+    if (changedInBAt > changedInAAt || winsTie) Reflect.set(settings, name, b.settings[name])
+    if (changedInBAt > changedInAAt) edits[name] = changedInBAt
+  }
+  return { settings, edits, generation: a.generation, revision: Math.max(a.revision, b.revision) }
+}
+
+function withoutEdits(entry: BucketEntry): BucketEntry {
+  const { edits, ...rest } = entry
+  return edits ? rest : entry
+}
+
+/** Chooses between two entries of one generation and revision. */
+function breakTie(a: BucketEntry, b: BucketEntry): BucketEntry {
+  if (a.reservation !== b.reservation) return (a.reservation ?? 0) > (b.reservation ?? 0) ? a : b
+  if (settingsJson(a.settings) === settingsJson(b.settings)) return a
+  // A member that was rolled back to level 0 returns the same revision without its cache settings.
+  const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
+  if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
+  // Members of level 1 must pick the same winner, so compare the settings that they know first.
+  const order = Buffer.compare(encodeEntry(atLevel1(a)), encodeEntry(atLevel1(b)))
+  if (order !== 0) return order > 0 ? a : b
+  // A member of level 1 returns the same revision without the settings of level 2.
+  const hasLevel2Settings = level2SettingIn(a.settings) !== undefined
+  if (hasLevel2Settings !== (level2SettingIn(b.settings) !== undefined)) return hasLevel2Settings ? a : b
+  return Buffer.compare(encodeEntry(a), encodeEntry(b)) >= 0 ? a : b
+}
+
+export function mergeBucketTables(a: BucketTable, b: BucketTable): BucketTable {
+  const merged = new Map(a)
+  for (const [bucket, entry] of b) merged.set(bucket, mergeEntries(merged.get(bucket), entry))
+  return merged
+}
