@@ -11,6 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Disk, DiskFile, OpenMode, Space } from '../ports/disk.ts'
 import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
 import { lockDirectory, type Release } from './directory-lock.ts'
+import { inReadSlot } from './read-slots.ts'
 import { systemCode } from './system-error.ts'
 
 /** Up to this size, copying the chunks into one buffer is cheaper than a vectored write. */
@@ -71,7 +72,9 @@ export class FileDisk implements Disk {
   }
 
   async open(name: string, mode: OpenMode): Promise<DiskFile> {
-    const handle = await withDescriptor(() => open(this.#file(name), FLAGS[mode], PRIVATE_FILE_MODE)).catch(
+    const attempt = (): Promise<FileHandle> => open(this.#file(name), FLAGS[mode], PRIVATE_FILE_MODE)
+    // Opening an existing file may have to read its inode from the disk.
+    const handle = await withDescriptor(mode === 'existing' ? () => inReadSlot(attempt) : attempt).catch(
       (error: unknown) => {
         throw asNoSpace(error)
       },
@@ -85,6 +88,12 @@ export class FileDisk implements Disk {
 
   async remove(name: string): Promise<void> {
     await rm(this.#file(name))
+  }
+
+  async rewrite(name: string, position: number, bytes: Uint8Array): Promise<void> {
+    await using handle = await withDescriptor(() => open(this.#file(name), FLAGS.existing))
+    for (let at = 0; at < bytes.length;) at += await writeChunks(handle.fd, [bytes.subarray(at)], position + at)
+    await handle.datasync()
   }
 
   async syncDirectory(): Promise<void> {
@@ -150,6 +159,7 @@ async function withDescriptor<T>(work: () => Promise<T>): Promise<T> {
 class RealFile implements DiskFile {
   readonly #handle: FileHandle
   readonly #isLog: boolean
+  #preallocates: boolean
   #size: number
   /** The physical end of the file, including preallocated space. */
   #end: number
@@ -165,6 +175,7 @@ class RealFile implements DiskFile {
     this.#size = size
     this.#end = size
     this.#isLog = isLog
+    this.#preallocates = isLog
   }
 
   get size(): number {
@@ -182,7 +193,8 @@ class RealFile implements DiskFile {
       try {
         const gathered = gather(chunks, length)
         // Do not preallocate on the first append: recovery treats a segment longer than its header as in use.
-        if (this.#isLog && position > 0 && position + length > this.#end) await this.#writeWithSpace(gathered, position)
+        if (this.#preallocates && position > 0 && position + length > this.#end)
+          await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
         if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()
       } catch (error) {
@@ -209,7 +221,7 @@ class RealFile implements DiskFile {
     const buffer = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.#size - position)))
     let filled = 0
     while (filled < buffer.length) {
-      const bytesRead = await readInto(this.#handle.fd, buffer, filled, position + filled)
+      const bytesRead = await inReadSlot(() => readInto(this.#handle.fd, buffer, filled, position + filled))
       if (bytesRead === 0) break
       filled += bytesRead
     }
@@ -268,6 +280,10 @@ class RealFile implements DiskFile {
       await this.#writeAll([...chunks, SPACE_AHEAD], position)
     } catch (error) {
       if (systemCode(error) !== 'ENOSPC') throw error
+      // The zeros that did fit hold the disk's last blocks, which a checkpoint needs in order to free more.
+      this.#preallocates = false
+      await this.#handle.truncate(position)
+      this.#end = position
       // Rewrite everything without the preallocation, so that nothing depends on what the first attempt left.
       await this.#writeAll(chunks, position)
     }

@@ -120,9 +120,9 @@ export class SocketTransport implements Transport {
   async connect(address: string, timeoutMs: number): Promise<Connection> {
     const { host, port } = splitAddress(address)
     // A URL cannot hold an IPv6 zone (`fe80::1%eth0`), so such an address goes through the lookup instead.
-    const client = new Client(`http://${joinAddress(host.includes('%') ? 'peer.invalid' : host, port)}`, {
-      connect: { timeout: timeoutMs, noDelay: true, lookup: this.#lookupOf(host) },
-    })
+    const origin = `http://${joinAddress(host.includes('%') ? 'peer.invalid' : host, port)}`
+    if (!URL.canParse(origin)) throw new QuorateError('unreachable', `${address} is not a valid address`)
+    const client = new Client(origin, { connect: { timeout: timeoutMs, noDelay: true, lookup: this.#lookupOf(host) } })
     let socket: Duplex | undefined
     const tooLate = setTimeout(() => {
       void client.destroy(new Error(`not connected within ${timeoutMs} ms`)).catch(() => {})

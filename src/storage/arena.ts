@@ -50,7 +50,7 @@ interface Segment {
 export interface ArenaOwner {
   /** The size of the item at this offset, live or dead. A multiple of `UNIT_BYTES`. */
   sizeAt(buffer: Buffer, offset: number): number
-  /** If the item is live, moves it to space from `Arena.survive` and frees the original. */
+  /** If the item is live, moves it to space from `Arena.allocateSurvivor` and frees the original. */
   compact(ref: Ref, buffer: Buffer, offset: number, bytes: number): void
 }
 
@@ -128,17 +128,17 @@ export class Arena {
     if (this.#head === null || this.#head.buffer.length - this.#head.used < bytes) {
       const before = this.#head
       this.#head = this.#newSegment(bytes)
-      if (before?.live === 0) this.#emptied(before)
+      if (before?.live === 0) this.#releaseSegment(before)
     }
     return this.#take(this.#head, bytes)
   }
 
   /** Allocates space for an item that compaction moves. */
-  survive(bytes: number): Ref {
+  allocateSurvivor(bytes: number): Ref {
     if (this.#survivors === null || this.#survivors.buffer.length - this.#survivors.used < bytes) {
       const before = this.#survivors
       this.#survivors = this.#newSegment(bytes)
-      if (before?.live === 0) this.#emptied(before)
+      if (before?.live === 0) this.#releaseSegment(before)
     }
     return this.#take(this.#survivors, bytes)
   }
@@ -154,15 +154,21 @@ export class Arena {
   #newSegment(bytes: number): Segment {
     const number = this.#free.at(-1) ?? this.#segments.length
     if (number >= SEGMENTS_MAX) throw new RangeError('the arena has run out of segment numbers')
-    const segment = { number, buffer: this.#buffer(bytes), used: 0, live: 0, marks: new Map<number, number>() }
+    const segment = {
+      number,
+      buffer: this.#bufferForSegment(bytes),
+      used: 0,
+      live: 0,
+      marks: new Map<number, number>(),
+    }
     if (number < this.#segments.length) this.#free.pop()
     this.#segments[number] = segment
     return segment
   }
 
   /** Segment size grows with the arena: many stores stay small, and an open segment is half empty on average. */
-  #buffer(bytes: number): Buffer {
-    if (bytes > OWN_SEGMENT_BYTES) return this.#made(bytes)
+  #bufferForSegment(bytes: number): Buffer {
+    if (bytes > OWN_SEGMENT_BYTES) return this.#allocateBuffer(bytes)
     const wanted = Math.min(
       SEGMENT_BYTES_MAX,
       Math.max(SEGMENT_BYTES_MIN, 2 ** Math.floor(Math.log2(this.#bytes / 8 + 1))),
@@ -170,14 +176,14 @@ export class Arena {
     const spare = this.#spare.at(-1)
     if (spare !== undefined && spare.length >= Math.max(bytes, wanted)) return this.#spare.pop() as Buffer
     const length = Math.max(wanted, Math.ceil(bytes / SEGMENT_BYTES_MIN) * SEGMENT_BYTES_MIN)
-    return this.#made(length)
+    return this.#allocateBuffer(length)
   }
 
-  #made(bytes: number): Buffer {
-    const made = Buffer.allocUnsafeSlow(bytes)
-    this.#own.add(made.buffer)
+  #allocateBuffer(bytes: number): Buffer {
+    const buffer = Buffer.allocUnsafeSlow(bytes)
+    this.#own.add(buffer.buffer)
     this.#bytes += bytes
-    return made
+    return buffer
   }
 
   /** Notes an item for `visitMarked`. Only one offset is kept for each segment and group, as in a card table. */
@@ -215,10 +221,10 @@ export class Arena {
     segment.live -= bytes
     this.#live -= bytes
     this.#dead += bytes
-    if (segment.live === 0 && segment !== this.#victim) this.#emptied(segment)
+    if (segment.live === 0 && segment !== this.#victim) this.#releaseSegment(segment)
   }
 
-  #emptied(segment: Segment): void {
+  #releaseSegment(segment: Segment): void {
     invariant(segment.live === 0, 'a released arena segment holds no live items')
     this.#dead -= segment.used
     segment.used = 0
@@ -242,7 +248,7 @@ export class Arena {
     while (this.#compactedTo < end) this.#compactNext(victim)
     if (this.#compactedTo < victim.used) return
     this.#victim = null
-    this.#emptied(victim)
+    this.#releaseSegment(victim)
   }
 
   #compactNext(victim: Segment): void {

@@ -12,7 +12,7 @@ interface BucketUse {
   isTagged: boolean
 }
 
-export class BucketTable {
+export class BucketNumbers {
   readonly #byName = new Map<string, BucketUse>()
   readonly #byNumber: (BucketUse | undefined)[] = []
   readonly #free: number[] = []

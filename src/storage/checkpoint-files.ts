@@ -2,6 +2,7 @@
 // Invariant: a file is removed only after its replacement is durable under its final name, and a segment only when no
 // effective checkpoint needs it.
 
+import { invariant } from '../errors.ts'
 import type { Disk } from '../ports/disk.ts'
 import { checkpointName, segmentName } from './file-header.ts'
 import { highestOf, removeOrQuarantine, type StoredFile } from './inventory.ts'
@@ -14,10 +15,7 @@ export interface HeldCheckpoint extends Coverage {
   readonly bytes: number
 }
 
-interface HeldSegment {
-  readonly name: string
-  readonly number: number
-  readonly bytes: number
+interface HeldSegment extends Pick<StoredFile, 'name' | 'number' | 'bytes'> {
   /** The batch number in the segment's header, or 0 if the header is corrupt. */
   readonly batch: number
 }
@@ -73,6 +71,10 @@ export class CheckpointFiles {
     return this.#layers
   }
 
+  get checkpoints(): readonly HeldCheckpoint[] {
+    return this.#checkpoints
+  }
+
   get checkpointBytes(): number {
     return this.#checkpointBytes
   }
@@ -93,6 +95,7 @@ export class CheckpointFiles {
 
   /** Records a checkpoint that is now durable under its final name. */
   published(number: number, coverage: Coverage, bytes: number): void {
+    invariant(coverage.lsn <= this.#wal.syncedLsn + 1, 'the WAL is durable up to a published checkpoint')
     const held = { ...coverage, name: checkpointName(number), bytes }
     this.#checkpoints = [...this.#checkpoints, held]
     this.#layers = layered(this.#layers, held)
@@ -119,8 +122,8 @@ export class CheckpointFiles {
 
   /** Removes obsolete checkpoints and segments. Corrupt ones are quarantined instead. */
   async clear(): Promise<void> {
-    if (this.isCorrupted && this.#layers.some(({ by }) => by === NOTHING))
-      throw new Error('corrupt files cannot be quarantined before new checkpoints cover every unit')
+    const coversAll = this.#layers.every(({ by }) => by !== NOTHING)
+    invariant(coversAll || !this.isCorrupted, 'corrupt files stay until new checkpoints cover every unit')
     const effective = new Set(this.#layers.map(({ by }) => by))
     const checkpoints = this.#checkpoints.filter((file) => !effective.has(file))
     const own = [...this.#wal.segments].map(([number, { bytes, batch }]) => ({

@@ -3,7 +3,6 @@
 // Invariant: if a file turns out to be corrupt partway through, nothing read from it is kept, unless its units cannot
 // be recovered without it.
 
-import type { Dot } from '../core/causality/dot.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { Disk } from '../ports/disk.ts'
 import { type CheckpointFound, type Fault, readCheckpoint } from './checkpoint-reader.ts'
@@ -172,14 +171,7 @@ class UnitFilter implements EntryTarget {
     this.#file = file
   }
 
-  record(
-    partition: PartitionId,
-    bucket: string,
-    key: Uint8Array,
-    record: Uint8Array | null,
-    received: readonly Dot[],
-    lsn: Lsn,
-  ): void {
+  readonly record: EntryTarget['record'] = (partition, bucket, key, record, received, lsn) => {
     if (partition !== this.#partition) {
       this.#partition = partition
       this.#isOwn = this.#counts(unitOf(partition))
@@ -215,15 +207,7 @@ export class ReplayFilter implements EntryTarget {
     this.#lsn = Math.max(...layers.map(({ by }) => by.lsn))
   }
 
-  record(
-    partition: PartitionId,
-    bucket: string,
-    key: Uint8Array,
-    record: Uint8Array | null,
-    received: readonly Dot[],
-    lsn: Lsn,
-    seen: Uint8Array | null,
-  ): void {
+  readonly record: EntryTarget['record'] = (partition, bucket, key, record, received, lsn, seen) => {
     if (lsn < this.#lsn && lsn < layerAt(this.#layers, unitOf(partition)).by.lsn) return
     this.#state.record(partition, bucket, key, record, received, lsn, seen)
   }

@@ -4,25 +4,16 @@
 
 import { crc32 } from 'node:zlib'
 import { MalformedBytes } from '../core/bytes.ts'
-import type { Dot } from '../core/causality/dot.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
 import type { DiskFile } from '../ports/disk.ts'
 import type { CheckpointCounts, CheckpointFooter, Entry, Lsn } from './entries.ts'
 import { EntryReader, type EntryTarget } from './entry-reader.ts'
 import { HEADER_BYTES } from './file-header.ts'
-import { type Frame, FrameReader } from './frame-reader.ts'
-import { FACTS, type Unit, unitOf } from './units.ts'
+import { type DiskFrame, DiskFrameReader, type Gap } from './frame-reader.ts'
+import { type Coverage, FACTS, type Unit, unitOf } from './units.ts'
 
-export interface Fault {
-  readonly offset: number
-  readonly bytes: number
-  readonly what: string
-}
+export type Fault = Gap & { readonly what: string }
 
-interface Units {
-  readonly from: Unit
-  readonly to: Unit
-}
+type Units = Pick<Coverage, 'from' | 'to'>
 
 export interface CheckpointFound {
   /** Empty if the checkpoint is intact. */
@@ -39,7 +30,7 @@ export async function readCheckpoint(
   target: EntryTarget,
 ): Promise<CheckpointFound> {
   const faults: Fault[] = []
-  const frames = new FrameReader(file, 'block', saltCrc)
+  const frames = new DiskFrameReader(file, 'block', saltCrc)
   const verifier = new CheckpointVerifier(units, target)
   await frames.read(
     HEADER_BYTES,
@@ -82,7 +73,7 @@ class CheckpointVerifier implements EntryTarget {
   }
 
   /** Applies a block. Returns a description of its fault, or null if it has none. */
-  take(frame: Frame): string | null {
+  take(frame: DiskFrame): string | null {
     const wanted = this.#sequence
     this.#sequence = frame.sequence + 1
     this.#chainBefore = this.#chain
@@ -97,14 +88,7 @@ class CheckpointVerifier implements EntryTarget {
     return frame.sequence === wanted ? null : `expected block ${wanted}, found block ${frame.sequence}`
   }
 
-  record(
-    partition: PartitionId,
-    bucket: string,
-    key: Uint8Array,
-    record: Uint8Array | null,
-    received: readonly Dot[],
-    lsn: Lsn,
-  ): void {
+  readonly record: EntryTarget['record'] = (partition, bucket, key, record, received, lsn) => {
     this.#within(unitOf(partition))
     this.#counts.records++
     this.#target.record(partition, bucket, key, record, received, lsn, null)

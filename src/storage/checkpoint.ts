@@ -7,6 +7,7 @@
 import { crc32 } from 'node:zlib'
 import type { Dot } from '../core/causality/dot.ts'
 import { EVERY_HASH } from '../core/ring/key-hash.ts'
+import { reportIfBug } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Disk, DiskFile } from '../ports/disk.ts'
 import {
@@ -62,8 +63,8 @@ export async function writeCheckpoint(work: CheckpointWork): Promise<number | nu
       await file.sync()
     }
   } catch (error) {
-    await file.close().catch(() => {})
-    await work.disk.remove(temporary).catch(() => {})
+    await file.close().catch(reportIfBug)
+    await work.disk.remove(temporary).catch(reportIfBug)
     throw error
   }
   const bytes = file.size

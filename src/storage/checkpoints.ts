@@ -2,16 +2,18 @@
 // Invariants: no routine checkpoint is taken while corruption is unresolved, because it would hide the loss. No
 // checkpoint is started unless it can free something.
 
-import { QuorateError } from '../errors.ts'
+import type { PartitionId } from '../core/ring/partition.ts'
+import { messageOf, QuorateError, race, reportIfBug } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Disk } from '../ports/disk.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { writeCheckpoint } from './checkpoint.ts'
-import { CheckpointFiles } from './checkpoint-files.ts'
+import { CheckpointFiles, type HeldCheckpoint } from './checkpoint-files.ts'
 import { CheckpointPace } from './checkpoint-pace.ts'
+import { DEPTH, type DiskBudget } from './disk-budget.ts'
 import type { StoredFile } from './inventory.ts'
 import type { WriteAheadLog } from './wal.ts'
-import { NoSpaceError } from './no-space.ts'
+import { isNoSpace, NoSpaceError } from './no-space.ts'
 import type { StorageState } from './storage-state.ts'
 import { type Coverage, FACTS, type Layer, NOTHING, type Unit, UNITS_END, unitOf } from './units.ts'
 
@@ -34,8 +36,13 @@ const RANGE = { share: 1 / 32, bytesMin: 256 << 10, bytesMost: 16 << 20 }
  * few bytes of WAL can remove many bytes of data.
  */
 const STALE_SHARE = 1.5
-/** When disk space is short, the factor by which the WAL and checkpoints together may exceed the live data. */
-const STALE_SHARE_SHORT = 1.1
+/** As the disk fills, the WAL and the stale data are each limited to the spare space, or to this share of the reserve. */
+const WASTE_SHARE_MIN = 1 / 8
+/**
+ * Writers wait while the WAL exceeds this multiple of the spare space plus this share of the reserve. They go on after
+ * the checkpoint that is running when `waitMs` have passed.
+ */
+const LAG = { spareFactor: 1.5, reserveShare: 1 / 4, waitMs: 200 }
 /** A rough upper bound on an entry's size beyond its key, bucket and record. */
 const ENTRY_BYTES = 16
 
@@ -57,10 +64,7 @@ export interface CheckpointsOptions {
   readonly segmentBytesMax: number
   readonly checkpointBytesMin: number
   readonly memoryBytesMax: number
-  /** How much the directory may grow before it is down to its reserve. */
-  readonly spareDiskBytes: () => number
-  /** Whether the disk is down to its reserve. */
-  readonly isShortOfSpace: () => boolean
+  readonly budget: DiskBudget
   /** Called when `starved` may have changed. */
   readonly onSpace: () => void
 }
@@ -70,10 +74,12 @@ export class Checkpoints {
   readonly #files: CheckpointFiles
   readonly #pace: CheckpointPace
   #running: Promise<void> | null = null
+  #caughtUp: Promise<void> | null = null
   #stopping = false
   #starved = false
   /** Rejected when the WAL runs out of space, which aborts the checkpoint in progress. */
   #space: PromiseWithResolvers<never> | null = null
+  #starvedLsn = 0
   #retryBytes = 0
   #retryMs = STARVED_RETRY_MS.min
   #published = 0
@@ -85,6 +91,15 @@ export class Checkpoints {
    * partition.
    */
   #metadataBytes: number
+  /** The most live data since checkpoints were last rewritten to free space. */
+  #peakBytes: number
+  /** Checkpoints up to this LSN are rewritten, because they hold removed data and space is short. */
+  #staleLsn = 0
+  #owedBytes = 0
+  /** The size of the checkpoint in progress. */
+  #writtenBytes = 0
+  /** The size of the largest partition, and the bytes logged since it was measured. */
+  #largest = { bytes: 0, loggedBytes: Infinity }
 
   constructor(options: CheckpointsOptions) {
     const { disk, wal, files, corruptedFiles: corrupted } = options
@@ -92,6 +107,7 @@ export class Checkpoints {
     this.#files = new CheckpointFiles({ disk, wal, files, corrupted })
     this.#pace = new CheckpointPace(wal)
     this.#metadataBytes = options.state.bytesBesideRecords
+    this.#peakBytes = this.bytes
   }
 
   get published(): number {
@@ -101,6 +117,66 @@ export class Checkpoints {
   /** Whether the last attempt failed with ENOSPC. The WAL will soon run out of space too. */
   get starved(): boolean {
     return this.#starved
+  }
+
+  /** Whether a checkpoint is running or waits for space. */
+  get isBusy(): boolean {
+    return this.#running !== null || this.#starved
+  }
+
+  /**
+   * The space that checkpoints need beyond their part of the reserve. Data that is only in the WAL is written again
+   * before the WAL can shrink, and a partition or the hints are rewritten in one piece however large they are.
+   */
+  get owedBytes(): number {
+    return this.#owedBytes - this.#writtenBytes
+  }
+
+  /** Null unless changes take the disk's last space faster than checkpoints free it. Writers should then wait for it. */
+  get lag(): Promise<void> | null {
+    if (!this.#isLagging) return null
+    return (this.#caughtUp ??= this.#catchUp())
+  }
+
+  get #isLagging(): boolean {
+    if (this.#running === null || this.#options.wal.isOutOfSpace) return false
+    const { spareBytes, reserveBytes } = this.#options.budget
+    return this.walBytes > LAG.spareFactor * spareBytes + reserveBytes * LAG.reserveShare
+  }
+
+  async #catchUp(): Promise<void> {
+    const { clock } = this.#options
+    const untilAt = clock.monotonic() + LAG.waitMs
+    do await this.#running
+    while (this.#isLagging && clock.monotonic() < untilAt)
+    this.#caughtUp = null
+  }
+
+  /** The data that is in the WAL and in no checkpoint. */
+  get #unsavedBytes(): number {
+    return Math.max(0, Math.min(this.walBytes, this.#liveBytes - this.bytes))
+  }
+
+  #measure(loggedBytes: number): void {
+    const { state, budget } = this.#options
+    if ((this.#largest.loggedBytes += loggedBytes) > this.rangeBytes / 2) {
+      const bytes = state.memtable.partitions().reduce((most, one) => Math.max(most, this.#bytesOf(one)), 0)
+      this.#largest = { bytes, loggedBytes: 0 }
+    }
+    // The boundaries of ranges shift, so a replaced file may stay until the next range is written too.
+    const rewritten = 2 * this.rangeBytes + Math.max(this.#largest.bytes, state.hints.bytes)
+    this.#owedBytes = this.#unsavedBytes + Math.max(0, rewritten - budget.reserveBytes * (1 - DEPTH.syncedRemovals))
+    this.#peakBytes = Math.max(this.#peakBytes, this.#liveBytes)
+  }
+
+  #bytesOf(partition: PartitionId): number {
+    const { memtable } = this.#options.state
+    return memtable.bytesOf(partition) + memtable.count(partition) * ENTRY_BYTES
+  }
+
+  get #wasteBytesMax(): number {
+    const { budget } = this.#options
+    return Math.max(budget.spareBytes, budget.reserveBytes * WASTE_SHARE_MIN)
   }
 
   /** The total size of all checkpoint files. */
@@ -131,24 +207,31 @@ export class Checkpoints {
    * after many removals.
    */
   get #walBytesMax(): number {
-    const { checkpointBytesMin, memoryBytesMax, spareDiskBytes, state } = this.#options
+    const { checkpointBytesMin, memoryBytesMax, state } = this.#options
     const forValues = Math.min(
       state.memtable.references.bytes * WAL_WITH_VALUES.shareOfValues,
       memoryBytesMax * WAL_WITH_VALUES.shareOfMemory,
-      spareDiskBytes(),
     )
-    return Math.max(checkpointBytesMin, WAL_SHARE * Math.min(this.bytes, this.#liveBytes), forValues)
+    const wanted = Math.max(checkpointBytesMin, WAL_SHARE * Math.min(this.bytes, this.#liveBytes), forValues)
+    return Math.min(wanted, this.#wasteBytesMax)
   }
 
   /** Called after every WAL sync with the number of bytes synced. */
   synced(bytes: number): void {
     if (this.#running) this.#pace.synced(bytes, this.walBytes / this.#walBytesMax - 1)
-    else this.consider()
+    this.consider(bytes)
   }
 
-  /** Starts a checkpoint if one is due. */
-  consider(): void {
-    if (this.#running || this.#stopping || this.#files.isCorrupted || this.#options.wal.failed) return
+  /** Starts a checkpoint if one is due. `loggedBytes` is how much was logged since the last call, if that is known. */
+  consider(loggedBytes: number = Infinity): void {
+    const { wal } = this.#options
+    this.#measure(loggedBytes)
+    if (this.#running || this.#stopping || this.#files.isCorrupted || wal.failed || wal.isOutOfSpace) return
+    if (this.#peakBytes - this.#liveBytes > this.#wasteBytesMax) {
+      this.#peakBytes = this.#liveBytes
+      this.#staleLsn = wal.lastLsn
+      this.#retryBytes = 0
+    }
     if (this.#isDue && this.#frees) this.#begin()
   }
 
@@ -166,11 +249,11 @@ export class Checkpoints {
 
   get #isDue(): boolean {
     const { walBytes, bytes } = this
-    if (this.#starved) return walBytes > this.#retryBytes
+    if (this.#starved)
+      return walBytes > this.#retryBytes || (this.#options.wal.lastLsn > this.#starvedLsn && this.#shrunk() !== null)
     if (walBytes > this.#walBytesMax || this.#isReclaiming) return true
     if (bytes > STALE_SHARE * this.#liveBytes + this.#options.checkpointBytesMin) return true
-    const tidyBytes = STALE_SHARE_SHORT * this.#liveBytes + 2 * this.segmentBytes
-    if (walBytes + bytes > tidyBytes && this.#options.isShortOfSpace()) return true
+    if (this.#staleLsn > 0 && this.#oldest().by.lsn <= this.#staleLsn) return true
     return this.segments > SPARE_SEGMENTS_MAX + (2 * walBytes) / this.segmentBytes
   }
 
@@ -187,11 +270,26 @@ export class Checkpoints {
     return this.#files.layers.reduce((oldest, layer) => (layer.by.lsn < oldest.by.lsn ? layer : oldest))
   }
 
+  /**
+   * A checkpoint whose replacement would be smaller and fits on the disk. With the reserve gone it comes before the
+   * oldest one, which may grow and frees WAL only together with the others.
+   */
+  #shrunk(): Coverage | null {
+    const { state, budget, wal } = this.#options
+    const hasShrunk = ({ from, to, lsn, bytes }: HeldCheckpoint): boolean => {
+      let live = this.#metadataBytes + (from === FACTS ? state.hints.bytes : 0)
+      for (const partition of state.memtable.partitions())
+        if (unitOf(partition) >= from && unitOf(partition) < to) live += this.#bytesOf(partition)
+      return lsn <= wal.lastLsn && live * STALE_SHARE < bytes && live < budget.freeBytes
+    }
+    return this.#files.checkpoints.find(hasShrunk) ?? null
+  }
+
   #begin(): void {
     // `#guarded` handles every failure; the promise is kept only to be awaited. Corruption is still unresolved here
     // only when `replaceCorrupted` ran out of space and this is the retry.
     this.#running = this.#guarded(() => (this.#files.isCorrupted ? this.#takeAll() : this.#takeOldest()))
-      .catch(() => {})
+      .catch(reportIfBug)
       .finally(() => {
         this.#running = null
         this.consider()
@@ -203,11 +301,9 @@ export class Checkpoints {
     if (!this.#files.isCorrupted) return
     if (this.#running) return this.#running
     const taken = this.#guarded(() => this.#takeAll())
-    this.#running = taken
-      .catch(() => {})
-      .finally(() => {
-        this.#running = null
-      })
+    this.#running = taken.catch(reportIfBug).finally(() => {
+      this.#running = null
+    })
     await taken
   }
 
@@ -235,13 +331,24 @@ export class Checkpoints {
   }
 
   async #takeOldest(): Promise<void> {
-    const { wal } = this.#options
+    const { wal, budget, state } = this.#options
+    const shrunk = budget.hasRoomForRemoval(0) ? null : this.#shrunk()
+    // The estimate of the live data is too high by up to twice `ENTRY_BYTES` a key.
+    const unsavedBytesMin = this.#unsavedBytes - 2 * ENTRY_BYTES * state.memtable.totalKeys
+    // The WAL cannot be freed now, so more checkpoints would only take the space that deletes and a restart need.
+    if (
+      !shrunk &&
+      budget.freeBytes < Math.min(unsavedBytesMin, this.rangeBytes + budget.reserveBytes * WASTE_SHARE_MIN)
+    )
+      throw new NoSpaceError('the remaining disk space is kept for deletes')
     // The active segment cannot be freed, so close it first if it is large.
     const isRotated = this.#mustRotate || wal.currentBytes > this.segmentBytes
     this.#mustRotate = false
     if (isRotated) await wal.rotate()
-    await this.#take(this.#oldest().from)
+    await this.#take((shrunk ?? this.#oldest()).from, shrunk?.to)
     await this.#files.clear()
+    // Until the file system has reported the removals, the replaced files would count as well as the new one.
+    await budget.ask()
   }
 
   async #takeAll(): Promise<void> {
@@ -264,19 +371,22 @@ export class Checkpoints {
     this.#files.noteCorruptionReplaced()
   }
 
-  async #take(from: Unit): Promise<void> {
+  async #take(from: Unit, to = this.#endOf(from)): Promise<void> {
     const { disk, state, wal, logger } = this.#options
     const number = this.#files.takeNumber()
-    const coverage = { from, to: this.#endOf(from), ...wal.position }
+    const coverage = { from, to, ...wal.position }
     const space = Promise.withResolvers<never>()
-    space.promise.catch(() => {})
+    space.promise.catch(reportIfBug)
     this.#space = space
     const isOver = (): boolean => this.#isOver || this.#space !== space
     const bytes = await writeCheckpoint({
       ...{ disk, clock: this.#options.clock, keys: wal.keys, state, number, coverage },
       lastLsn: () => wal.lastLsn,
-      syncWal: () => Promise.race([wal.synced(wal.lastLsn), space.promise]),
-      pace: (written) => this.#pace.spent(written, isOver),
+      syncWal: () => race([wal.synced(wal.lastLsn), space.promise]),
+      pace: (written) => {
+        this.#writtenBytes += written
+        return this.#pace.spent(written, isOver)
+      },
       blockBytes: () => this.#pace.blockBytes,
       abandoned: isOver,
     })
@@ -312,7 +422,7 @@ export class Checkpoints {
     let rest = 0
     for (const partition of memtable.partitions()) {
       if (unitOf(partition) < from) continue
-      const size = memtable.bytesOf(partition) + memtable.count(partition) * ENTRY_BYTES
+      const size = this.#bytesOf(partition)
       if (to !== null) rest += size
       else if ((bytes += size) >= wanted) to = unitOf(partition) + 1
     }
@@ -322,7 +432,10 @@ export class Checkpoints {
   async #guarded(take: () => Promise<void>): Promise<void> {
     const { wal, logger } = this.#options
     try {
-      await take()
+      await take().finally(() => {
+        this.#writtenBytes = 0
+        this.#measure(Infinity)
+      })
       this.#starved = false
       this.#retryBytes = 0
       this.#retryMs = STARVED_RETRY_MS.min
@@ -330,12 +443,13 @@ export class Checkpoints {
     } catch (error) {
       if (error instanceof QuorateError) throw error
       // ENOSPC is not fatal: the WAL is unaffected, and the files that the checkpoint would have replaced stay.
-      if (error instanceof Error && 'code' in error && error.code === 'ENOSPC') {
+      if (isNoSpace(error)) {
         this.#starved = true
+        this.#starvedLsn = wal.lastLsn
         this.#options.onSpace()
         this.#tryAgain()
         this.#retryBytes = this.walBytes + this.#options.checkpointBytesMin
-        logger.warn({ error: error.message }, 'no disk space for a checkpoint')
+        logger.warn({ error: messageOf(error) }, 'no disk space for a checkpoint')
         throw new QuorateError('storage-full', 'no disk space for a checkpoint', { cause: error })
       }
       throw wal.fail(error)
@@ -348,7 +462,7 @@ export class Checkpoints {
     this.#retryMs = Math.min(2 * delayMs, STARVED_RETRY_MS.max)
     this.#options.clock.after(delayMs, () => {
       if (this.#stopping || !this.#starved || this.#options.wal.failed) return
-      if (this.#running) this.#tryAgain()
+      if (this.#running || this.#options.wal.isOutOfSpace) this.#tryAgain()
       else this.#begin()
     })
   }

@@ -6,7 +6,7 @@ import type { Dot } from '../core/causality/dot.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import type { Conflict } from '../core/causality/key-state.ts'
 import { wordsOfActor } from '../core/hex.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
+import type { KeyName, PartitionId } from '../core/ring/partition.ts'
 import { startsWithDot } from '../core/causality/steady-record.ts'
 
 /**
@@ -15,14 +15,8 @@ import { startsWithDot } from '../core/causality/steady-record.ts'
  */
 export type Lsn = number
 
-export interface HintAddress {
-  readonly bucket: string
-  readonly key: string
-  readonly partition: PartitionId
-}
-
 /** A hint in its stored form, with the key state encoded. */
-export interface StoredHint extends HintAddress {
+export interface StoredHint extends KeyName {
   readonly target: string
   readonly conflict: Conflict
   /** The encoded key state (core/causality/key-state.ts). */
@@ -41,7 +35,7 @@ export type Entry =
   | { readonly type: 'clock'; readonly partition: PartitionId; readonly clock: DotSet; readonly replace: boolean }
   | { readonly type: 'catalog'; readonly name: string; readonly bytes: Buffer | null }
   | { readonly type: 'hint'; readonly hint: StoredHint }
-  | { readonly type: 'hint-removed'; readonly target: string; readonly address: HintAddress }
+  | { readonly type: 'hint-removed'; readonly target: string; readonly address: KeyName }
   | { readonly type: 'hints-dropped'; readonly target: string }
   | { readonly type: 'clean-shutdown' }
   | ({ readonly type: 'footer' } & CheckpointFooter)
@@ -191,7 +185,7 @@ export function encodeHintEntry(sink: EntrySink, hint: StoredHint): void {
   sink.blob(hint.keyState)
 }
 
-export function encodeHintRemovedEntry(sink: EntrySink, target: string, address: HintAddress): void {
+export function encodeHintRemovedEntry(sink: EntrySink, target: string, address: KeyName): void {
   sink.writer.u8(CODE.hintRemoved)
   sink.writer.text(target)
   encodeAddress(sink.writer, address)
@@ -212,7 +206,7 @@ export function encodeFooterEntry(sink: EntrySink, footer: CheckpointFooter): vo
   for (const number of [records, clocks, catalog, hints, chain, through]) sink.writer.varint(number)
 }
 
-function encodeAddress(writer: ByteWriter, address: HintAddress): void {
+function encodeAddress(writer: ByteWriter, address: KeyName): void {
   writer.varint(address.partition)
   writer.text(address.bucket)
   writer.text(address.key)

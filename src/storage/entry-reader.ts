@@ -8,8 +8,8 @@ import { ByteReader, MalformedBytes } from '../core/bytes.ts'
 import { type Dot, ACTOR_BYTES } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { actorAt } from '../core/hex.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
-import { CODE, CONFLICTS, type Entry, type HintAddress, type Lsn, RECORD, type StoredHint } from './entries.ts'
+import type { KeyName, PartitionId } from '../core/ring/partition.ts'
+import { CODE, CONFLICTS, type Entry, type Lsn, RECORD, type StoredHint } from './entries.ts'
 import { ownDotOf } from '../core/causality/record.ts'
 
 export interface EntryTarget {
@@ -188,7 +188,7 @@ function decodeEntry(code: number, reader: ByteReader): Entry {
   }
 }
 
-function decodeAddress(reader: ByteReader): HintAddress {
+function decodeAddress(reader: ByteReader): KeyName {
   return { partition: reader.varint(), bucket: reader.text(), key: reader.text() }
 }
 

@@ -3,7 +3,8 @@
 // Invariant: no field of a header is used unless its checksum matches.
 
 import { crc32 } from 'node:zlib'
-import { QuorateError } from '../errors.ts'
+import { uuidOf } from '../core/membership/identity.ts'
+import { QuorateError, reportIfBug } from '../errors.ts'
 import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 
@@ -101,7 +102,7 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
   const first = bytes.readUInt32LE(60)
   return {
     kind,
-    identity: uuid(bytes.toString('hex', 12, 28)),
+    identity: uuidOf(bytes.toString('hex', 12, 28)),
     salt: bytes.toString('hex', 28, 36),
     ...(version > FORMAT_WITHOUT_REFS && { format: version }),
     number,
@@ -121,18 +122,12 @@ export async function readHeader(
 ): Promise<{ readonly header: FileHeader | null; readonly bytes: number }> {
   const file = await disk.open(name, 'existing')
   try {
-    const again = (): Promise<Uint8Array> => file.read(0, HEADER_BYTES)
-    const bytes = await again()
-      .catch(again)
-      .catch(() => new Uint8Array(0))
+    const read = (): Promise<Uint8Array | void> => file.read(0, HEADER_BYTES).catch(reportIfBug)
+    const bytes = (await read()) ?? (await read()) ?? new Uint8Array(0)
     return { header: decodeHeader(kind, bytes), bytes: file.size }
   } finally {
     await file.close()
   }
-}
-
-function uuid(hex: string): string {
-  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')
 }
 
 /** Generates the keys of a new storage. The identity is a version 4 UUID (RFC 9562). */
@@ -140,7 +135,7 @@ export function newKeys(random: Random): StorageKeys {
   const bytes = Buffer.from(random.bytes(16))
   bytes[6] = ((bytes[6] as number) & 0x0f) | 0x40
   bytes[8] = ((bytes[8] as number) & 0x3f) | 0x80
-  return { identity: uuid(bytes.toString('hex')), salt: Buffer.from(random.bytes(8)).toString('hex') }
+  return { identity: uuidOf(bytes.toString('hex')), salt: Buffer.from(random.bytes(8)).toString('hex') }
 }
 
 export const MANIFEST = 'manifest'

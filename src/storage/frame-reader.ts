@@ -3,12 +3,13 @@
 // the frames around it.
 
 import { crc32 } from 'node:zlib'
+import { QuorateError, reportIfBug } from '../errors.ts'
 import type { DiskFile } from '../ports/disk.ts'
 import { COUNTED_MAX } from './file-header.ts'
 import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameKind } from './frames.ts'
 import type { Lsn } from './entries.ts'
 
-export interface Frame {
+export interface DiskFrame {
   readonly offset: number
   /** The frame's size, including its header. */
   readonly bytes: number
@@ -30,7 +31,7 @@ export interface Gap {
 const WINDOW_BYTES = 1 << 20
 const UNREADABLE_STEP_BYTES = 1 << 14
 
-export class FrameReader {
+export class DiskFrameReader {
   readonly #file: DiskFile
   readonly #magic: Buffer
   readonly #saltCrc: number
@@ -58,7 +59,7 @@ export class FrameReader {
    * Takes callbacks instead of returning an async iterator: a WAL can hold millions of frames, and an iterator step
    * costs as much as a frame.
    */
-  async read(from: number, take: (frame: Frame) => void, skipped: (gap: Gap) => void): Promise<void> {
+  async read(from: number, take: (frame: DiskFrame) => void, skipped: (gap: Gap) => void): Promise<void> {
     let at = Math.min(from, this.#end)
     let gapFrom = -1
     this.#windowAt = at
@@ -90,7 +91,7 @@ export class FrameReader {
    * into the window. The header has its own checksum, so a false match of the magic costs one header check and never a
    * whole body.
    */
-  #frameAt(at: number): Frame | number | null {
+  #frameAt(at: number): DiskFrame | number | null {
     if (at + FRAME_HEADER_BYTES > this.#end) return null
     const window = this.#window
     const from = at - this.#windowAt
@@ -157,13 +158,15 @@ export class FrameReader {
   async #readOrZeros(at: number, size: number): Promise<Buffer> {
     try {
       return await readFully(this.#file, at, size)
-    } catch {
+    } catch (failure) {
+      reportIfBug(failure)
       const pieces: Buffer[] = []
       for (let done = 0; done < size; done += UNREADABLE_STEP_BYTES) {
         const step = Math.min(UNREADABLE_STEP_BYTES, size - done)
         try {
           pieces.push(await readFully(this.#file, at + done, step))
         } catch (error) {
+          reportIfBug(error)
           this.#unreadable.push({ offset: at + done, bytes: step, why: String(error) })
           pieces.push(Buffer.alloc(step))
         }
@@ -180,6 +183,7 @@ function readNumber(bytes: Buffer, at: number): number {
 
 async function readFully(file: DiskFile, at: number, size: number): Promise<Buffer> {
   const bytes = await file.read(at, size)
-  if (bytes.length !== size) throw new Error(`expected ${size} bytes at offset ${at}, read ${bytes.length}`)
+  if (bytes.length !== size)
+    throw new QuorateError('storage-damaged', `expected ${size} bytes at offset ${at}, read ${bytes.length}`)
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

@@ -15,12 +15,11 @@ import {
   splitKeyState,
   type KeyState,
 } from '../core/causality/key-state.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
-import type { HintAddress, Lsn, StoredHint } from './entries.ts'
+import type { KeyName, PartitionId } from '../core/ring/partition.ts'
+import { invariant } from '../errors.ts'
+import type { Lsn, StoredHint } from './entries.ts'
 
-export type { HintAddress } from './entries.ts'
-
-export interface Hint extends HintAddress {
+export interface Hint extends KeyName {
   readonly target: string
   readonly conflict: Conflict
   readonly keyState: KeyState
@@ -56,7 +55,7 @@ export interface HintWal {
   /** The dots that this node has received as a primary replica. Anti-entropy passes them on, so hints omit them. */
   clockOf(partition: PartitionId): DotSet
   hint(hint: StoredHint): Lsn
-  hintRemoved(target: string, address: HintAddress): Lsn
+  hintRemoved(target: string, address: KeyName): Lsn
   hintsDropped(target: string): Lsn
 }
 
@@ -75,7 +74,7 @@ interface Queue {
 }
 
 // Uses a length prefix instead of a separator, because names may contain any character.
-function addressKey({ partition, bucket, key }: HintAddress): string {
+function addressKey({ partition, bucket, key }: KeyName): string {
   return `${partition}/${bucket.length}/${bucket}${key}`
 }
 
@@ -154,7 +153,7 @@ export class HintStore {
    */
   add(
     target: string,
-    address: HintAddress,
+    address: KeyName,
     conflict: Conflict,
     keyState: KeyState,
     mergedBytesMax: number = MERGED_BYTES_MAX,
@@ -196,7 +195,7 @@ export class HintStore {
 
   #add(
     target: string,
-    address: HintAddress,
+    address: KeyName,
     conflict: Conflict,
     keyState: KeyState,
     given: Adding,
@@ -245,7 +244,7 @@ export class HintStore {
   }
 
   /** Returns a key's hints for all targets. A fallback answers reads from these. */
-  get(address: HintAddress): Hint[] {
+  get(address: KeyName): Hint[] {
     const at = addressKey(address)
     const found: Hint[] = []
     for (const { hints } of this.#queues.values()) {
@@ -290,7 +289,7 @@ export class HintStore {
   }
 
   /** Removes a hint. Does nothing and returns null if the hint is gone or has changed since it was read. */
-  remove(hint: HintAddress & Pick<Hint, 'target' | 'revision'>): Lsn | null {
+  remove(hint: KeyName & Pick<Hint, 'target' | 'revision'>): Lsn | null {
     const held = this.#queues.get(hint.target)?.hints.get(addressKey(hint))
     if (held?.revision !== hint.revision) return null
     const lsn = this.#attached().hintRemoved(hint.target, hint)
@@ -343,7 +342,7 @@ export class HintStore {
     if (hint.order > this.#order) this.#order = hint.order
   }
 
-  restoreRemoval(target: string, address: HintAddress): void {
+  restoreRemoval(target: string, address: KeyName): void {
     const queue = this.#queues.get(target)
     const held = queue?.hints.get(addressKey(address))
     if (!queue || !held) return
@@ -377,7 +376,7 @@ export class HintStore {
   }
 
   #attached(): HintWal {
-    if (this.#wal === null) throw new Error('the hint store was changed before the WAL was attached')
+    invariant(this.#wal !== null, 'the WAL is attached before hints change')
     return this.#wal
   }
 }

@@ -1,15 +1,17 @@
 // ENOSPC is the only disk error that storage retries, because it can be reported before anything has taken effect.
 
+import { codeOf, messageOf } from '../errors.ts'
+
 /** The operation changed nothing, or was durably undone, so it may be retried. */
 export class NoSpaceError extends Error {
   readonly code = 'ENOSPC'
 
   constructor(cause: unknown) {
-    super(cause instanceof Error ? cause.message : String(cause), { cause })
+    super(messageOf(cause), { cause })
     this.name = 'NoSpaceError'
   }
 }
 
 export function isNoSpace(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'ENOSPC'
+  return codeOf(error) === 'ENOSPC'
 }

@@ -10,7 +10,7 @@ import { EVERY_HASH, type HashRange, type KeyHash, keyHash, keyHashOfBytes } fro
 import type { PartitionId } from '../core/ring/partition.ts'
 import { PartitionMap } from '../core/ring/partition-map.ts'
 import { Arena, type Ref } from './arena.ts'
-import { BucketTable } from './bucket-table.ts'
+import { BucketNumbers } from './bucket-table.ts'
 import type { Lsn } from './entries.ts'
 import type { IndexPage } from './index-page.ts'
 import {
@@ -49,7 +49,7 @@ export class PackedMemtable implements Memtable {
   readonly references: References = new References()
   readonly #largeBytes: number
   readonly #tables = new PartitionMap<PartitionTable>()
-  readonly #buckets = new BucketTable()
+  readonly #buckets = new BucketNumbers()
   readonly #arena: Arena
   readonly #tails = new Tails()
   readonly #head: ItemHead = { partition: 0, bucket: 0, keyAt: 0, keyBytes: 0, recordAt: 0, recordBytes: 0, tail: -1 }
@@ -504,7 +504,7 @@ export class PackedMemtable implements Memtable {
     readHead(buffer, offset, this.#head)
     const entry = this.#slotOf(ref, buffer)
     if (entry === null) return
-    const moved = this.#arena.survive(bytes)
+    const moved = this.#arena.allocateSurvivor(bytes)
     buffer.copy(this.#arena.bufferOf(moved), this.#arena.offsetOf(moved), offset, offset + bytes)
     entry.page.setRef(entry.slot, moved)
     if (this.#isLarge) this.#arena.mark(moved, this.#head.bucket)

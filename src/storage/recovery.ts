@@ -3,12 +3,13 @@
 // Invariants: a gap inside the WAL is never mistaken for its end, and no file is removed while it may still hold needed
 // data.
 
-import { QuorateError } from '../errors.ts'
+import { invariant, messageOf, QuorateError, reportIfBug } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Disk, DiskFile } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { type Loaded, loadCheckpoints, ReplayFilter } from './checkpoint-loader.ts'
+import type { Fault } from './checkpoint-reader.ts'
 import {
   type FileHeader,
   FORMAT_VERSION,
@@ -40,25 +41,25 @@ import { firstNeeded } from './units.ts'
 /** How far LSNs skip ahead after corruption. */
 const LSN_SKIP = 1 << 20
 
-export interface Corruption {
-  readonly file: string
-  readonly offset: number
-  readonly bytes: number
-  readonly what: string
-}
+export type Corruption = Fault & { readonly file: string }
 
 export interface Recovered {
   readonly keys: StorageKeys
   readonly state: StorageState
+  /** The directory held no storage, so this one starts empty with a new identity. */
   readonly isNew: boolean
   readonly wasClean: boolean
+  /** If not empty, synced data was lost. The corrupt files stay in place until `Storage.quarantineDone`. */
   readonly corrupted: readonly Corruption[]
   /** If corruption was found, the files to quarantine: those found corrupt now or marked by an earlier recovery. */
   readonly toQuarantine: ReadonlySet<string>
+  /** Bytes truncated from a last batch that was being written at the crash and was never acknowledged. */
   readonly tornBytes: number
   readonly start: WalStart
   /** The last batch, to be written again (see `WalOptions.repeat`). */
   readonly repeat: Uint8Array | null
+  /** Where that batch is, unless its segment has been removed. */
+  readonly repeatAt: { readonly name: string; readonly offset: number } | null
   /** The segments and checkpoints that remain on disk, whether usable or not. */
   readonly files: readonly StoredFile[]
 }
@@ -80,8 +81,8 @@ export async function recover(work: RecoveryWork): Promise<Recovered> {
     return await new Recovery(work).run()
   } catch (error) {
     if (error instanceof QuorateError) throw error
-    const why = error instanceof Error ? error.message : String(error)
-    throw new QuorateError('storage-failed', `cannot read the data directory: ${why}`, { cause: error })
+    reportIfBug(error)
+    throw new QuorateError('storage-failed', `cannot read the data directory: ${messageOf(error)}`, { cause: error })
   }
 }
 
@@ -131,8 +132,9 @@ class Recovery {
     const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
     const wal = await this.#readWal(mine('segment', from), unusedSegment, loaded, keys, manifest)
 
+    const { nextBatch, nextLsn, replayLsn } = wal.position
     const corrupted = this.#corrupted.length > 0
-    const wasClean = wal.wasClosed && !corrupted && manifest?.batch === wal.expected - 1
+    const wasClean = wal.wasClosed && !corrupted && manifest?.batch === nextBatch - 1
     const toQuarantine = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
     if (corrupted) await markCorrupted(this.#disk, toQuarantine)
     // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
@@ -149,7 +151,10 @@ class Recovery {
       await removeOrQuarantine(this.#disk, outdatedNames, marked)
     }
     const { last } = wal
-    const repeat = wasClean || !last ? null : sealFrame('batch', saltChecksum(keys), last, [last.body])
+    invariant(replayLsn <= nextLsn, 'the LSN of a replayed change is not used again')
+    invariant(last === null || last.frame.sequence < nextBatch, 'the number of a replayed batch is not used again')
+    const repeat = wasClean || !last ? null : sealFrame('batch', saltChecksum(keys), last.frame, [last.frame.body])
+    const kept = files.filter((file) => file !== removed && !outdated.includes(file))
     state.hints.sort()
     const newest = Math.max(manifest?.number ?? 0, highestOf(files, 'segment'))
     const hasRefs = manifest?.format === FORMAT_VERSION || state.memtable.references.byFile.size > 0
@@ -165,13 +170,15 @@ class Recovery {
         segment: newest + 1,
         // Skip one batch number. The gap makes every later recovery report the corruption, until checkpoints replace
         // this WAL.
-        batch: corrupted ? Math.max(wal.expected, loaded.reaches.batch) + 1 : wal.expected,
+        batch: corrupted ? Math.max(nextBatch, loaded.reaches.batch) + 1 : nextBatch,
         // Skip LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer
         // changes.
-        lsn: corrupted ? Math.max(wal.lsn, loaded.reaches.lsn, loaded.lastLsn) + LSN_SKIP : wal.lsn,
+        lsn: corrupted ? Math.max(nextLsn, loaded.reaches.lsn, loaded.lastLsn) + LSN_SKIP : nextLsn,
       },
       repeat: repeat && Buffer.concat(repeat),
-      files: files.filter((file) => file !== removed && !outdated.includes(file)),
+      repeatAt:
+        last && kept.some(({ name }) => name === last.name) ? { name: last.name, offset: last.frame.offset } : null,
+      files: kept,
     }
   }
 
@@ -205,21 +212,25 @@ class Recovery {
     const first = segments[0]?.header?.batch ?? (isWhole ? batch : 0)
     const lsns = layers.map(({ by }) => by.lsn)
     const start = {
-      ...{ batch: Math.min(batch, first), lsn: Math.max(...lsns), applied: Math.min(...lsns) },
+      nextBatch: Math.min(batch, first),
+      nextLsn: Math.max(...lsns),
+      replayLsn: Math.min(...lsns),
       // With a corrupt checkpoint, some records may come from an older checkpoint that the WAL does not reach back to.
-      isLoose: !isWhole,
+      mayHaveGapBeforeFirstBatch: !isWhole,
     }
     const target = new ReplayFilter(state, layers)
     // Do not trust the clock of a partition whose checkpoint may extend into the gap. It would cover changes that are
     // missing from records that replay has since set back to an older state.
-    const lost = (from: Lsn, to: Lsn): void =>
+    const onLoss = (from: Lsn, to: Lsn): void =>
       state.noteLoss(to - 1, (partition) => loaded.throughOf(partition) < Math.max(from, loaded.lsnOf(partition)))
-    const wal = new WalReader(this.#disk, saltChecksum(keys), start, target, this.#corruption, lost)
+    const deps = { disk: this.#disk, saltCrc: saltChecksum(keys), target, onCorruption: this.#corruption, onLoss }
+    const wal = new WalReader(deps, start)
     const gap = await this.#readSegments(segments, wal, state)
     if (unusedSegment) await this.#readUnusedSegment(unusedSegment, wal, state)
     const corruptions = this.#corrupted.length
     await this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
-    if (this.#corrupted.length > corruptions || wal.isLoose) lost(wal.applied, Infinity)
+    const { replayLsn, mayHaveGapBeforeFirstBatch } = wal.position
+    if (this.#corrupted.length > corruptions || mayHaveGapBeforeFirstBatch) onLoss(replayLsn, Infinity)
     return wal
   }
 
@@ -259,20 +270,25 @@ class Recovery {
     gap: number,
     reaches: Loaded['reaches'],
   ): Promise<void> {
+    const { nextBatch, nextLsn } = wal.position
     const last = files.at(-1)
     if (manifest && manifest.number > (last?.number ?? 0)) {
       this.#corruption(segmentName(manifest.number), 0, 0, 'the newest segment is missing')
     }
     // The WAL was closed at this batch. If replay did not reach it, the file was truncated or its end is corrupt.
     const closedAt = manifest?.batch ?? 0
-    if (closedAt >= wal.expected) this.#endMissing(last, `batches up to ${closedAt}`)
-    else if (reaches.batch > wal.expected) this.#endMissing(last, `batches up to ${reaches.batch - 1}`)
-    else if (reaches.lsn > wal.lsn) this.#endMissing(last, `changes up to ${reaches.lsn - 1}`)
+    if (closedAt >= nextBatch) this.#endMissing(last, `batches up to ${closedAt}`)
+    else if (reaches.batch > nextBatch) this.#endMissing(last, `batches up to ${reaches.batch - 1}`)
+    else if (reaches.lsn > nextLsn) this.#endMissing(last, `changes up to ${reaches.lsn - 1}`)
     for (const { name, header } of files) {
       if (header === null) this.#corruption(name, 0, HEADER_BYTES, 'the header is corrupt')
     }
-    if (last && gap >= 0 && this.#corrupted.every((corruption) => corruption.file !== last.name))
-      await this.#cut(last, gap)
+    if (!last || gap < 0 || this.#corrupted.some(({ file }) => file === last.name)) return
+    invariant(
+      wal.last?.name !== last.name || wal.last.frame.offset < gap,
+      'no replayed batch is cut off as a torn tail',
+    )
+    await this.#cut(last, gap)
   }
 
   #endMissing(last: StoredFile | undefined, what: string): void {
@@ -309,8 +325,8 @@ async function endOfContent(file: DiskFile, offset: number): Promise<number> {
   let end = offset
   for (let at = offset; at < file.size; at += STEP) {
     // Unreadable bytes count as content. They are truncated too.
-    const bytes = await file.read(at, STEP).catch(() => null)
-    const last = bytes === null ? STEP - 1 : bytes.findLastIndex((byte) => byte !== 0)
+    const bytes = await file.read(at, STEP).catch(reportIfBug)
+    const last = bytes?.findLastIndex((byte) => byte !== 0) ?? STEP - 1
     if (last >= 0) end = Math.min(at + last + 1, file.size)
   }
   return end

@@ -2,6 +2,7 @@
 // Invariant: a segment is durable under its name before the manifest names it, and the manifest names it before a new
 // batch is written to it.
 
+import { invariant, reportIfBug } from '../errors.ts'
 import type { Disk, DiskFile } from '../ports/disk.ts'
 import type { Lsn } from './entries.ts'
 import { encodeHeader, segmentName, type StorageKeys } from './file-header.ts'
@@ -39,7 +40,7 @@ export async function createSegment(
     await writeManifest(disk, keys, start.segment, 0)
     return file
   } catch (error) {
-    await file.close().catch(() => {})
+    await file.close().catch(reportIfBug)
     if (error instanceof NoSpaceError) {
       // Remove it durably before the WAL continues in the previous segment. Otherwise both would claim the next batch.
       await disk.remove(name)
@@ -96,10 +97,12 @@ export class Segments {
    * and closing only trims preallocated space. Rejects if the previous background close failed.
    */
   async switchTo(start: WalStart, file: DiskFile): Promise<void> {
+    invariant(start.segment === this.current + 1, 'segments have consecutive numbers')
+    invariant(start.batch >= this.#current.batch && start.lsn >= this.#current.lsn, 'the WAL never goes back')
     const before = this.#file
     const closed = this.#closed
     this.#closed = before.close()
-    this.#closed.catch(() => {})
+    this.#closed.catch(reportIfBug)
     this.#held.set(this.#current.segment, { bytes: this.#bytes, batch: this.#current.batch })
     this.#current = start
     this.#bytes = file.size
@@ -109,6 +112,7 @@ export class Segments {
 
   /** Forgets the segments below this number, which have been removed. */
   forgetBelow(segment: number): void {
+    invariant(segment <= this.current, 'the active segment is never removed')
     for (const known of this.#held.keys()) if (known < segment) this.#held.delete(known)
   }
 

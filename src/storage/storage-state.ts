@@ -108,15 +108,7 @@ export class StorageState implements EntryTarget {
   }
 
   /** Applies a recovered record. Its bytes are copied, so that they do not pin the read buffer. */
-  record(
-    partition: PartitionId,
-    bucket: string,
-    key: Uint8Array,
-    record: Uint8Array | null,
-    received: readonly Dot[],
-    lsn: Lsn,
-    seen: Uint8Array | null,
-  ): void {
+  readonly record: EntryTarget['record'] = (partition, bucket, key, record, received, lsn, seen) => {
     if (received.length > 0) {
       const clock = this.clockOf(partition)
       for (const dot of received) clock.add(dot)

@@ -2,7 +2,7 @@
 // files.
 
 import type { Checkpoints } from './checkpoints.ts'
-import type { WriteAheadLog, WalStats } from './wal.ts'
+import { EMPTY_STATS, type WalStats, type WriteAheadLog } from './wal.ts'
 import type { StorageState } from './storage-state.ts'
 
 export interface StorageStats extends WalStats {
@@ -26,13 +26,11 @@ export interface StorageStats extends WalStats {
   readonly checkpointBytes: number
 }
 
-const NO_WAL: WalStats = { batches: 0, entries: 0, batchEntriesMax: 0, bytesWritten: 0, syncMsTotal: 0, syncMsMax: 0 }
-
 /** `wal` and `checkpoints` are null for an in-memory storage. */
 export function statsOf(state: StorageState, wal: WriteAheadLog | null, checkpoints: Checkpoints | null): StorageStats {
   const { memtable, hints } = state
   return {
-    ...(wal?.stats ?? NO_WAL),
+    ...(wal?.stats ?? EMPTY_STATS),
     keys: memtable.totalKeys,
     bytes: memtable.totalBytes,
     addressesUsed: memtable.addressesUsed,

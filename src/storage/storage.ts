@@ -7,8 +7,8 @@ import type { Split } from '../core/bytes.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import type { Version } from '../core/causality/version.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
-import { invariant, QuorateError } from '../errors.ts'
+import type { KeyName, PartitionId } from '../core/ring/partition.ts'
+import { codeOf, invariant, messageOf, QuorateError, reportIfBug } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
@@ -33,11 +33,10 @@ import { WriteAheadLog } from './wal.ts'
 import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
 import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
-import { type Corruption, recover } from './recovery.ts'
+import { recover, type Recovered } from './recovery.ts'
 import { Capacity, type CapacityMetrics } from './capacity.ts'
 import { StorageState } from './storage-state.ts'
 import { statsOf, type StorageStats } from './storage-stats.ts'
-import type { KeyName } from './value-mover.ts'
 import type { Recourse } from './value-reader.ts'
 import { DEFAULT_VALUE_LIMITS, NO_VALUE_STATS, type ValueLimits, type ValueStats, ValueStore } from './value-store.ts'
 
@@ -63,6 +62,8 @@ export interface StorageOptions extends Partial<ValueLimits> {
   readonly bytesMax: number
   /** The budget for the data directory. If null or omitted, only the file system limits it. */
   readonly diskBytesMax?: number | null
+  /** How many storages share the file system, as the processes of a node do. Defaults to 1. */
+  readonly diskSharers?: number
   /** Samples the process's memory use. */
   readonly processMemory?: (() => ProcessMemory) | undefined
   /** Forces a garbage collection. */
@@ -77,14 +78,7 @@ export type RecordListener = (
   received: readonly Dot[],
 ) => void
 
-export interface RecoveryReport {
-  /** The directory held no storage, so this one starts empty with a new identity. */
-  readonly isNew: boolean
-  readonly wasClean: boolean
-  /** If not empty, synced data was lost. The corrupt files stay in place until `quarantineDone`. */
-  readonly corrupted: readonly Corruption[]
-  /** Bytes truncated from a last batch that was being written at the crash and was never acknowledged. */
-  readonly tornBytes: number
+export interface RecoveryReport extends Pick<Recovered, 'isNew' | 'wasClean' | 'corrupted' | 'tornBytes'> {
   readonly keys: number
   readonly hints: number
   readonly elapsedMs: number
@@ -99,6 +93,9 @@ const WAL_SHARE_MAX = 1 / 16
 const ALLOCATED_PER_BYTE = 1.1
 /** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
 const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
+
+/** What a removal may add to a record or hint, for its causal context and its idempotency token. */
+export const REMOVAL_BYTES_MAX = 1024
 
 const BACKLOG_BYTES = 8 << 20
 /**
@@ -124,6 +121,7 @@ export class Storage {
   #closing: Promise<void> | null = null
   readonly #capacity: Capacity
   readonly #memory: MemoryBudget
+  readonly #disk: DiskBudget | null
 
   private constructor(
     options: StorageOptions,
@@ -135,6 +133,7 @@ export class Storage {
   ) {
     this.#options = options
     this.#memory = memory
+    this.#disk = disk
     this.#capacity = new Capacity({
       ...{ clock: options.clock, logger: options.logger, memory, disk },
       isExhausted: () => state.memtable.addressesUsed >= 1,
@@ -146,20 +145,15 @@ export class Storage {
     this.identity = identity
     this.#state = state
     this.recovery = recovery
-    const logged = (encode: (sink: EntrySink) => void): Lsn => {
-      const sink = this.#sink()
-      if (sink) encode(sink)
-      return this.#added()
-    }
     const nextLsn = (): Lsn => this.lastLsn + 1
     state.hints.attach({
       get nextLsn() {
         return nextLsn()
       },
       clockOf: (partition) => state.clockOf(partition),
-      hint: (hint) => logged((sink) => encodeHintEntry(sink, hint)),
-      hintRemoved: (target, address) => logged((sink) => encodeHintRemovedEntry(sink, target, address)),
-      hintsDropped: (target) => logged((sink) => encodeHintsDroppedEntry(sink, target)),
+      hint: (hint) => this.#logged((sink) => encodeHintEntry(sink, hint)),
+      hintRemoved: (target, address) => this.#logged((sink) => encodeHintRemovedEntry(sink, target, address)),
+      hintsDropped: (target) => this.#logged((sink) => encodeHintsDroppedEntry(sink, target)),
     })
   }
 
@@ -202,7 +196,8 @@ export class Storage {
       elapsedMs: clock.monotonic() - from,
     }
     const budget: DiskBudget = new DiskBudget({
-      ...{ disk, clock, bytesMax: options.diskBytesMax ?? null },
+      ...{ disk, clock, bytesMax: options.diskBytesMax ?? null, sharers: options.diskSharers },
+      owedBytes: () => storage.#checkpoints?.owedBytes ?? 0,
       rangeBytes: () => Math.max(storage.#checkpoints?.rangeBytes ?? 0, storage.values?.fileBytes ?? 0),
       pendingBytes: () => storage.#pendingBytes,
     })
@@ -210,13 +205,20 @@ export class Storage {
     const storage: Storage = new Storage(options, keys.identity, state, report, memory, budget)
     try {
       await disk.measureRest()
+      await budget.ask()
+      let { repeat } = recovered
+      // A full disk has no space to spare for a second copy of the last batch, so the first is made durable instead.
+      if (repeat && recovered.repeatAt && options.disk.rewrite && !budget.hasRoomForRemoval(repeat.length)) {
+        await options.disk.rewrite(recovered.repeatAt.name, recovered.repeatAt.offset, repeat)
+        repeat = null
+      }
       storage.#wal = await WriteAheadLog.start({
         disk,
         clock,
         keys,
         segmentBytes: () => storage.#checkpoints?.segmentBytes ?? options.segmentBytesMax,
         start: recovered.start,
-        repeat: recovered.repeat,
+        repeat,
         onSynced: (bytes) => {
           storage.#checkpoints?.synced(bytes)
           storage.values?.noteWritten(bytes)
@@ -231,7 +233,6 @@ export class Storage {
     } catch (error) {
       throw asStorageError(error)
     }
-    await budget.ask()
     storage.#checkpoints = new Checkpoints({
       disk,
       clock,
@@ -243,8 +244,7 @@ export class Storage {
       segmentBytesMax: options.segmentBytesMax,
       checkpointBytesMin: Math.min(options.checkpointBytesMin, budget.size * WAL_SHARE_MAX),
       memoryBytesMax: options.bytesMax,
-      spareDiskBytes: () => budget.room.spareBytes,
-      isShortOfSpace: () => budget.isFullAt(clock.monotonic()),
+      budget,
       onSpace: () => storage.#capacity.check(),
     })
     storage.#openValues(disk, budget, storage.#wal, limits)
@@ -355,9 +355,7 @@ export class Storage {
   }
 
   joinClock(partition: PartitionId, clock: DotSet): Lsn {
-    const sink = this.#sink()
-    if (sink) encodeClockEntry(sink, partition, clock, false)
-    const lsn = this.#added()
+    const lsn = this.#logged((sink) => encodeClockEntry(sink, partition, clock, false))
     this.#state.joinClock(partition, clock)
     return lsn
   }
@@ -365,9 +363,7 @@ export class Storage {
   /** Resets the clock of a partition that holds no records, as if it had never received anything. */
   forgetClock(partition: PartitionId): Lsn {
     invariant(this.#state.memtable.count(partition) === 0, 'only an empty partition forgets its clock')
-    const sink = this.#sink()
-    if (sink) encodeClockEntry(sink, partition, DotSet.empty(), true)
-    const lsn = this.#added()
+    const lsn = this.#logged((sink) => encodeClockEntry(sink, partition, DotSet.empty(), true))
     this.#state.replaceClock(partition, DotSet.empty())
     return lsn
   }
@@ -389,6 +385,11 @@ export class Storage {
     return this.#state.catalog.get(name)
   }
 
+  catalogText(name: string): string | undefined {
+    const bytes = this.catalog(name)
+    return bytes && Buffer.from(bytes).toString()
+  }
+
   /** The catalog names with this prefix, sorted. */
   catalogNames(prefix: string): string[] {
     return [...this.#state.catalog.keys()].filter((name) => name.startsWith(prefix)).sort()
@@ -400,9 +401,7 @@ export class Storage {
    */
   setCatalog(name: string, bytes: Uint8Array | null): Lsn {
     const kept = bytes && Buffer.from(bytes)
-    const sink = this.#sink()
-    if (sink) encodeCatalogEntry(sink, name, kept)
-    const lsn = this.#added()
+    const lsn = this.#logged((sink) => encodeCatalogEntry(sink, name, kept))
     this.#state.setCatalog(name, kept)
     return lsn
   }
@@ -437,6 +436,44 @@ export class Storage {
   /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
   get isFull(): boolean {
     return this.#capacity.check()
+  }
+
+  /** The most new data that the disk can take. Unlike `isFull` it binds every writer, repair included. */
+  get diskRoomBytes(): number {
+    return this.#disk?.roomBytes ?? Infinity
+  }
+
+  /**
+   * Whether the disk can take a record or hint that holds `bytes` of values in place of `heldBytes`, which is null if
+   * it frees nothing. Values in files count for neither. A delete that frees something always fits.
+   */
+  fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isSynced: boolean = false): boolean {
+    const disk = this.#disk
+    // The check also renews what is known of the free space.
+    disk?.isFullAt(this.#options.clock.monotonic())
+    if (disk === null || bytes <= disk.roomBytes) return true
+    if (heldBytes !== null && bytes === 0) return true
+    if (bytes >= (heldBytes ?? 0) + (isRemoval ? REMOVAL_BYTES_MAX : 0)) {
+      disk.noteRefused(bytes)
+      return false
+    }
+    return (heldBytes !== null && bytes < REMOVAL_BYTES_MAX) || disk.hasRoomForRemoval(bytes, isSynced)
+  }
+
+  /** Whether checkpoints need all that is left of the reserve. */
+  get isReserveSpent(): boolean {
+    return this.#checkpoints?.isBusy === true && this.#disk?.hasRoomForRemoval(0, true) === false
+  }
+
+  /** Null unless changes outrun the checkpoints of a nearly full disk. Writers should then wait for the promise. */
+  get checkpointLag(): Promise<void> | null {
+    return this.#checkpoints?.lag ?? null
+  }
+
+  /** Work that removes records in bulk waits here between its slices, so that its WAL entries cannot fill the disk. */
+  async reclaimed(): Promise<void> {
+    if (this.diskRoomBytes < 0) await this.synced(this.lastLsn)
+    while (this.checkpointLag) await this.checkpointLag
   }
 
   /**
@@ -535,6 +572,12 @@ export class Storage {
     return null
   }
 
+  #logged(encode: (sink: EntrySink) => void): Lsn {
+    const sink = this.#sink()
+    if (sink) encode(sink)
+    return this.#added()
+  }
+
   #added(): Lsn {
     return this.#wal ? this.#wal.added() : ++this.#memoryLsn
   }
@@ -543,6 +586,20 @@ export class Storage {
     this.#checkpoints?.failed()
     this.#options.logger.error({ error: error.message }, 'the storage failed and accepts no more changes')
     for (const listener of this.#listeners.splice(0)) listener(error)
+  }
+}
+
+/**
+ * For a change whose caller must not throw, such as a link hook. Returns false if the storage is closing or has failed.
+ * A failure needs no handling here, because it stops the node through `onFailed`.
+ */
+export function tryToStore(change: () => void): boolean {
+  try {
+    change()
+    return true
+  } catch (error) {
+    if (error instanceof QuorateError) return false
+    throw error
   }
 }
 
@@ -565,8 +622,8 @@ function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState
 
 function asStorageError(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error
-  const full = error instanceof Error && 'code' in error && error.code === 'ENOSPC'
-  const why = error instanceof Error ? error.message : String(error)
+  reportIfBug(error)
+  const full = codeOf(error) === 'ENOSPC'
   const what = full ? 'the disk is full, free space and start again' : 'cannot open the WAL'
-  return new QuorateError(full ? 'storage-full' : 'storage-failed', `${what}: ${why}`, { cause: error })
+  return new QuorateError(full ? 'storage-full' : 'storage-failed', `${what}: ${messageOf(error)}`, { cause: error })
 }

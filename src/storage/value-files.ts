@@ -7,7 +7,7 @@
 
 import { crc32 } from 'node:zlib'
 import { NO_FILE, type ValueRef } from '../core/causality/value-ref.ts'
-import { codeOf, QuorateError } from '../errors.ts'
+import { codeOf, invariant, QuorateError, reportIfBug } from '../errors.ts'
 import type { DiskFile } from '../ports/disk.ts'
 import type { Lsn } from './entries.ts'
 import { numberOf, valuesName } from './file-header.ts'
@@ -106,7 +106,8 @@ export class ValueFiles {
     try {
       const bytes = await (await handle.opened).read(ref.offset, ref.length)
       return isValueOf(ref, bytes) ? bytes : null
-    } catch {
+    } catch (error) {
+      reportIfBug(error)
       return null
     } finally {
       handle.users--
@@ -132,7 +133,7 @@ export class ValueFiles {
   async #close(file: ValueFile): Promise<void> {
     const handle = this.#handles.get(file)
     this.#handles.delete(file)
-    await handle?.opened.then((opened) => opened.close()).catch(() => {})
+    await handle?.opened.then((opened) => opened.close()).catch(reportIfBug)
   }
 
   /**
@@ -148,6 +149,7 @@ export class ValueFiles {
     const isNew = appender.file?.isSealed !== false
     if (isNew) appender.file = { number: ++this.#lastNumber, bytes: 0, isSealed: false, pins: 0, deadAt: null }
     const file = appender.file as ValueFile
+    invariant(file.deadAt === null, 'a file that awaits removal takes no more values')
     const handle = this.#use(file, isNew ? 'create' : 'existing')
     file.pins++
     try {

@@ -7,16 +7,15 @@
 import { crc32 } from 'node:zlib'
 import type { Split } from '../core/bytes.ts'
 import { type Dot, sameDot } from '../core/causality/dot.ts'
-import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
+import { expiryMarkerOf, isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import { contextFromClock, decodeRecord, splitRecord } from '../core/causality/record.ts'
 import { refOf, type ValueRef, withValue } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
-import type { HintAddress as KeyName, Lsn } from './entries.ts'
+import type { KeyName } from '../core/ring/partition.ts'
+import type { Lsn } from './entries.ts'
 import type { StorageState } from './storage-state.ts'
 import type { Appender, ValueFiles } from './value-files.ts'
-
-export type { KeyName }
 
 export interface Move {
   readonly name: KeyName
@@ -87,17 +86,23 @@ export class ValueMover {
     return this.#swap(move, move.bytes)
   }
 
-  #swap({ name, dot, from }: Move, to: ValueRef | Uint8Array): boolean {
+  /** Gives up a damaged value that another replica has already replaced with its expiry marker. */
+  toExpiryMarker(move: Omit<Move, 'bytes'>): void {
+    this.#swap(move, 'expired')
+  }
+
+  #swap({ name, dot, from }: Omit<Move, 'bytes'>, to: ValueRef | Uint8Array | 'expired'): boolean {
     const { state, rewrite } = this.#options
     const entry = state.memtable.peek(name.partition, name.bucket, name.key)
     if (entry === undefined) return false
     const record = decodeRecord(entry.bytes)
     const held = record.versions.find((version) => sameDot(version.dot, dot) && isAt(version, from))
     if (held === undefined) return false
-    const next = { ...record, versions: record.versions.map((one) => (one === held ? withValue(one, to) : one)) }
+    const moved = to === 'expired' ? expiryMarkerOf(held) : withValue(held, to)
+    const next = { ...record, versions: record.versions.map((one) => (one === held ? moved : one)) }
     const seen = contextFromClock(next, state.clockOf(name.partition))
     // After a move to a file, reads need not wait for this entry: the old location stays intact until it is durable.
-    rewrite(name, splitRecord(next), seen, to instanceof Uint8Array ? undefined : entry.lsn)
+    rewrite(name, splitRecord(next), seen, refOf(moved) === null ? undefined : entry.lsn)
     return true
   }
 }

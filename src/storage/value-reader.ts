@@ -4,14 +4,15 @@
 // Invariant: only bytes that match a reference's checksum are returned for it. Damage never removes a version.
 
 import type { Dot } from '../core/causality/dot.ts'
+import { expiryMarkerOf } from '../core/causality/expiry-marker.ts'
 import { NO_FILE, refOf, type ValueRef, withValue } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { valuesName } from './file-header.ts'
 import type { References } from './references.ts'
 import type { ValueFiles } from './value-files.ts'
-import type { KeyName } from './value-mover.ts'
 
 export interface Located {
   readonly name: KeyName
@@ -21,9 +22,9 @@ export interface Located {
 
 /**
  * `lost`: no other replica has an intact copy. `replaced`: the same, but one holds a later version. `unknown`:
- * some replica did not answer.
+ * some replica did not answer. `expired`: a replica has replaced the value with an expiry marker, so no copy is needed.
  */
-export type Fetched = Uint8Array | 'lost' | 'replaced' | 'unknown'
+export type Fetched = Uint8Array | 'lost' | 'replaced' | 'unknown' | 'expired'
 
 /**
  * What a load does about a damaged value. `none` returns it as lost. `best-effort` first asks the other replicas.
@@ -95,6 +96,7 @@ export class ValueReader {
     this.reads++
     const value =
       (await this.read(ref)) ?? (recourse === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref }))
+    if (value === 'expired') return expiryMarkerOf(version)
     if (
       recourse === 'conclusive'
         ? value === 'unknown' || value === 'replaced'

@@ -13,7 +13,7 @@ import type { Appender } from './value-files.ts'
 import { isAt, type Move, type ValueMover } from './value-mover.ts'
 
 /** Where a bucket's values belong. With `stay` they are left where they are. */
-export type ValuePlace = 'auto' | 'disk' | 'memory' | 'stay'
+export type ValueDestination = 'auto' | 'disk' | 'memory' | 'stay'
 
 export interface SpillerOptions {
   readonly state: StorageState
@@ -24,8 +24,9 @@ export interface SpillerOptions {
   readonly targetBytes: () => number
   readonly spillAtBytes: number
   readonly valueBytesMin: number
-  readonly placeOf: (bucket: string) => ValuePlace
-  readonly isDiskFull: () => boolean
+  readonly placeOf: (bucket: string) => ValueDestination
+  /** How much disk space a move may take. */
+  readonly diskSpareBytes: () => number
 }
 
 /** Spilling starts this far below the target, so that it comes before eviction and before any writer has to wait. */
@@ -84,7 +85,7 @@ export class ValueSpiller {
     try {
       do {
         if (this.#moves.length === 0) this.#collect()
-        if (this.#moves.length === 0) return
+        if (this.#moves.length === 0 || !this.#fits) return
         this.spilledBytes += await this.#options.mover.toFile(this.#appender, this.#moves)
         this.#moves = []
         if (this.lag === null) this.#release()
@@ -102,10 +103,18 @@ export class ValueSpiller {
     this.#caughtUp = null
   }
 
+  /** The buckets of the values that wait for disk space. */
+  get stalled(): string[] {
+    return this.#fits ? [] : this.#moves.map(({ name }) => name.bucket)
+  }
+
+  get #fits(): boolean {
+    return this.#moves.reduce((sum, { bytes }) => sum + bytes.length, 0) < this.#options.diskSpareBytes()
+  }
+
   #bucketsToSpill(isPressed: boolean): Set<string> {
-    const { state, placeOf, isDiskFull } = this.#options
-    const isDue = (place: ValuePlace): boolean =>
-      isPressed ? place === 'auto' || place === 'disk' : place === 'disk' && !isDiskFull()
+    const { state, placeOf } = this.#options
+    const isDue = (place: ValueDestination): boolean => place === 'disk' || (isPressed && place === 'auto')
     return new Set(state.memtable.buckets().filter((bucket) => isDue(placeOf(bucket))))
   }
 

@@ -6,14 +6,15 @@ import { sameDot } from '../core/causality/dot.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { isReferenced, refOf } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import { sleep } from '../ports/clock.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { MeteredDisk } from './metered-disk.ts'
 import { isValueOf, ValueFiles } from './value-files.ts'
-import { type KeyName, type MoverOptions, ValueMover } from './value-mover.ts'
+import { type MoverOptions, ValueMover } from './value-mover.ts'
 import { ValueReader } from './value-reader.ts'
-import { type SpillerOptions, type ValuePlace, ValueSpiller } from './value-spiller.ts'
+import { type SpillerOptions, type ValueDestination, ValueSpiller } from './value-spiller.ts'
 import { type SweeperOptions, ValueSweeper } from './value-sweeper.ts'
 
 export const DEFAULT_VALUE_LIMITS = {
@@ -36,7 +37,12 @@ export interface ValueStats {
   readonly files: number
   /** The values that can neither be read nor fetched from a peer at present. */
   readonly unreadable: number
+  /** The damaged files that still hold live values. Lost values without a file count as one. */
+  readonly damagedFiles: number
   // The remaining fields count from startup.
+  /** The requests for a full-speed scrub. One is finished after a whole pass and an attempt to repair what it found. */
+  readonly scrubsRequested: number
+  readonly scrubsFinished: number
   /** Values loaded for clients and peers. */
   readonly reads: number
   readonly spilledBytes: number
@@ -51,6 +57,7 @@ export interface ValueStats {
 export const NO_VALUE_STATS: ValueStats = {
   ...{ values: 0, liveBytes: 0, deadBytes: 0, files: 0, unreadable: 0, reads: 0 },
   ...{ spilledBytes: 0, compactedBytes: 0, scrubbedBytes: 0, corrupt: 0, repaired: 0 },
+  ...{ damagedFiles: 0, scrubsRequested: 0, scrubsFinished: 0 },
 }
 
 export interface ValueStoreOptions
@@ -65,10 +72,12 @@ export interface ValueStoreOptions
 
 /** What the storage needs to know from the cluster. */
 export interface ValueSources {
-  readonly placeOf: (bucket: string) => ValuePlace
+  readonly placeOf: (bucket: string) => ValueDestination
   readonly fetchCopy: ValueReader['fetchCopy']
 }
 
+/** Moves stop this share of a reserve before the disk is full, so that a change of `values` does not stop writes. */
+const LEFT_TO_CLIENTS = 1 / 4
 const EVERY_MS = { work: 1000, listing: 10_000, scrub: 3_600_000 }
 
 export class ValueStore {
@@ -82,13 +91,17 @@ export class ValueStore {
   readonly #loops: Promise<void>[] = []
   /** By loop name, a function that wakes the loop from its pause. */
   readonly #wakers = new Map<string, () => void>()
+  /** How many requests for a full-speed scrub have reached each stage. */
+  readonly #scrubs = { requested: 0, read: 0, finished: 0 }
   #placeOf: ValueSources['placeOf'] = () => 'stay'
   #writtenBytes = 0
 
   constructor(options: ValueStoreOptions) {
     const { state, directory, disk, clock, limits, logger } = options
     const { references } = state.memtable
-    const placeOf = (bucket: string): ValuePlace => this.#placeOf(bucket)
+    const placeOf = (bucket: string): ValueDestination => this.#placeOf(bucket)
+    const diskSpareBytes = (): number =>
+      disk.isFullAt(clock.monotonic()) ? 0 : disk.spareBytes - disk.reserveBytes * LEFT_TO_CLIENTS
     const files = new ValueFiles(directory, references, limits.openValueFilesMax)
     const mover = new ValueMover({
       ...options,
@@ -102,9 +115,17 @@ export class ValueStore {
     this.reader = new ValueReader(files, references, logger)
     this.spiller = new ValueSpiller({
       ...{ ...options, mover, placeOf, spillAtBytes: limits.spillAtBytes, valueBytesMin: limits.diskValueBytesMin },
-      isDiskFull: () => disk.isFullAt(clock.monotonic()),
+      diskSpareBytes,
     })
-    this.#sweeper = new ValueSweeper({ ...options, files, mover, placeOf, reader: this.reader, spiller: this.spiller })
+    this.#sweeper = new ValueSweeper({
+      ...options,
+      files,
+      mover,
+      placeOf,
+      diskSpareBytes,
+      reader: this.reader,
+      spiller: this.spiller,
+    })
   }
 
   /** Starts the background work. Corruption that recovery found must have been resolved. */
@@ -120,16 +141,21 @@ export class ValueStore {
         due.listingAt = clock.monotonic() + EVERY_MS.listing
         for (const file of await this.#files.missing()) this.reader.noteDamage(file, 'the file is missing')
       }
+      const { read } = this.#scrubs
+      // The scrub may have found more damage in a file whose repair is backing off.
+      if (read > this.#scrubs.finished) this.#sweeper.retrySoon()
       await this.#sweeper.run(signal)
+      if (!signal.aborted) this.#scrubs.finished = read
     })
     this.#loop('scrub', async (signal) => {
-      const { isHurried } = this.#sweeper
-      if (references.count > 0 && (isHurried || clock.monotonic() >= due.scrubAt)) {
+      const { requested, read } = this.#scrubs
+      if (references.count > 0 && (requested > read || clock.monotonic() >= due.scrubAt)) {
         await this.#sweeper.scrub(signal)
         due.scrubAt = clock.monotonic() + EVERY_MS.scrub
       }
       // If a full-speed scrub was requested during this pass, keep the flag, so that a complete pass follows.
-      if (isHurried) this.#sweeper.isHurried = false
+      this.#sweeper.scrubsAtFullSpeed = this.#scrubs.requested > requested
+      this.#scrubs.read = requested
     })
   }
 
@@ -158,7 +184,8 @@ export class ValueStore {
   /** Call when a peer may have become able to supply values. With `scrubs`, every value is also read at full speed. */
   repairSoon(scrubs: boolean): void {
     this.#sweeper.retrySoon()
-    this.#sweeper.isHurried ||= scrubs
+    this.#sweeper.scrubsAtFullSpeed ||= scrubs
+    if (scrubs) this.#scrubs.requested++
   }
 
   /** Repairs damaged local values from arriving versions with the same dots. A hint may carry the last intact copy. */
@@ -173,6 +200,18 @@ export class ValueStore {
       if (from && bytes && this.reader.isDamaged(from.file) && isValueOf(from, bytes))
         this.#mover.toMemory({ name, dot: version.dot, from, bytes })
     }
+  }
+
+  /** The buckets whose values cannot move to where their settings put them, and what the move lacks. */
+  get stalled(): { readonly bucket: string; readonly to: ValueDestination; readonly lacks: 'memory' | 'disk' }[] {
+    const { memtable } = this.#options.state
+    const unspilled = new Set(this.spiller.stalled)
+    const lacks = this.#sweeper.shortageForReload()
+    return memtable.buckets().flatMap((bucket): ValueStore['stalled'] => {
+      const to = this.#placeOf(bucket)
+      if ((to === 'disk' || to === 'auto') && unspilled.has(bucket)) return [{ bucket, to: 'disk', lacks: 'disk' }]
+      return to === 'memory' && lacks && memtable.usageOf(bucket).diskBytes > 0 ? [{ bucket, to, lacks }] : []
+    })
   }
 
   /** The size of one value file, for which compaction needs free space; 0 while there are no files. */
@@ -191,6 +230,9 @@ export class ValueStore {
     return {
       ...{ values, liveBytes, deadBytes, files: all.size, unreadable, reads },
       ...{ spilledBytes: this.spiller.spilledBytes, compactedBytes, scrubbedBytes, corrupt, repaired },
+      damagedFiles: this.reader.damagedFiles().length,
+      scrubsRequested: this.#scrubs.requested,
+      scrubsFinished: this.#scrubs.finished,
     }
   }
 

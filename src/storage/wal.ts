@@ -4,7 +4,7 @@
 // tail. After a failed write or sync, nothing is written again (Rebello et al., "Can Applications Recover from fsync
 // Failures?", ATC 2020); see `#append` for the exception of ENOSPC.
 
-import { QuorateError } from '../errors.ts'
+import { invariant, messageOf, QuorateError, reportIfBug } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Disk } from '../ports/disk.ts'
 import { encodeCleanShutdownEntry, type EntrySink, type Lsn } from './entries.ts'
@@ -39,26 +39,16 @@ export interface WalOptions {
   readonly onOutOfSpace: () => void
 }
 
-export interface WalStats {
-  readonly batches: number
-  readonly entries: number
-  readonly batchEntriesMax: number
-  readonly bytesWritten: number
-  readonly syncMsTotal: number
-  readonly syncMsMax: number
-}
+export const EMPTY_STATS = { batches: 0, entries: 0, batchEntriesMax: 0, bytesWritten: 0, syncMsTotal: 0, syncMsMax: 0 }
+export type WalStats = Readonly<typeof EMPTY_STATS>
 
-interface Batch {
+interface WalBatch {
   readonly frame: FrameBuilder
-  waiters: {
-    readonly promise: Promise<void>
-    readonly resolve: () => void
-    readonly reject: (error: Error) => void
-  } | null
+  waiters: PromiseWithResolvers<void> | null
 }
 
 /** The delay before retrying a batch that failed with ENOSPC. */
-const SPACE_RETRY_MS = 500
+export const SPACE_RETRY_MS = 500
 
 const DONE: Promise<void> = Promise.resolve()
 
@@ -72,14 +62,10 @@ export class WriteAheadLog {
   #nextBatch: number
   #nextLsn: Lsn
   #syncedLsn: Lsn
-  #queue: Batch[] = []
-  #inFlight: Batch | null = null
+  #queue: WalBatch[] = []
+  #inFlight: WalBatch | null = null
   #running = false
-  #rotation: {
-    readonly promise: Promise<WalStart>
-    readonly resolve: (start: WalStart) => void
-    readonly reject: (e: Error) => void
-  } | null = null
+  #rotation: PromiseWithResolvers<WalStart> | null = null
   #failed: QuorateError | null = null
   #closed = false
   #closing = false
@@ -89,12 +75,7 @@ export class WriteAheadLog {
   /** The frame of a synced batch, kept for reuse. */
   #spare: FrameBuilder | null = null
   readonly #groupCommit: GroupCommit
-  #batches = 0
-  #entries = 0
-  #batchEntriesMax = 0
-  #bytesWritten = 0
-  #syncMsTotal = 0
-  #syncMsMax = 0
+  readonly #stats = { ...EMPTY_STATS }
 
   private constructor(options: WalOptions, segments: Segments) {
     this.#options = options
@@ -143,7 +124,7 @@ export class WriteAheadLog {
   /** The size of the entries that are not synced yet. */
   get pendingBytes(): number {
     let bytes = this.#inFlight?.frame.bytes ?? 0
-    for (let i = 0; i < this.#queue.length; i++) bytes += (this.#queue[i] as Batch).frame.bytes
+    for (let i = 0; i < this.#queue.length; i++) bytes += (this.#queue[i] as WalBatch).frame.bytes
     return bytes
   }
 
@@ -173,14 +154,7 @@ export class WriteAheadLog {
   }
 
   get stats(): WalStats {
-    return {
-      batches: this.#batches,
-      entries: this.#entries,
-      batchEntriesMax: this.#batchEntriesMax,
-      bytesWritten: this.#bytesWritten,
-      syncMsTotal: this.#syncMsTotal,
-      syncMsMax: this.#syncMsMax,
-    }
+    return this.#stats
   }
 
   /** The sink for the next entry. Call `added` immediately after encoding it. Throws `storage-failed` or `closed`. */
@@ -190,25 +164,23 @@ export class WriteAheadLog {
     return this.#openBatch().frame
   }
 
-  #openBatch(): Batch {
+  #openBatch(): WalBatch {
     const last = this.#queue.at(-1)
     if (last && last.frame.bytes < BATCH_BYTES_MAX) return last
     const frame = this.#spare ?? new FrameBuilder(this.#nextLsn)
     this.#spare = null
     frame.restart(this.#nextLsn)
-    const batch: Batch = { frame, waiters: null }
+    const batch: WalBatch = { frame, waiters: null }
     this.#queue.push(batch)
     return batch
   }
 
   /** Assigns an LSN to the entry that was just encoded, and schedules its batch. */
   added(): Lsn {
-    const batch = this.#queue.at(-1) as Batch
+    const batch = this.#queue.at(-1)
+    invariant(batch !== undefined && !this.#closed, 'an entry is added to an open batch')
     this.#groupCommit.holds(++batch.frame.count)
-    if (!this.#running) {
-      this.#running = true
-      void this.#run()
-    }
+    if (!this.#running) void this.#run()
     return this.#nextLsn++
   }
 
@@ -217,14 +189,14 @@ export class WriteAheadLog {
     if (this.#failed) return Promise.reject(this.#failed)
     if (lsn <= this.#syncedLsn) return DONE
     for (let i = this.#queue.length - 1; i >= 0; i--) {
-      const batch = this.#queue[i] as Batch
+      const batch = this.#queue[i] as WalBatch
       if (lsn >= batch.frame.firstLsn) return this.#waitFor(batch)
     }
     if (this.#inFlight) return this.#waitFor(this.#inFlight)
     return Promise.reject(new Error(`LSN ${lsn} has not been assigned to a change`))
   }
 
-  #waitFor(batch: Batch): Promise<void> {
+  #waitFor(batch: WalBatch): Promise<void> {
     batch.waiters ??= Promise.withResolvers<void>()
     return batch.waiters.promise
   }
@@ -237,10 +209,7 @@ export class WriteAheadLog {
     if (this.#failed) return Promise.reject(this.#failed)
     if (this.#closed) return Promise.reject(new QuorateError('closed', 'the storage is closed'))
     this.#rotation ??= Promise.withResolvers<WalStart>()
-    if (!this.#running) {
-      this.#running = true
-      void this.#run()
-    }
+    if (!this.#running) void this.#run()
     return this.#rotation.promise
   }
 
@@ -261,18 +230,20 @@ export class WriteAheadLog {
     this.#closed = true
     try {
       await this.synced(last)
+      invariant(this.#syncedLsn === this.lastLsn, 'a clean shutdown is recorded only when every entry is synced')
       await writeManifest(this.#options.disk, this.#keys, this.#segments.current, this.#nextBatch - 1)
       await this.#segments.close()
       return true
     } catch (error) {
       const failure = this.fail(error)
       if (!isNoSpace(failure.cause)) throw failure
-      await this.#segments.close().catch(() => {})
+      await this.#segments.close().catch(reportIfBug)
       return false
     }
   }
 
   async #run(): Promise<void> {
+    this.#running = true
     try {
       // Yield once, so that changes made in the same tick share the first batch.
       await DONE
@@ -297,9 +268,12 @@ export class WriteAheadLog {
     return this.#groupCommit.isWorthWaiting(next.frame.count)
   }
 
-  async #write(batch: Batch): Promise<void> {
-    this.#inFlight = batch
+  async #write(batch: WalBatch): Promise<void> {
     const { frame } = batch
+    invariant(this.#inFlight === null, 'a batch is written only after the one before it is synced')
+    invariant(frame.firstLsn === this.#syncedLsn + 1, 'batches have consecutive LSNs')
+    invariant(this.#segmentKeys === this.#keys, 'a batch is written to a segment of its format')
+    this.#inFlight = batch
     const number = this.#nextBatch++
     const inTurns = frame.sealInSlices('batch', this.#saltCrc, number, () => sleep(this.#options.clock, 0))
     const chunks = inTurns === null ? frame.seal('batch', this.#saltCrc, number) : await inTurns
@@ -311,13 +285,14 @@ export class WriteAheadLog {
     const syncMs = this.#options.clock.monotonic() - begun
     this.#segments.grew(bytes)
     this.#syncedLsn = frame.firstLsn + frame.count - 1
+    invariant(this.#syncedLsn < this.#nextLsn, 'only assigned LSNs are synced')
     this.#inFlight = null
-    this.#batches++
-    this.#entries += frame.count
-    this.#bytesWritten += bytes
-    this.#batchEntriesMax = Math.max(this.#batchEntriesMax, frame.count)
-    this.#syncMsTotal += syncMs
-    this.#syncMsMax = Math.max(this.#syncMsMax, syncMs)
+    this.#stats.batches++
+    this.#stats.entries += frame.count
+    this.#stats.bytesWritten += bytes
+    this.#stats.batchEntriesMax = Math.max(this.#stats.batchEntriesMax, frame.count)
+    this.#stats.syncMsTotal += syncMs
+    this.#stats.syncMsMax = Math.max(this.#stats.syncMsMax, syncMs)
     batch.waiters?.resolve()
     if (bytes <= SPARE_BYTES_MAX) {
       // Drop the frame's references to large values now.
@@ -354,6 +329,7 @@ export class WriteAheadLog {
     const timer = clock.after(SPACE_RETRY_MS, () => waiting.resolve())
     await waiting.promise
     timer.cancel()
+    if (this.#failed) throw this.#failed
   }
 
   async #nextFormat(): Promise<void> {
@@ -366,6 +342,7 @@ export class WriteAheadLog {
   async #nextSegment(): Promise<void> {
     const [{ disk }, keys] = [this.#options, this.#keys]
     const rotation = this.#rotation
+    invariant(this.#inFlight === null, 'a segment ends between two batches')
     // Entries may arrive while the segment is being created. It starts with the batches that are queued now.
     const start = { segment: this.#segments.current + 1, batch: this.#nextBatch, lsn: this.#syncedLsn + 1 }
     try {
@@ -390,6 +367,7 @@ export class WriteAheadLog {
 
   /** Fails the WAL permanently after a write error, and rejects everything that waits for it. */
   fail(error: unknown): QuorateError {
+    reportIfBug(error)
     if (this.#failed) return this.#failed
     const failure = new QuorateError('storage-failed', `cannot write the WAL: ${messageOf(error)}`, {
       cause: error,
@@ -403,8 +381,4 @@ export class WriteAheadLog {
     if (!(this.#closed && isNoSpace(error))) this.#options.onFailed(failure)
     return failure
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

@@ -21,6 +21,7 @@ test.skipIf(!mounted)(
     expect(file.size).toBe(4)
     await file.append([bytes(' and more')])
     await file.sync()
+    await disk.rewrite('log', 5, bytes('and'))
     expect(text(await file.read(0, 100))).toBe('kept and more')
     await file.close()
     const again = await disk.open('log', 'existing')

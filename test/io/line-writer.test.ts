@@ -48,7 +48,7 @@ test('lines wait while the pipe has no reader, and reach the next one', async ()
   writer.write('one\n')
   writer.write('two\n')
   reader = openReader()
-  await vi.waitUntil(() => read() === 'one\ntwo\n', 5000)
+  await vi.waitUntil(() => read() === 'one\ntwo\n', 20_000)
 })
 
 test('behind a stalled reader a bounded number of whole lines is kept, and the rest is counted', async () => {

@@ -12,6 +12,7 @@ import { IPV6_LOOPBACK } from './ipv6.ts'
 import { write } from '../link/two-nodes.ts'
 import { socketHooks } from './socket-hooks.ts'
 
+const WITHIN_MS = 20_000
 const cleanups: (() => Promise<void>)[] = []
 
 afterEach(async () => {
@@ -61,9 +62,9 @@ describe('the peer port', () => {
     const socket = createConnection(Number(port), host)
     cleanups.push(() => Promise.resolve(void socket.destroy()))
     socket.write('GET / HTTP/1.1\r\nHost: x\r\nConnection: upgrade\r\nUpgrade: quorate\r\n\r\nearly')
-    await vi.waitUntil(() => received.join('') === 'early')
+    await vi.waitUntil(() => received.join('') === 'early', WITHIN_MS)
     socket.write(' late')
-    await vi.waitUntil(() => received.join('') === 'early late')
+    await vi.waitUntil(() => received.join('') === 'early late', WITHIN_MS)
   })
 
   test('at its limit closes idle connections, keeps upgraded ones, and still admits a peer', async () => {
@@ -72,13 +73,13 @@ describe('the peer port', () => {
       connection.onData = (bytes) => received.push(Buffer.from(bytes).toString())
     })
     cleanups.push(() => listener.close())
-    const before = await new SocketTransport().connect(listener.address, 5000)
+    const before = await new SocketTransport().connect(listener.address, WITHIN_MS)
     let closed = 0
     for (let i = 0; i < 20; i++) void knock(listener.address, '').then(() => closed++)
-    await vi.waitUntil(() => closed === 17, 4000)
-    const after = await new SocketTransport().connect(listener.address, 5000)
+    await vi.waitUntil(() => closed === 17, WITHIN_MS)
+    const after = await new SocketTransport().connect(listener.address, WITHIN_MS)
     for (const connection of [before, after]) connection.write(Buffer.from('x'))
-    await vi.waitUntil(() => received.length === 2, 4000)
+    await vi.waitUntil(() => received.length === 2, WITHIN_MS)
     expect(closed).toBe(18)
     for (const connection of [before, after]) connection.close()
   })
@@ -88,8 +89,15 @@ describe('the peer port', () => {
     const listener = await new SocketTransport().listen('[::1]:0', ({ remote }) => remotes.push(remote))
     cleanups.push(() => listener.close())
     for (const address of [listener.address, listener.address.replace('::1', `::1%${IPV6_LOOPBACK}`)])
-      (await new SocketTransport().connect(address, 5000)).close()
+      (await new SocketTransport().connect(address, WITHIN_MS)).close()
     expect(remotes).toEqual([expect.stringMatching(/^\[::1\]:\d+$/), expect.stringMatching(/^\[::1\]:\d+$/)])
+  })
+
+  test('connecting to an address that no URL can hold fails with unreachable', async () => {
+    await expect(new SocketTransport().connect('not^a^host:1', 1000)).rejects.toMatchObject({
+      code: 'unreachable',
+      message: 'not^a^host:1 is not a valid address',
+    })
   })
 
   test('connecting to a plain HTTP server fails with unreachable', async () => {
@@ -129,6 +137,7 @@ describe('links over sockets', () => {
         seeds: [],
         secrets: ['secret'],
         schedule: endOfTurn,
+        settings: { connectTimeoutMs: WITHIN_MS, greetingTimeoutMs: WITHIN_MS, failureTimeoutMs: 2 * WITHIN_MS },
       })
       links.attach(socketHooks(name, links, table))
       await links.start()
@@ -139,13 +148,13 @@ describe('links over sockets', () => {
     const a = await start('a')
     const b = await start('b')
     a.membersChanged()
-    await vi.waitUntil(() => a.reachable('b') && b.reachable('a'))
+    await vi.waitUntil(() => a.reachable('b') && b.reachable('a'), WITHIN_MS)
     const sizes = [0, 1, 1000, 100_000, 16 * 1024 * 1024]
     const answers = await Promise.all(
-      sizes.map((size) => a.request('b', write({ keyState: new Uint8Array(size) }), { budgetMs: 5000 })),
+      sizes.map((size) => a.request('b', write({ keyState: new Uint8Array(size) }), { budgetMs: WITHIN_MS })),
     )
     expect(answers.map(({ reply }) => (reply.type === 'write' ? reply.siblings : -1))).toEqual(sizes)
     await b.close()
-    await vi.waitUntil(() => !a.reachable('b'))
+    await vi.waitUntil(() => !a.reachable('b'), WITHIN_MS)
   })
 })

@@ -202,6 +202,17 @@ describe('disk', () => {
     expect(budget.metrics).toMatchObject({ usedBytes: 770, reserveBytes: 150 })
   })
 
+  test('is full from the refusal of a value until that value fits, unless the value is outsized', async () => {
+    const { budget, file } = await budgetOf(Infinity, 1000)
+    await file.append([Buffer.alloc(700)])
+    budget.noteRefused(500)
+    expect(budget.isFullAt(0)).toBe(false)
+    budget.noteRefused(70)
+    expect(budget.isFullAt(0)).toBe(true)
+    await file.truncate(600)
+    expect(budget.isFullAt(0)).toBe(false)
+  })
+
   test('queries the file system at most once a second, and again after a removal', async () => {
     const { crash, disk, state, budget } = await budgetOf(1000, null)
     let asked = 0

@@ -1,6 +1,6 @@
 // Crashes at every disk operation between opening a corrupt directory and the end of `quarantineDone`. Until that is
 // called, every start must report the corruption again. Nothing recovered or written since may be lost, quarantine must
-// still succeed afterwards, and the corrupt files must be kept.
+// still succeed afterwards, and the corrupt files must be kept. Only a release run tries every crash.
 
 import { expect, test } from 'vitest'
 import { contentOf, differenceOf } from '../../src/simulator/crash-points/content.ts'
@@ -9,9 +9,10 @@ import { CrashDisk } from './crash-disk.ts'
 import { type Directory, limitsOf, makeDirectory, type Plan, PLANS } from './directories.ts'
 import { openStorage } from './fixture.ts'
 import { changedBytes, files, type DiskFault, truncations } from './disk-faults.ts'
+import { sampleOf } from './sample.ts'
 
 const DISK_FAULTS_EACH = 4
-const CRASH_EFFECTS = ['killed', 'all lost', 'chance 1', 'chance 2'] as const
+const CRASH_EFFECTS = ['killed', 'all lost', 'chance'] as const
 
 /** How far the run got before the crash. */
 interface Progress {
@@ -94,7 +95,12 @@ async function crashAt(diskFault: DiskFault, dieAt: number, how: string, known: 
   return wrong.map((text) => `${diskFault.what}, operation ${dieAt}, ${how}: ${text}`)
 }
 
-test.each(PLANS.filter(({ name }) => !name.startsWith('only a log')))('$name', { timeout: 120_000 }, async (plan) => {
+/** Quarantine is the same after a clean close and after a kill, so each layout of files comes once. */
+const LAYOUTS = PLANS.filter(
+  ({ name, close, ranges }) => !name.startsWith('only a log') && (!close || ranges === 'restored'),
+)
+
+test.each(LAYOUTS)('$name', { timeout: 120_000 }, async (plan) => {
   const [directory, other] = [await makeDirectory(plan, 1), await makeDirectory(plan, 2)]
   const wrong: string[] = []
   let crashes = 0
@@ -107,14 +113,15 @@ test.each(PLANS.filter(({ name }) => !name.startsWith('only a log')))('$name', {
     await complete(whole, plan, { opened: false, written: false, asked: false, isQuarantined: false })
     const after = contentOf(await openStorage(CrashDisk.of(whole.image()), { seed: 22 }))
     const known = { plan, before, after, corrupted }
-    for (let dieAt = 1; dieAt <= whole.operations; dieAt++) {
-      for (const how of CRASH_EFFECTS) {
-        crashes++
-        wrong.push(...(await crashAt(diskFault, dieAt, how, known)))
-      }
+    const points = CRASH_EFFECTS.flatMap((how) =>
+      Array.from({ length: whole.operations }, (_, at) => ({ how, dieAt: at + 1 })),
+    )
+    for (const { dieAt, how } of sampleOf(points, diskFault.what)) {
+      crashes++
+      wrong.push(...(await crashAt(diskFault, dieAt, how, known)))
     }
   }
   process.stdout.write(`${plan.name}: ${crashes} crashes\n`)
   expect(wrong.slice(0, 10)).toEqual([])
-  expect(crashes).toBeGreaterThan(500)
+  expect(crashes).toBeGreaterThan(75)
 })

@@ -1,12 +1,13 @@
 // Applies every single fault to small directories of all kinds. Recovery must never return a wrong value, lose synced
 // data silently or throw an unexpected error, and the storage must keep working afterwards. `disk-faults.ts` generates
-// the faults, and `disk-fault-checker.ts` defines the allowed outcomes.
+// the faults, and `disk-fault-checker.ts` defines the allowed outcomes. Only a release run tries them all.
 
 import { afterAll, describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { type Directory, makeDirectory, PLANS, type Plan } from './directories.ts'
 import { DiskFaultChecker, type Outcome } from './disk-fault-checker.ts'
 import { changedBytes, files, type DiskFault, isCheckpoint, isWal, pairs, truncations } from './disk-faults.ts'
+import { sampleOf } from './sample.ts'
 
 const PAIRS = 150
 
@@ -16,13 +17,14 @@ async function checkAll(directory: Directory, diskFaults: Iterable<DiskFault>, t
   const checker = new DiskFaultChecker(directory)
   const found: string[] = []
   let count = 0
-  for (const diskFault of diskFaults) {
+  for (const diskFault of sampleOf(diskFaults, directory.plan.name)) {
     const { outcome, wrong } = await checker.judge(diskFault, count++ % thoroughEach === 0)
     if (outcome === 'wrong') found.push(`${diskFault.what}: ${wrong.slice(0, 3).join(' | ')}`)
     else counts[outcome]++
     if (found.length === 10) break
   }
   expect(found).toEqual([])
+  expect(count).toBeGreaterThan(0)
 }
 
 async function twoDirectories(plan: Plan): Promise<[Directory, Directory]> {

@@ -35,7 +35,7 @@ it('allocate leaves the reserved segment numbers to compaction', () => {
   }).toThrow(RangeError)
   expect(taken).toBeLessThanOrEqual(16_384 - 16)
   expect(taken - takenWhenFull).toBeGreaterThanOrEqual(200)
-  expect(() => arena.survive(64)).not.toThrow()
+  expect(() => arena.allocateSurvivor(64)).not.toThrow()
 })
 
 it('a putRecord that throws changes nothing', async () => {
@@ -59,9 +59,9 @@ it('a compaction step that runs out of memory does not lose the item that it was
       if (!live.has(ref)) return
       if (fail) {
         fail = false
-        throw new RangeError('Array buffer allocation failed') // what survive() throws
+        throw new RangeError('Array buffer allocation failed') // what allocateSurvivor() throws
       }
-      const moved = arena.survive(bytes)
+      const moved = arena.allocateSurvivor(bytes)
       buffer.copy(arena.bufferOf(moved), arena.offsetOf(moved), offset, offset + bytes)
       live.delete(ref)
       live.add(moved)

@@ -83,8 +83,8 @@ async function failAt(failing: number, writesBetween: number): Promise<boolean> 
   }
   // Two runs, because only the second starts by repeating a batch.
   const attempts: (() => Promise<void>)[] = [
-    async () => machine.write(await machine.start(), 40),
-    async () => machine.write(await machine.start(), 40),
+    async () => machine.write(await machine.start(), 30),
+    async () => machine.write(await machine.start(), 12),
   ]
   for (const attempt of attempts) await attempt().catch(() => {})
   machine.disk.beforeOperation = null

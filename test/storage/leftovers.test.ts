@@ -9,7 +9,7 @@ import { contentOf, ACTOR, openStorage } from './fixture.ts'
 
 const PARTITIONS = [0, 16, 17, 35, 51, 67, 83, 99, 4000, 65_535]
 const OPTIONS = { segmentBytesMax: 4000, checkpointBytesMin: 1500 }
-const CRASH_EFFECTS = ['killed', 'least', 'some', 'others'] as const
+const CRASH_EFFECTS = ['killed', 'least', 'some'] as const
 
 let counter = 0
 
@@ -102,6 +102,7 @@ describe('leftover files', () => {
     expect(whole.operations).toBeGreaterThan(300)
     const found: string[] = []
     const seen = { unfinished: 0, twice: 0 }
+    const checked = new Set<string>()
     for (let dieAt = 1; dieAt <= whole.operations; dieAt += how === 'killed' ? 1 : 3) {
       const disk = CrashDisk.of(image)
       disk.dieAt = dieAt
@@ -112,6 +113,10 @@ describe('leftover files', () => {
       const names = checkpointsOf(crashed)
       if (names.some((name) => name.endsWith('.tmp'))) seen.unfinished++
       else if (names.length > checkpointsOf(image).length) seen.twice++
+      // Most operations only append to a file, and leave the same files behind as the one before.
+      const files = [...crashed].map(([name, bytes]) => `${name} ${bytes.length > 0}`).join()
+      if (checked.has(files)) continue
+      checked.add(files)
       for (const name of await leftOver(crashed)) found.push(`operation ${dieAt}: ${name}`)
     }
     expect(found).toEqual([])

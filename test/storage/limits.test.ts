@@ -1,6 +1,6 @@
 // A storage that runs out of space: on a small disk, with a small budget, or when any one append fails with ENOSPC.
 
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { CrashDisk } from './crash-disk.ts'
 import { contentOf, openStorage } from './fixture.ts'
 import type { Storage } from '../../src/storage/storage.ts'
@@ -89,6 +89,43 @@ describe.each([
     expect(contentOf(again)).toBe(content)
     await again.close()
   })
+})
+
+test.each([4, 1])('four storages on one disk keep a reserve, if each expects %i of them', async (diskSharers) => {
+  const BYTES = 4 << 20
+  const clock = new ManualClock()
+  const disks = Array.from({ length: 4 }, () => new CrashDisk())
+  const free = (): number => disks.reduce((left, { used }) => left - used, BYTES)
+  for (const disk of disks) disk.space = async () => ({ free: free(), total: BYTES })
+  const storages = await Promise.all(disks.map((disk) => openStorage(disk, { ...SMALL, clock, diskSharers })))
+  for (let key = 0; key < 400; key++) {
+    await Promise.all(storages.filter(({ isFull }) => !isFull).map((storage) => put(storage, key)))
+    expect(free()).toBeGreaterThan(0.05 * BYTES)
+  }
+  expect(free()).toBeLessThan(0.5 * BYTES)
+  for (const storage of storages) await storage.close()
+})
+
+test('a storage without a reserve starts after a crash, and frees what is removed from any partition', async () => {
+  const clock = new ManualClock()
+  const first = new CrashDisk()
+  const crashed = await openStorage(first, { ...SMALL, clock })
+  for (let key = 0; key < 200; key++) await put(crashed, key)
+  await clock.pass(1000)
+  await put(crashed, 200, 20 * KIB)
+  const image = first.image()
+  const disk = CrashDisk.of(image)
+  disk.capacity = disk.used + 8 * KIB
+  const rewrite = vi.fn(async (name: string, at: number, bytes: Uint8Array) => {
+    expect(Buffer.from(bytes).equals(image.get(name).subarray(at))).toBe(true)
+  })
+  const storage = await openStorage(Object.assign(disk, { rewrite }), { ...SMALL, clock })
+  expect(rewrite).toHaveBeenCalledOnce()
+  expect(contentOf(storage)).toBe(contentOf(crashed))
+  for (let key = 0; key < 200; key++) if (key % 8 >= 4) await remove(storage, key)
+  await clock.pass(10_000)
+  expect(storage.isFull).toBe(false)
+  await Promise.all([crashed.close(), storage.close()])
 })
 
 describe('when an append fails with ENOSPC, the storage', () => {

@@ -242,7 +242,7 @@ describe('memtable', () => {
       expect(entry?.bytes.length, `seed ${seed}, ${key}`).toBe(held?.size)
       if (!entry || !held) return
       expect(entry.lsn).toBe(held.lsn)
-      expect(whole(entry.bytes).every((byte) => byte === held.marker)).toBe(true)
+      expect(whole(entry.bytes).equals(Buffer.alloc(held.size, held.marker))).toBe(true)
     }
     for (let step = 1; step <= steps; step++) {
       // Most keys are removed in the second half, so memory must shrink.

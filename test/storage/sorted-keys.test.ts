@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { keyOf } from '../../scripts/bench/parts/key-space.ts'
+import { keyOf } from '../../scripts/harness/load/key-space.ts'
 import { compareUtf8 } from '../../src/core/bytes.ts'
 import { SortedKeys } from '../../src/storage/sorted-keys.ts'
 

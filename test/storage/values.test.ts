@@ -169,6 +169,22 @@ describe('values on disk', { timeout: 60_000 }, () => {
     expect([await get(0), storage.valueStats.corrupt]).toEqual([[bytesOf(0, 1).toString()], 0])
   })
 
+  it('are repaired by the time that a requested scrub counts as finished', async () => {
+    const disk = new CrashDisk()
+    const first = await open(disk, 'disk')
+    for (const key of range(5)) first.put(key, bytesOf(key, 1))
+    await first.onDisk(5)
+    await first.storage.close()
+    const image = disk.image()
+    image.get(valueFiles(disk)[0])[2500] ^= 1
+    const { storage, peer } = await open(CrashDisk.of(image), 'disk')
+    peer.copy = (key) => (storage.valueStats.scrubsFinished === 0 ? bytesOf(Number(key), 1) : 'lost')
+    // The scrub that follows every start is under way, and does not count.
+    storage.values?.repairSoon(true)
+    await eventually(() => expect(storage.valueStats.scrubsFinished).toBe(1))
+    expect(storage.valueStats).toMatchObject({ scrubbedBytes: 10_000, repaired: 1, damagedFiles: 0 })
+  })
+
   it.each(['a flipped byte', 'a missing file'])('are found and repaired after %s, without a read', async (damage) => {
     const disk = new CrashDisk()
     const first = await open(disk, 'disk')
@@ -210,7 +226,7 @@ it('a reference travels only without its file', () => {
   const bytes = encodeKeyState(keyStateWith(NO_FILE))
   const [lost] = decodeKeyState(bytes).versions
   expect(refOf(lost)).toEqual({ file: NO_FILE, offset: 0, length: 7, checksum: 9 })
-  expect(() => lost.content.bytes).toThrow('invariant')
+  expect(() => lost.content.bytes).toThrow('no intact copy')
   bytes[bytes.length - 7] = 1
   expect(() => decodeKeyState(bytes)).toThrow(MalformedBytes)
 })
