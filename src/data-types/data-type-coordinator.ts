@@ -19,7 +19,7 @@ import type {
   UpdateOptions,
   UpdateOutcome,
 } from '../coordinator/operations.ts'
-import { type Plan, startPlan } from '../coordinator/plan.ts'
+import { type KeyPlan, startPlan } from '../coordinator/plan.ts'
 import { QuorumReachability } from '../coordinator/quorum-reachability.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { compareByTimestamp, NO_META, type Version } from '../core/causality/version.ts'
@@ -54,7 +54,7 @@ export class DataTypeCoordinator {
     const { clock, clusterView } = this.#deps
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
-    const read = ({ options: asked }: Plan): Promise<GetOutcome> =>
+    const read = ({ options: asked }: KeyPlan): Promise<GetOutcome> =>
       this.#keys.get({ ...asked, timeoutMs: plan.deadlineAt - clock.monotonic() })
     const first = withinReach(plan, this.#reach, clusterView())
     let outcome = await read(first)
@@ -129,7 +129,7 @@ export class DataTypeCoordinator {
     })
   }
 
-  #withWriter<Result>({ settings: { conflict } }: Plan, use: <State>(writer: KeyWriter<State>) => Result): Result {
+  #withWriter<Result>({ settings: { conflict } }: KeyPlan, use: <State>(writer: KeyWriter<State>) => Result): Result {
     return conflict === 'counter' ? use(this.#counters) : use(conflict === 'set' ? this.#sets : this.#maps)
   }
 

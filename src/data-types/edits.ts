@@ -25,6 +25,7 @@ import { COUNTER, type Counter, valueOf, wasDeleted } from '../core/data-types/c
 import type { DataType } from '../core/data-types/data-type.ts'
 import { add, attemptsWith, compact, INCREMENTS_REMEMBERED, mayHaveForgotten } from '../core/data-types/tally.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
+import { GROWTH_MAX } from '../protocol/bounds.ts'
 
 /** A data type, together with the steps that the coordinator applies to its state before each write. */
 export interface Kind<State> extends DataType<State> {
@@ -40,7 +41,7 @@ export interface Kind<State> extends DataType<State> {
   readonly hasRemovals: (state: State, isLikely: boolean) => boolean
 }
 
-export type Refusal =
+export type EditRefusal =
   | { readonly type: 'idempotency-mismatch' | 'integer-overflow' | 'retry-too-old' }
   | { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number }
 
@@ -51,7 +52,7 @@ export interface Edit<State> {
    */
   readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
   /** `exists` says whether the key has a value, before the edit and after it. */
-  readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | Refusal
+  readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | EditRefusal
   /** Whether the edit may remove or replace a part of this state. */
   readonly removesFrom: (state: State) => boolean
   /** The idempotent operations of this kind that the state remembers. Absent if it takes no idempotency key. */
@@ -108,7 +109,8 @@ export function incrementing(options: IncrementOptions, firstSentMs: number | nu
       if (isRetry && mayHaveForgotten(counter.added, firstSentMs, msOf(write))) return { type: 'retry-too-old' }
       const sum = valueOf(counter) + by
       // Concurrent increments may together have overflowed. An increment towards the valid range is still allowed.
-      if (!isInt64(sum) && sum > 0n === by > 0n && by !== 0n) return { type: 'integer-overflow' }
+      if (!isInt64(options.relaxesLimits ? sum / BigInt(GROWTH_MAX) : sum) && sum > 0n === by > 0n && by !== 0n)
+        return { type: 'integer-overflow' }
       const added = add(counter.added, write.dot, by, token, msOf(write), isRetry)
       return { state: { ...counter, added }, exists: true }
     },
@@ -138,7 +140,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
       const size = sizeOf(state)
       // Concurrent updates may have exceeded a limit together. Only growth is refused.
       const exceeds = (measure: 'elements' | 'bytes', most: number): boolean =>
-        size[measure] > most && size[measure] > sizeOf(before)[measure]
+        size[measure] > most * (options.relaxesLimits ? GROWTH_MAX : 1) && size[measure] > sizeOf(before)[measure]
       if (exceeds('elements', ELEMENTS_MAX) || exceeds('bytes', COLLECTION_BYTES_MAX))
         return { type: 'collection-too-large', ...size }
       return { state: token ? remember(state, token, write.timestamp) : state, exists: true }

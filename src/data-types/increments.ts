@@ -8,12 +8,13 @@ import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.t
 import { heldSince } from '../coordinator/held-up.ts'
 import { PAUSE_MS_MIN } from '../coordinator/pauses.ts'
 import type { IncrementOptions, IncrementOutcome } from '../coordinator/operations.ts'
-import { type Plan, planAgain, startPlan } from '../coordinator/plan.ts'
+import { type KeyPlan, planAgain, startPlan } from '../coordinator/plan.ts'
 import type { Loss } from '../coordinator/replica-answers.ts'
 import type { Actor } from '../core/causality/dot.ts'
 import { type Counter, valueOf } from '../core/data-types/counter.ts'
 import { isMarker } from '../core/data-types/data-type.ts'
 import { type IncrementReply, type IncrementRequest, VERDICTS } from '../protocol/increment-messages.ts'
+import { RELAXED_LIMITS_LEVEL } from '../protocol/key-messages.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import { actorToRetire, incrementing } from './edits.ts'
 import { type KeyWriter, type KeyWriterDeps, unanswered } from './key-writer.ts'
@@ -38,7 +39,7 @@ export class Increments {
     this.#forwarder = new Forwarder(deps.clock)
   }
 
-  async increment(first: Plan, options: IncrementOptions): Promise<IncrementOutcome> {
+  async increment(first: KeyPlan, options: IncrementOptions): Promise<IncrementOutcome> {
     const { clock, clusterView, reachGraceMs, replicas } = this.#deps
     const startedAt = clock.monotonic()
     const { self, deadlineAt } = first
@@ -80,6 +81,7 @@ export class Increments {
     const options: IncrementOptions = {
       ...optionsOf(request, primaryBudgetMs(budgetMs)),
       arrivedAt,
+      relaxesLimits: request.relaxesLimits === true,
       ...(isDelayed && { delayedSince: arrivedAt - transitMs - (request.heldMs ?? 0) }),
     }
     const plan = startPlan(this.#deps, options)
@@ -90,7 +92,7 @@ export class Increments {
     return plan.primaries.includes(plan.self) ? this.#here(plan, options).then(replyOf) : 'not-home'
   }
 
-  async #here(plan: Plan, options: IncrementOptions): Promise<IncrementOutcome> {
+  async #here(plan: KeyPlan, options: IncrementOptions): Promise<IncrementOutcome> {
     const { clock, clockBoundMs } = this.#deps
     const firstSentMs = options.retryAgeMs === undefined ? null : clock.now() - options.retryAgeMs - clockBoundMs
     const edited = await this.#writer.submit(plan, options, incrementing(options, firstSentMs))
@@ -104,7 +106,7 @@ export class Increments {
 
   async #send(
     member: string,
-    plan: Plan,
+    plan: KeyPlan,
     options: IncrementOptions,
     budgetMs: number,
   ): Promise<IncrementOutcome | Loss> {
@@ -114,10 +116,9 @@ export class Increments {
     const request: IncrementRequest = {
       ...requestOf(options, clusterView()?.membersDigest ?? '', plan.settingsVersion),
       ...(since !== null && { heldMs: 1 + Math.ceil(clock.monotonic() - since) }),
+      ...(options.relaxesLimits && !membersBelow(RELAXED_LIMITS_LEVEL).includes(member) && { relaxesLimits: true }),
     }
-    const answer = await new Promise<IncrementReply | Loss>((resolve) => {
-      replicas.call(member, request, { budgetMs, trace: options.trace ?? null }, resolve)
-    })
+    const answer = await replicas.request(member, request, { budgetMs, trace: options.trace ?? null })
     return answer.type === 'increment' ? outcomeOf(answer, plan) : answer
   }
 }
@@ -181,7 +182,7 @@ function replyOf(outcome: IncrementOutcome): IncrementReply {
   }
 }
 
-function outcomeOf(reply: IncrementReply, { n, self, ring }: Plan): IncrementOutcome {
+function outcomeOf(reply: IncrementReply, { n, self, ring }: KeyPlan): IncrementOutcome {
   const { verdict: type, value, etag, expiresAtMs, counts, replicas, explain } = reply
   const reported = { receipt: { n, ...counts, node: self, ring: ring.version }, ...(explain && { explain }) }
   const outcome = reply.mayApply ? 'unknown' : 'not-applied'

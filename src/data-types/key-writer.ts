@@ -18,11 +18,11 @@ import { Explanation } from '../coordinator/explanation.ts'
 import { heldSince, heldUpRefusal, mayRepeat, type Reread, reread } from '../coordinator/held-up.ts'
 import type { KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
 import type { Failure, KeyOptions, PutOptions, RetryOptions } from '../coordinator/operations.ts'
-import { baseReadPlan, defaultLifetimeMs, type Plan, planAgain } from '../coordinator/plan.ts'
+import { baseReadPlan, defaultLifetimeMs, type KeyPlan, planAgain } from '../coordinator/plan.ts'
 import { readCurrent } from '../coordinator/put-base.ts'
 import type { QuorumReachability } from '../coordinator/quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings } from '../coordinator/reading.ts'
-import { type Attempt, type Started, write, type WriteResult } from '../coordinator/writing.ts'
+import { type Attempt, type Started, write, type QuorumWriteResult } from '../coordinator/writing.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
@@ -59,7 +59,7 @@ export interface Edited<State> extends Pick<Failure, 'receipt' | 'explain'> {
 }
 
 interface Job<State> {
-  readonly plan: Plan
+  readonly plan: KeyPlan
   readonly options: EditOptions
   readonly edit: Edit<State>
   /** Jobs with equal attributes may share a write. Null if the job needs its own. */
@@ -97,7 +97,7 @@ export class KeyWriter<State> {
     this.#reach = reach
   }
 
-  submit(plan: Plan, options: EditOptions, edit: Edit<State>): Promise<Edited<State> | Failure> {
+  submit(plan: KeyPlan, options: EditOptions, edit: Edit<State>): Promise<Edited<State> | Failure> {
     const { clock, background } = this.#deps
     const { promise, resolve } = Promise.withResolvers<Edited<State> | Failure>()
     const { r, w, sloppy, explain, context, precondition } = options
@@ -213,7 +213,7 @@ export class KeyWriter<State> {
     }
   }
 
-  #planOf({ plan }: Job<State>): Plan {
+  #planOf({ plan }: Job<State>): KeyPlan {
     const view = this.#deps.clusterView()
     return withinReach(planAgain(plan, view), this.#reach, view)
   }
@@ -223,7 +223,7 @@ export class KeyWriter<State> {
     const mustInclude = typeof context === 'object' && !context.seen.isEmpty ? context.seen : null
     const plan = this.#planOf(job)
     if (!needsRead(job)) return readCurrent(this.#deps, this.#reach, plan, mustInclude, explanation)
-    const question = (asked: Plan): Plan => baseReadPlan(asked, this.#deps.clock.monotonic())
+    const question = (asked: KeyPlan): KeyPlan => baseReadPlan(asked, this.#deps.clock.monotonic())
     const read = await readUnderCurrentSettings(this.#deps, this.#reach, plan, question, mustInclude, explanation)
     const lowered = read.found.type === 'read' ? plan : this.#planOf(job)
     if (lowered.r >= plan.r) return read
@@ -288,7 +288,7 @@ export class KeyWriter<State> {
   }
 
   /** Sends the write again with a lower W if links were found broken while it was under way. */
-  async #write(job: Job<State>, started: Started, attempt: Attempt): Promise<WriteResult> {
+  async #write(job: Job<State>, started: Started, attempt: Attempt): Promise<QuorumWriteResult> {
     const first = await write(this.#deps, this.#reach, started, attempt)
     const { verdict } = first.result
     if (verdict.state !== 'lost' || verdict.outcome !== 'unknown') return first
@@ -302,7 +302,7 @@ export class KeyWriter<State> {
    * Switches to a new actor after a membership change. This node may have dropped the partition meanwhile, and with it
    * the newest state of its shares.
    */
-  #followRing({ name: { partition }, ring: { version } }: Plan): void {
+  #followRing({ name: { partition }, ring: { version } }: KeyPlan): void {
     if ((this.#ringVersions.get(partition) ?? version) !== version) this.#deps.dotAllocator.renew(partition)
     this.#ringVersions.set(partition, version)
   }
@@ -316,7 +316,7 @@ function failureOf<State>({ plan, isExposed }: Job<State>, answer: string): Fail
   return unanswered(plan, [{ node: plan.self, answer }], isExposed)
 }
 
-export function unanswered(plan: Plan, replicas: { node: string; answer: string }[], mayApply: boolean): Failure {
+export function unanswered(plan: KeyPlan, replicas: { node: string; answer: string }[], mayApply: boolean): Failure {
   const counts = { required: plan.w, acknowledged: 0 }
   const outcome = mayApply ? 'unknown' : 'not-applied'
   return { type: 'quorum-not-met', operation: 'write', ...counts, replicas, outcome, ...emptyResult(plan, plan.w) }

@@ -1,12 +1,12 @@
 // Keeps counters, sets and maps available on every side of a network partition. If a sloppy request names no R or W, they
 // are lowered to the number of reachable replicas, down to one. The receipt shows the level that applied.
 
-import { byPrimaries, type Plan, planFor } from '../coordinator/plan.ts'
+import { byPrimaries, type KeyPlan, planFor } from '../coordinator/plan.ts'
 import type { QuorumReachability } from '../coordinator/quorum-reachability.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 
 /** Returns the same plan if its quorums are within reach, or must not be lowered. */
-export function withinReach(plan: Plan, reach: QuorumReachability, view: ClusterView | null): Plan {
+export function withinReach(plan: KeyPlan, reach: QuorumReachability, view: ClusterView | null): KeyPlan {
   const { options, others } = plan
   if (!plan.sloppy || view === null) return plan
   // Only primaries count towards "not found".

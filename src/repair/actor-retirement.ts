@@ -101,7 +101,7 @@ export class ActorRetirement {
   }
 
   get #syncedIn(): ActorEpoch {
-    return Number(Buffer.from(this.#deps.storage.catalog(SYNCED) ?? '0').toString())
+    return Number(this.#deps.storage.catalogText(SYNCED) ?? 0)
   }
 
   #isNextWanted({ ring, epochBounds }: ClusterView): boolean {

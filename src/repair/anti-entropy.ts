@@ -5,19 +5,22 @@
 //
 // Invariant: the clocks are joined only after every record in the peer's snapshot that the local clock lacked has been
 // merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
+//
+// On a full disk a sync skips the records that do not fit, and so joins no clock. It still merges the deletes, which
+// are what frees the space.
 
+import { MalformedBytes } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { type Conflict, EMPTY_KEY_STATE, decodeKeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { beginDiff, continueDiff } from '../core/merkle/diff.ts'
-import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
-import { QuorateError } from '../errors.ts'
+import { idOf, type KeyName, type PartitionId, replicationOf } from '../core/ring/partition.ts'
+import { QuorateError, reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { SyncReply, ReplyOf, Request } from '../protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { FinishedRound } from '../replica/resync-state.ts'
 import { EvictedWrites } from './evicted-writes.ts'
 import { digestOf, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
@@ -46,6 +49,9 @@ export interface RoundOutcome extends FinishedRound {
   readonly keysMerged: number
 }
 
+/** A round on a full disk fetches records only to skip them, so the next one waits this many times its duration. */
+const FULL_PAUSE_RATIO = 4
+
 export class AntiEntropy {
   readonly #deps: AntiEntropyDeps
   readonly #rebuildTracker: RebuildTracker
@@ -59,6 +65,10 @@ export class AntiEntropy {
   readonly #syncedIn = new Map<string, string>()
   /** Whether the current round found a partition bootstrapping on either side. */
   #isPartial = false
+  /** The partitions in which the current round has skipped a record for lack of disk space. */
+  readonly #skipped = new Set<PartitionId>()
+  /** For each peer whose last round skipped records, the time until which a full disk postpones the next. */
+  readonly #pausedUntil = new Map<string, number>()
 
   constructor(deps: AntiEntropyDeps) {
     this.#deps = deps
@@ -66,15 +76,27 @@ export class AntiEntropy {
     this.#throttle = new RepairThrottle(deps, { ownShareMax: deps.ownShareMax })
   }
 
-  /** Runs one round with one peer. Rejects with a `QuorateError` if a request to the peer fails. */
+  /** Whether a member holds records that this node needs and has no disk space for. */
+  get lacksSpace(): boolean {
+    return this.#skipped.size > 0 || this.#pausedUntil.keys().some((peer) => this.#deps.peers.reachable(peer))
+  }
+
+  /** Runs one round with one peer. Rejects with a `QuorateError` if a request fails or the disk has no room. */
   async round(peer: string): Promise<RoundOutcome> {
-    const { bootstrap } = this.#deps
+    const { bootstrap, clock, storage } = this.#deps
     this.#rebuildTracker.resetIfRestarted()
     const { syncDigest, membersDigest } = this.#clusterView()
-    const startedAt = this.#deps.clock.monotonic()
+    const startedAt = clock.monotonic()
+    if (startedAt < (this.#pausedUntil.get(peer) ?? -Infinity) && storage.isFull) throw noSpaceError()
+    this.#skipped.clear()
     this.#isPartial = bootstrap.isActive
     const partitions = await this.#differingWith(peer)
     const keysMerged = await this.#syncAll(peer, partitions)
+    if (this.#skipped.size > 0) {
+      this.#pausedUntil.set(peer, clock.monotonic() + FULL_PAUSE_RATIO * (clock.monotonic() - startedAt))
+      throw noSpaceError()
+    }
+    this.#pausedUntil.delete(peer)
     if (!this.#isPartial && this.#clusterView().syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
     await this.#rebuildTracker.noteCompared(peer)
     return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole: !this.#isPartial }
@@ -178,6 +200,8 @@ export class AntiEntropy {
           if (isOutdated) return
         }
       } catch (error) {
+        // Only the first worker's error reaches the caller.
+        if (!(error instanceof MalformedBytes)) reportIfBug(error)
         // The remaining syncs would fail too: the peer is unreachable or the members have changed.
         left.length = 0
         throw error
@@ -208,6 +232,7 @@ export class AntiEntropy {
       // Take the peer's records even if complete replicas exist, because it may hold the only copy of a write that it
       // accepted while bootstrapping. The peer counts as synced only after that.
       const taken = await this.#takeKeyStates(peer, partition, copyId, mine, first)
+      if (this.#skipped.has(partition)) return taken
       this.#rebuildTracker.note(peer, partition, 'bootstrapping')
       if (this.#rebuildTracker.noReplicaIsComplete(partition)) this.#rebuildTracker.note(peer, partition, 'taken')
       return taken
@@ -217,6 +242,7 @@ export class AntiEntropy {
     let merged = 0
     for (let page = first; ; page = await this.#nextPage(peer, partition, mine, page.next, null)) {
       merged += await this.#merge(partition, copyId, page, theirs)
+      if (this.#skipped.has(partition) && (page.next === null || storage.memtable.count(partition) === 0)) return merged
       evicted.notePage(page)
       if (page.evicted) merged += await evicted.invalidate(page.evicted)
       if (page.next === null) break
@@ -233,6 +259,7 @@ export class AntiEntropy {
     if (first.root !== this.#deps.indexes.tree(partition).rootHex && (bootstrapping || sameClock)) {
       merged += await this.#walk(peer, partition, copyId, first.root ?? '', bootstrapping)
     }
+    if (this.#skipped.has(partition)) return merged
     await storage.synced(joined)
     reported.reportPulled(partition, peer, this.#clusterView().storageOf(peer) ?? '', theirs, startedAtMs)
     if (bootstrapping) this.#rebuildTracker.note(peer, partition, 'done')
@@ -254,8 +281,9 @@ export class AntiEntropy {
         this.#assertStillOwned(partition, copyId)
       }
       if (!this.#belongs(name)) continue
-      if (this.#deps.replica.mergeSynced(name, decodeKeyState(keyState), theirs, this.#conflict(bucket)).changed)
-        merged++
+      const outcome = this.#deps.replica.mergeSynced(name, decodeKeyState(keyState), theirs, this.#conflict(bucket))
+      if (outcome === null) this.#skipped.add(partition)
+      else if (outcome.changed) merged++
     }
     this.#throttle.noteWork(clock.monotonic() - from)
     return merged
@@ -312,10 +340,18 @@ export class AntiEntropy {
     for (;;) {
       this.#assertStillOwned(partition, copyId)
       for (const { bucket, key, keyState } of page.records) {
-        sent.add(nameOf(bucket, key))
+        sent.add(idOf({ bucket, key }))
         const name = { partition, bucket, key }
         if (!this.#belongs(name)) continue
-        if (replica.reconcile(name, decodeKeyState(keyState), theirs, this.#conflict(bucket), bootstrapping)) changed++
+        const isChanged = replica.reconcile(
+          name,
+          decodeKeyState(keyState),
+          theirs,
+          this.#conflict(bucket),
+          bootstrapping,
+        )
+        if (isChanged === undefined) this.#skipped.add(partition)
+        else if (isChanged) changed++
       }
       if (page.next === null) break
       page = await this.#nextPage(peer, partition, mine, page.next, step.leaves)
@@ -327,7 +363,7 @@ export class AntiEntropy {
         await turns.next()
         this.#assertStillOwned(partition, copyId)
       }
-      if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(nameOf(entry.bucket, entry.key))) continue
+      if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(idOf(entry))) continue
       const name = { partition, bucket: entry.bucket, key: entry.key }
       if (!this.#belongs(name)) continue
       if (replica.reconcile(name, EMPTY_KEY_STATE, theirs, this.#conflict(entry.bucket), bootstrapping)) changed++
@@ -360,8 +396,9 @@ export class AntiEntropy {
   ): Promise<SyncReply> {
     const { pageBytes, replica, storage } = this.#deps
     await this.#throttle.next()
-    // Repair is never refused, so it must not outrun the disk.
+    // Full memory does not stop repair, so it must not outrun the disk.
     if (storage.spillLag) await storage.spillLag
+    if (storage.checkpointLag) await storage.checkpointLag
     if (storage.isBacklogged) await storage.synced(storage.lastLsn)
     const syncId = `${this.#rebuildTracker.syncId}.${partition}`
     const bootstrapping = replica.isBootstrapping(partition)
@@ -422,8 +459,11 @@ export class AntiEntropy {
   }
 }
 
-function nameOf(bucket: string, key: string): string {
-  return `${bucket.length}:${bucket}${key}`
+function noSpaceError(): QuorateError {
+  return new QuorateError(
+    'storage-full',
+    'this node has no disk space for the records that it lacks; free space or delete data',
+  )
 }
 
 function peerLostError(peer: string): QuorateError {

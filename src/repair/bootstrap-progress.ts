@@ -3,17 +3,14 @@
 
 export class BootstrapProgress {
   #isOver = true
-  readonly #complete = new Set<number>()
+  /** The partitions that have been synced with one complete replica. Syncs with the others add little. */
+  readonly arrived: Set<number> = new Set()
   keys = 0
   bytes = 0
 
-  get partitions(): number {
-    return this.#complete.size
-  }
-
   /** Also called when a running bootstrap is extended. The key and byte counts then carry on. */
   begin(): void {
-    this.#complete.clear()
+    this.arrived.clear()
     if (this.#isOver) this.keys = this.bytes = 0
     this.#isOver = false
   }
@@ -25,9 +22,5 @@ export class BootstrapProgress {
   noteRecord(bytes: number): void {
     this.keys++
     this.bytes += bytes
-  }
-
-  noteComplete(partition: number): void {
-    this.#complete.add(partition)
   }
 }

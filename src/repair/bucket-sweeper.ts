@@ -30,6 +30,7 @@ export class BucketSweeper {
       await turns.next(signal)
       await throttle.next(signal)
       if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
+      await storage.reclaimed()
       if (signal.aborted) return
     }
     storage.reclaimDisk()

@@ -3,10 +3,10 @@
 // Invariants: a hint is removed only after the target's current storage has acknowledged the exact revision that is
 // stored. A hint that cannot be delivered delays the others by at most one call of `deliver`.
 
-import { QuorateError } from '../errors.ts'
+import { reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { Hint } from '../storage/hint-store.ts'
-import type { Storage } from '../storage/storage.ts'
+import { type Storage, tryToStore } from '../storage/storage.ts'
 
 export interface HintDeliveryDeps {
   readonly self: string
@@ -53,18 +53,13 @@ export class HintDelivery {
     const { self, storage, peers, budgetMs } = this.#deps
     const pendingBytes = storage.hints.stats().perTarget.find((entry) => entry.target === target)?.bytes ?? 0
     if (pendingBytes === 0 || !this.#isReachable(target)) return false
-    let granted: number
-    try {
-      if (target === self) granted = Math.min(pendingBytes, OWN_BYTES)
-      else {
-        const { reply } = await peers.request(target, { type: 'handoff', pendingBytes }, { budgetMs })
-        // `hints.next` always returns at least one hint, so a grant of zero must be handled here.
-        if (reply.type === 'refused' || reply.bytesGranted === 0) return false
-        granted = reply.bytesGranted
-      }
-    } catch {
-      return false
+    let granted = Math.min(pendingBytes, OWN_BYTES)
+    if (target !== self) {
+      const answer = await peers.request(target, { type: 'handoff', pendingBytes }, { budgetMs }).catch(reportIfBug)
+      granted = answer?.reply.type === 'handoff' ? answer.reply.bytesGranted : 0
     }
+    // `hints.next` always returns at least one hint, so a grant of zero must be handled here.
+    if (granted === 0) return false
     let pass = this.#passes.get(target) ?? begun()
     if (storage.hints.next(target, 1, pass.position).length === 0) pass = begun()
     this.#passes.set(target, pass)
@@ -100,13 +95,7 @@ export class HintDelivery {
 
   /** Returns false if the storage has failed or is closing. The hint is then kept and delivered again later. */
   #remove(hint: Hint): boolean {
-    try {
-      this.#deps.storage.hints.remove(hint)
-      return true
-    } catch (error) {
-      if (error instanceof QuorateError) return false
-      throw error
-    }
+    return tryToStore(() => this.#deps.storage.hints.remove(hint))
   }
 }
 

@@ -7,6 +7,7 @@
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
+import { loggedBytesOf } from '../replica/write-limits.ts'
 import type { Hint } from '../storage/hint-store.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
@@ -73,6 +74,7 @@ export class PartitionHandoff {
       if (turns.isOver(WORK.removed)) {
         await turns.next(signal)
         await throttle.next(signal)
+        await storage.reclaimed()
       }
       if (signal.aborted) return
     }
@@ -102,7 +104,7 @@ export async function deliverToPrimaries(
  * Requeues a hint for the key's other primaries, which may lack it. Used when the target is no longer a primary, or has
  * accepted the hint but is giving up the partition. Returns false if the original hint is still stored.
  */
-function forward({ hints }: Storage, { ring, participants }: ClusterView, hint: Hint): boolean {
+function forward(storage: Storage, { ring, participants }: ClusterView, hint: Hint): boolean {
   const { partition, target } = hint
   const isTaken = ring.isPrimary(partition, target)
   const primaries = ring
@@ -111,5 +113,7 @@ function forward({ hints }: Storage, { ring, participants }: ClusterView, hint: 
       (primary) =>
         primary !== target && participants.includes(primary) && (!isTaken || ring.isStaying(partition, primary)),
     )
-  return hints.readdress(hint, primaries)
+  // The copies count as a removal, because only their delivery frees the space.
+  const bytes = primaries.length * loggedBytesOf(hint.keyState.versions)
+  return storage.fitsOnDisk(bytes, bytes, true) && storage.hints.readdress(hint, primaries)
 }

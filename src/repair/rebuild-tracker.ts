@@ -4,7 +4,7 @@
 // every other primary.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
+import { type PartitionId, partitionId, replicationOf } from '../core/ring/partition.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BootstrapProgress } from './bootstrap-progress.ts'
@@ -61,6 +61,7 @@ export class RebuildTracker {
 
   note(peer: string, partition: PartitionId, status: Status): void {
     this.#of(partition).set(peer, status)
+    if (status !== 'bootstrapping') this.progress.arrived.add(partition)
   }
 
   #of(partition: PartitionId): Map<string, Status> {
@@ -113,9 +114,7 @@ export class RebuildTracker {
       const isStable = others.includes('done')
         ? others.every((status) => status !== undefined)
         : others.every((status) => status === 'taken')
-      if (!isStable) continue
-      markers.push(bootstrap.complete(partition))
-      this.progress.noteComplete(partition)
+      if (isStable) markers.push(bootstrap.complete(partition))
     }
     await Promise.all(markers)
     const clusterView = this.#deps.clusterView()
@@ -141,6 +140,21 @@ export class RebuildTracker {
       (partition) =>
         ring.isPrimary(partition, self) && bootstrap.isBootstrapping(partition) && this.#others(partition).length > 0,
     ).length
+  }
+
+  /** The number of partitions that may still arrive. One that a whole round with a primary did not mention is empty. */
+  get awaitedPartitions(): number {
+    const { bootstrap, clusterView } = this.#deps
+    const { ring, self } = clusterView()
+    const isAwaited = (partition: PartitionId): boolean =>
+      ring.isPrimary(partition, self) &&
+      bootstrap.isBootstrapping(partition) &&
+      !this.progress.arrived.has(partition) &&
+      (this.#statuses.has(partition) ||
+        !this.#others(partition).some((peer) => this.#compared.has(peer) && !ring.isArriving(partition, peer)))
+    return [...new Set(this.#statuses.keys().map(replicationOf))]
+      .flatMap((n) => Array.from({ length: ring.partitions }, (_, index) => partitionId(index, n)))
+      .filter(isAwaited).length
   }
 
   #others(partition: PartitionId): readonly string[] {

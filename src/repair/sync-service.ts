@@ -14,8 +14,8 @@ import { isReferenced, valueLengthOf } from '../core/causality/value-ref.ts'
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { childDigests } from '../core/merkle/diff.ts'
-import { type PartitionId, partitionOf } from '../core/ring/partition.ts'
-import { QuorateError } from '../errors.ts'
+import type { PartitionId } from '../core/ring/partition.ts'
+import { QuorateError, reportIfBug } from '../errors.ts'
 import type {
   CompareReply,
   CompareRequest,
@@ -159,7 +159,7 @@ export class SyncService {
           const recourse = clusterView()?.ring.pending ? 'exhaustive' : 'best-effort'
           const loading = storage.load({ partition, bucket, key }, decodeRecord(kept(entry.bytes)).versions, recourse)
           const loaded = loading.then((versions) => ({ bucket, key, keyState: encodeKeyState({ ...held, versions }) }))
-          loaded.catch(() => {})
+          loaded.catch(reportIfBug)
           records.push(loaded)
           bytes += held.versions.reduce((sum, { content }) => sum + valueLengthOf(content), entry.bytes.length)
         } else {
@@ -193,8 +193,7 @@ export class SyncService {
 
   #checkShared(partition: PartitionId, from: Requester): void {
     const { ring, self } = this.#clusterViewWith(from)
-    const exists = partitionOf(partition) < ring.partitions
-    if (!exists || !ring.isPrimary(partition, self) || !ring.isPrimary(partition, from.name)) {
+    if (!ring.isPrimary(partition, self) || !ring.isPrimary(partition, from.name)) {
       throw new QuorateError('refused', `partition ${partition} is not shared with ${from.name}`)
     }
   }

@@ -8,7 +8,7 @@
 // In `lww` buckets a touch may sit on a single replica, and would revive its value on one that had purged the expired
 // version or the tombstone. So in those buckets a node purges only what it has also pulled from all other primaries,
 // which would have brought it such a touch. A replica accepts no touch once the value has expired or it has the
-// tombstone.
+// tombstone. In those buckets a purge also waits for the members' hints (`hint-horizon.ts`).
 
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -18,17 +18,19 @@ import { decodeRecord } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { LEAVES } from '../core/merkle/merkle-tree.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
+import type { KeyName, PartitionId } from '../core/ring/partition.ts'
+import { reportIfBug } from '../errors.ts'
 import type { DueLeaves } from '../replica/due-leaves.ts'
 import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { MemtableEntry, RecordTest } from '../storage/memtable.ts'
+import type { HintHorizon } from './hint-horizon.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
 export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly clockBoundMs: number
+  readonly hintHorizon?: HintHorizon
   /** Whether this node's clock disagrees with its peers', so that a version that seems expired may still be live. */
   readonly isClockOff: () => boolean
   /** Wall time that does not follow a forward step at once. */
@@ -78,12 +80,13 @@ export class TombstoneGc {
    */
   pass(signal: AbortSignal): Promise<void> {
     const passed = this.#last.then(() => this.#pass(signal))
-    this.#last = passed.catch(() => {})
+    this.#last = passed.catch(reportIfBug)
     return passed
   }
 
   async #pass(signal: AbortSignal): Promise<void> {
-    const { storage, clusterView } = this.#deps
+    const { storage, clusterView, hintHorizon } = this.#deps
+    await hintHorizon?.refresh()
     const turns = new TimeSlicer(this.#deps.clock)
     for (const partition of storage.partitions()) {
       if (turns.isOver(WORK.partition)) await turns.next(signal)
@@ -110,12 +113,11 @@ export class TombstoneGc {
     const nowMs = steadyNow()
     const purgeBeforeMs = nowMs - 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)
-    if (floors?.rewind(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
-    if (due.isIdle(purgeBeforeMs) && !floors?.due(partition, nowMs).length) return
+    if (floors?.reschedule(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
+    if (due.isIdle(purgeBeforeMs)) return
     const own = await replica.syncedClock(partition)
     const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
-    floors?.advance(partition, stable, steadyNow())
-    const floorOf: Pass['floorOf'] = (bucket) => floors?.of(bucket, partition)
+    const floorOf: Pass['floorOf'] = (bucket) => floors?.advance(bucket, partition, stable, steadyNow())
     const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
     const afterPull = { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - 2 * clockBoundMs }
     const mayMark = this.#deps.mayMark()
@@ -132,6 +134,7 @@ export class TombstoneGc {
       for (const work of this.#scan(partition, first, last, { due, criteria, afterPull, clusterView, floorOf })) {
         if (!turns.isOver(work)) continue
         await turns.next(signal)
+        await storage.reclaimed()
         if (this.#isOutdated(partition, clusterView, signal)) return due.reset(first, last, -Infinity)
       }
     }
@@ -160,7 +163,7 @@ export class TombstoneGc {
     const range = { from: indexes.rangeOf(partition, first).from, to: indexes.rangeOf(partition, last).to }
     for (const entry of storage.memtable.scanMatching(partition, range, needsPruning)) {
       if (entry !== null) {
-        if (rules?.bucket !== entry.bucket) rules = rulesOf(entry.bucket, pass)
+        if (rules?.bucket !== entry.bucket) rules = rulesOf(entry.bucket, pass, this.#deps)
         const pruned = rules.hasRegisters
           ? this.#pruneRegister(entry, partition, rules)
           : replica.prune(entry, partition, rules)
@@ -199,7 +202,11 @@ export class TombstoneGc {
   }
 }
 
-function rulesOf(bucket: string, { criteria, afterPull, clusterView, floorOf }: Pass): BucketRules {
+function rulesOf(
+  bucket: string,
+  { criteria, afterPull, clusterView, floorOf }: Pass,
+  { hintHorizon, clockBoundMs }: TombstoneGcDeps,
+): BucketRules {
   const { settings, version } = clusterView.settingsOf(bucket)
   const policy = policyOf(settings)
   const isFinalized = version !== NOT_FINALIZED
@@ -207,6 +214,7 @@ function rulesOf(bucket: string, { criteria, afterPull, clusterView, floorOf }: 
   return {
     ...criteria,
     ...(policy.purgesAfterPull && afterPull),
+    heldFromMs: (hintHorizon?.heldFromMs(settings) ?? Infinity) - 2 * clockBoundMs,
     floor: held?.floor,
     heldUntilMs: held?.nextAtMs,
     mode: settings.conflict,

@@ -2,10 +2,12 @@
 // copies only, so that two damaged replicas do not wait for each other.
 
 import { type Dot, sameDot } from '../core/causality/dot.ts'
+import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { isReferenced } from '../core/causality/value-ref.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
-import type { KeyName } from '../replica/replica.ts'
+import type { KeyName } from '../core/ring/partition.ts'
+import { race } from '../errors.ts'
 import { isValueOf } from '../storage/value-files.ts'
 import type { Fetched, Located } from '../storage/value-reader.ts'
 
@@ -27,6 +29,7 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
     const answer = await read(member, name, dot)
     const version = answer?.keyState?.versions.find((one) => sameDot(one.dot, dot))
     if (version === undefined) return answer === null ? 'unknown' : answer.hasSeen ? 'replaced' : 'lost'
+    if (isExpiryMarker(version)) return 'expired'
     const bytes = isReferenced(version) ? undefined : version.content?.bytes
     return bytes && isValueOf(ref, bytes) ? bytes : 'lost'
   }
@@ -37,8 +40,8 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
   const all = Promise.all(asked).then(
     (answers) =>
       answers.find((one) => typeof one !== 'string') ??
-      (['unknown', 'replaced'] as const).find((one) => answers.includes(one)) ??
+      (['expired', 'unknown', 'replaced'] as const).find((one) => answers.includes(one)) ??
       'lost',
   )
-  return await Promise.race(asked.map(async (one) => (typeof (await one) === 'string' ? all : one)).concat(all))
+  return await race(asked.map(async (one) => (typeof (await one) === 'string' ? all : one)).concat(all))
 }

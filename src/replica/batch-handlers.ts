@@ -5,6 +5,7 @@
 
 import { ByteReader, MalformedBytes, Split } from '../core/bytes.ts'
 import { decodeKeyState, splitKeyState } from '../core/causality/key-state.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import {
   type AtomicReply,
   type AtomicRequest,
@@ -17,7 +18,7 @@ import {
 import type { Reply } from '../protocol/messages.ts'
 import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
 import { acknowledgementOf, digestOfRead } from './replies.ts'
-import type { KeyName, LocalRead } from './replica.ts'
+import type { LocalRead } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Written } from './written.ts'
 

@@ -16,9 +16,10 @@ import { sleep } from '../ports/clock.ts'
 import type { ChangedKey, ChangedPartition, ChangesReply, ChangesRequest } from '../protocol/watch-messages.ts'
 import { comparePositions, type MemtableEntry, type RecordTest } from '../storage/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
-import { type ListDeps, type ListRefusal, refusalOf } from './list.ts'
+import { type ListDeps, refusalOf } from './list.ts'
 import type { PurgeFloors } from './purge-floors.ts'
 import type { RecentChanges } from './recent-changes.ts'
+import type { Refused } from './replica.ts'
 
 export interface ChangesDeps extends Omit<ListDeps, 'keyIndexes'> {
   readonly storage: Storage
@@ -36,7 +37,7 @@ export async function changesHere(
   deps: ChangesDeps,
   request: ChangesRequest,
   budgetMs: number,
-): Promise<ChangesReply | ListRefusal> {
+): Promise<ChangesReply | Refused> {
   const { storage, memtable, bootstrap, service, clusterView, floors, recent, hybrid, clock } = deps
   const { bucket, prefix, positions, limit } = request
   const startedAt = clock.monotonic()

@@ -15,13 +15,13 @@ import { EVERY_HASH, firstHashOf, keyHash } from '../core/ring/key-hash.ts'
 import { type PartitionId, partitionOf } from '../core/ring/partition.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { KeyRange, ListedKey, ListPosition, ScanReply, ScanRequest } from '../protocol/listing-messages.ts'
-import type { RefusalReason } from '../protocol/messages.ts'
 import { comparePositions, type Memtable, type MemtableEntry, type RecordTest } from '../storage/memtable.ts'
 import type { SortedKeys } from '../storage/sorted-keys.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import type { KeyIndexes } from './key-indexes.ts'
 import { digestOf } from './partition-index.ts'
 import type { ReplicaService } from './replica-service.ts'
+import type { Refused } from './replica.ts'
 
 export interface ListDeps {
   readonly memtable: Memtable
@@ -33,8 +33,7 @@ export interface ListDeps {
   readonly clock: Clock
 }
 
-export type ListRefusal = { readonly type: 'refused'; readonly reason: RefusalReason }
-export type ListResult = ScanReply | ListRefusal
+export type ScanResult = ScanReply | Refused
 
 /** A scan yields after it has examined this many records, which takes a few milliseconds. */
 export const RECORDS_PER_TURN = 32_768
@@ -48,7 +47,7 @@ const INDEX_POLL_MS = 20
 const ABOVE_ALL = Buffer.of(0xff)
 
 /** Resolves once the listed state is durable. */
-export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: number): Promise<ListResult> {
+export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: number): Promise<ScanResult> {
   if (request.range) return await listRange(deps, request, request.range, budgetMs)
   const { memtable, bootstrap, service, clusterView, hybrid, clock } = deps
   const { bucket, partitions, after, limit } = request
@@ -77,8 +76,11 @@ export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: n
   for (let i = 0; i < partitions.length && end === null && refusal === null; i++) {
     const partition = partitions[i] as PartitionId
     if (isLate) end = { hash: hexOf(firstHashOf(partitionOf(partition), ring.partitions)), key: '' }
-    else if (bootstrap.isBootstrapping(partition)) bootstrapping.push(partition)
     else {
+      if (bootstrap.isBootstrapping(partition)) {
+        bootstrapping.push(partition)
+        if (!request.salvage) continue
+      }
       if (service.isResyncing(partition, settings)) resyncing.push(partition)
       if (memtable.count(partition) === 0 || memtable.usageOf(bucket).keys === 0) continue
       for (const entry of few
@@ -146,7 +148,7 @@ function keysIn(
   return index.range(from, to, isDescending).map(String)
 }
 
-async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, budgetMs: number): Promise<ListResult> {
+async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, budgetMs: number): Promise<ScanResult> {
   const { memtable, bootstrap, service, clusterView, keyIndexes, hybrid, clock } = deps
   const { bucket, prefix, partitions, after, limit } = request
   const deadlineAt = clock.monotonic() + budgetMs
@@ -160,7 +162,7 @@ async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, 
   const { settings } = settingsOf(bucket)
   const nowMs = msFromHybrid(hybrid.read(clock.now()))
   const bootstrapping = partitions.filter((partition) => bootstrap.isBootstrapping(partition))
-  const wanted = new Set(partitions).difference(new Set(bootstrapping))
+  const wanted = new Set(partitions).difference(new Set(request.salvage ? [] : bootstrapping))
   const resyncing = [...wanted].filter((partition) => service.isResyncing(partition, settings))
   const keys: ListedKey[] = []
   let end: ListPosition | null = null
@@ -183,7 +185,7 @@ async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, 
 export function refusalOf(
   view: ClusterView,
   { bucket, membersDigest, settingsVersion }: Pick<ScanRequest, 'bucket' | 'membersDigest' | 'settingsVersion'>,
-): ListRefusal | null {
+): Refused | null {
   if (membersDigest !== view.membersDigest) return { type: 'refused', reason: 'stale-members' }
   return settingsVersion === view.settingsOf(bucket).version ? null : { type: 'refused', reason: 'stale-settings' }
 }

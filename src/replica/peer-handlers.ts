@@ -10,14 +10,14 @@ import type { ScanRequest } from '../protocol/listing-messages.ts'
 import { PREDATES_MOVE_SINCE, type Refusal } from '../protocol/messages.ts'
 import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
 import { registerBatchHandlers } from './batch-handlers.ts'
-import type { ListResult } from './list.ts'
+import type { ScanResult } from './list.ts'
 import type { WriteResult } from './replica.ts'
 import type { HintResult, LocalReadResult, ReplicaService } from './replica-service.ts'
 import { acknowledgementOf, bootstrappingFor, digestOfRead } from './replies.ts'
 
 export interface ReplicaHandlerDeps {
   readonly service: ReplicaService
-  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ListResult>
+  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanResult>
   readonly knowsResync: (member: string) => boolean
 }
 
@@ -26,9 +26,9 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
   registerBatchHandlers(requests, service, knowsResync)
 
   requests.registerDirect('write', (from, request, budgetMs) => {
-    const { intent, durable, hintFor } = request
+    const { intent, durable, hintFor, relaxesLimits } = request
     const keyState = decodeKeyState(request.keyState)
-    const options = { intent, durable, budgetMs, mergedAway: mergedAwayOf(request, keyState) }
+    const options = { intent, durable, budgetMs, relaxesLimits, mergedAway: mergedAwayOf(request, keyState) }
     // A rejected promise must not become a refusal, because the merge has already happened. The link sends no reply.
     if (hintFor !== null)
       return service.hint(request, keyState, request, hintFor, options).then((held) => hintReply(requests, held))

@@ -19,6 +19,8 @@ export interface PruneCriteria {
   readonly floor?: DotSet | undefined
   /** A version may be purged if its `purgeTimeMs` is before this. */
   readonly purgeBeforeMs: number
+  /** A version that was written at this time or later stays, because a hint may hold an older write (`repair/hint-horizon.ts`). */
+  readonly heldFromMs?: number
   readonly forgetTokensBeforeMs: number
   /** An expired version is purged only if its expiry, and the retention of its removals, also ended before this. */
   readonly expiredBeforeMs: number
@@ -38,6 +40,9 @@ export interface Pruned {
   readonly againAtMs: number
 }
 
+/** A held version is visited again after this share of the hold's length so far, so that a long hold costs few scans. */
+const HOLD_BACKOFF = 1 / 16
+
 /** `next` is the same object if nothing changed, and null if nothing is left of the record. */
 export function pruneRecord(
   record: KeyRecord,
@@ -52,8 +57,19 @@ export function pruneRecord(
     neverExpires(record.versions[0] as Version)
   )
     return stripRecord(record, clock, criteria)
-  const { stable, purgeBeforeMs, forgetTokensBeforeMs, expiredBeforeMs, mode, mayMark } = criteria
-  const isPurgeable = (version: Version): boolean => purgeTimeMs(version) < purgeBeforeMs
+  const {
+    stable,
+    purgeBeforeMs,
+    forgetTokensBeforeMs,
+    expiredBeforeMs,
+    mode,
+    mayMark,
+    heldFromMs = Infinity,
+  } = criteria
+  const retryAtMs = purgeBeforeMs + Math.max(0, purgeBeforeMs - heldFromMs) * HOLD_BACKOFF
+  const dueAtMs = (version: Version): number =>
+    Math.max(purgeTimeMs(version), msFromHybrid(version.timestamp) < heldFromMs ? -Infinity : retryAtMs)
+  const isPurgeable = (version: Version): boolean => dueAtMs(version) < purgeBeforeMs
   // A version's removals apply to its siblings, so it must stay for as long as they do.
   const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
   // Another replica may receive a sibling at any time during which removals are retained.
@@ -67,7 +83,7 @@ export function pruneRecord(
   if (next === null) return { next, purged, isWaiting: false, againAtMs: Infinity }
   const writes = withoutDuplicateAttempts(next.versions)
   const times = [
-    ...writes.map(purgeTimeMs),
+    ...writes.map(dueAtMs),
     // The end of each token tombstone's idempotency window, shifted to the scale of `purgeBeforeMs`.
     ...next.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
   ]

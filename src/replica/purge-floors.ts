@@ -2,15 +2,17 @@
 // primary replicas had `changesSeconds` ago. Only what the floor covers is pruned, and a cursor that does not cover it
 // has expired.
 //
-// A candidate becomes the floor once it is old enough, so tombstones stay for between one and two such periods. A
+// A candidate becomes the floor once it is old enough, so tombstones stay for about one to two such periods. A
 // bucket keeps its floors after its feed is turned off, because an old cursor may be presented when it is on again.
+// A floor rises only when tombstone GC meets a record to prune, so a partition without such records costs nothing.
 //
 // Invariant: a floor is in the WAL before any removal that it covers, including removals caused by anti-entropy.
 
 import { ByteReader, ByteWriter } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
+import { eventIdLagMs } from '../core/event-id-lag.ts'
 import type { SettingsInForce } from '../core/membership/cluster-view.ts'
-import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
+import type { PartitionId } from '../core/ring/partition.ts'
 import type { Storage } from '../storage/storage.ts'
 
 interface Floor {
@@ -32,6 +34,10 @@ export class PurgeFloors {
   readonly #storage: Storage
   readonly #settingsOf: (bucket: string) => SettingsInForce
   readonly #buckets = new Map<string, Map<PartitionId, Floor>>()
+  /** Each bucket's `changesSeconds` at the last call of `follow`. */
+  readonly #seconds = new Map<string, number>()
+  /** The partitions with a floor whose bucket's `changesSeconds` was lowered since their last `reschedule`. */
+  readonly #shortened = new Set<PartitionId>()
 
   constructor(storage: Storage, settingsOf: (bucket: string) => SettingsInForce) {
     this.#storage = storage
@@ -44,13 +50,18 @@ export class PurgeFloors {
     }
   }
 
-  /** Starts floors for these buckets, and drops those of deleted ones. */
+  /** Call when settings change. Starts floors for these buckets, and drops those of deleted ones. */
   follow(withFeed: Iterable<string>): void {
     for (const bucket of withFeed) if (!this.#buckets.has(bucket)) this.#store(bucket, MARKER, NONE)
     for (const [bucket, floors] of this.#buckets) {
-      if (!this.#settingsOf(bucket).isDeleted) continue
+      const { settings, isDeleted } = this.#settingsOf(bucket)
+      if (settings.changesSeconds < (this.#seconds.get(bucket) ?? 0))
+        for (const partition of floors.keys()) this.#shortened.add(partition)
+      this.#seconds.set(bucket, settings.changesSeconds)
+      if (!isDeleted) continue
       for (const partition of floors.keys()) this.#storage.setCatalog(nameOf(bucket, partition), null)
       this.#buckets.delete(bucket)
+      this.#seconds.delete(bucket)
     }
   }
 
@@ -59,37 +70,34 @@ export class PurgeFloors {
     const floors = this.#buckets.get(bucket)
     if (floors === undefined) return undefined
     const { floor, candidate, sinceMs } = floors.get(partition) ?? NONE
-    const keptMs = this.#settingsOf(bucket).settings.changesSeconds * 1000 + GRACE_MS
+    const { changesSeconds } = this.#settingsOf(bucket).settings
+    const keptMs = changesSeconds * 1000 + eventIdLagMs(changesSeconds) + GRACE_MS
     return { floor, nextAtMs: candidate.isSubsetOf(floor) ? 0 : sinceMs + keptMs }
   }
 
-  /** The buckets whose floor in this partition `advance` may change. */
-  due(partition: PartitionId, nowMs: number): string[] {
-    return [...this.#buckets.keys()].filter((bucket) => {
-      if (this.#settingsOf(bucket).settings.n !== replicationOf(partition)) return false
-      const { floor = NONE.floor, nextAtMs = 0 } = this.of(bucket, partition) ?? {}
-      return nextAtMs <= nowMs && !this.#storage.clockOf(partition).isSubsetOf(floor)
-    })
-  }
-
-  /** Moves candidates from the future to `nowMs`, since the clock has stepped back. Returns whether there were any. */
-  rewind(partition: PartitionId, nowMs: number): boolean {
-    let hasAny = false
+  /**
+   * Returns whether a floor of the partition may rise earlier than `of` has said: a feed was shortened, or the clock has
+   * stepped back. Candidates from the future move to `nowMs`.
+   */
+  reschedule(partition: PartitionId, nowMs: number): boolean {
+    let isEarlier = this.#shortened.delete(partition)
     for (const [bucket, floors] of this.#buckets) {
       const entry = floors.get(partition)
       if (entry === undefined || entry.sinceMs <= nowMs + GRACE_MS) continue
       this.#store(bucket, partition, { ...entry, sinceMs: Math.ceil(nowMs) })
-      hasAny = true
+      isEarlier = true
     }
-    return hasAny
+    return isEarlier
   }
 
-  advance(partition: PartitionId, stable: DotSet, nowMs: number): void {
-    for (const bucket of this.due(partition, nowMs)) {
-      const { floor, candidate } = this.#floorsOf(bucket).get(partition) ?? NONE
-      if (candidate.isSubsetOf(floor) && stable.isSubsetOf(floor)) continue
-      this.#store(bucket, partition, { floor: floor.union(candidate), candidate: stable, sinceMs: Math.ceil(nowMs) })
-    }
+  /** Like `of`, but first raises the floor if its candidate is old enough, and makes `stable` the next candidate. */
+  advance(bucket: string, partition: PartitionId, stable: DotSet, nowMs: number): ReturnType<PurgeFloors['of']> {
+    const held = this.of(bucket, partition)
+    if (held === undefined || held.nextAtMs > nowMs) return held
+    const { floor, candidate } = this.#floorsOf(bucket).get(partition) ?? NONE
+    if (candidate.isSubsetOf(floor) && stable.isSubsetOf(floor)) return held
+    this.#store(bucket, partition, { floor: floor.union(candidate), candidate: stable, sinceMs: Math.ceil(nowMs) })
+    return this.of(bucket, partition)
   }
 
   /** The partition's floors for a peer that syncs from this node, or undefined if there are none. */

@@ -15,8 +15,7 @@ export class PurgeHorizon {
 
   constructor(storage: Storage) {
     this.#storage = storage
-    const stored = storage.catalog(CATALOG_KEY)
-    this.#ms = (stored && Number(Buffer.from(stored).toString())) || 0
+    this.#ms = Number(storage.catalogText(CATALOG_KEY)) || 0
   }
 
   get ms(): number {

@@ -12,16 +12,16 @@ import { policyOf } from '../core/causality/merge-policy.ts'
 import { isForeign } from '../core/data-types/data-type.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
-import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
+import { type KeyName, type PartitionId, replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type {
-  KeyName,
   LoadOptions,
   LocalRead,
   Peeked,
   PeekOptions,
+  Refused,
   Replica,
   WriteOptions,
   WriteResult,
@@ -36,14 +36,12 @@ export interface ConfigVersion {
 }
 
 /** `budgetMs` is how long the caller will wait for the fsync. */
-type AdmissionOptions = Pick<WriteOptions, 'intent' | 'durable' | 'budgetMs'>
+type AdmissionOptions = Pick<WriteOptions, 'intent' | 'durable' | 'budgetMs' | 'relaxesLimits'>
 
 export interface Hinted extends PriorState {
   readonly type: 'hinted'
   readonly durable: boolean
 }
-
-type Refused = { readonly type: 'refused'; readonly reason: RefusalReason }
 
 interface Admitted {
   readonly type: 'admitted'
@@ -132,7 +130,9 @@ export class ReplicaService {
       durable: durable && settings.durability === 'durable',
       budgetMs,
       conflict: policyOf(settings).rule,
+      mode: settings.conflict,
       mergedAway,
+      relaxesLimits: options.relaxesLimits,
       returnContext: asker === clusterView.self || !primaries.includes(asker),
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
       batch,
@@ -178,7 +178,7 @@ export class ReplicaService {
     keyState: KeyState,
     configVersion: ConfigVersion,
     target: string,
-    { intent, durable, budgetMs }: AdmissionOptions,
+    { intent, durable, budgetMs, relaxesLimits }: AdmissionOptions,
   ): Promise<HintResult> {
     const admitted = this.#admit(name, configVersion)
     if (admitted.type === 'refused') return admitted
@@ -189,13 +189,14 @@ export class ReplicaService {
     if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
       return { type: 'refused', reason: 'too-late' }
     if (this.#storage.isFull && bringsValue(keyState)) return { type: 'refused', reason: 'storage-full' }
-    if (!this.#replica.evictor.hasRoomForHint(name, keyState)) return { type: 'refused', reason: 'hints-full' }
+    const reason = this.#replica.whyNoHint(name, keyState)
+    if (reason !== null) return { type: 'refused', reason }
     const { hints } = this.#storage
     const conflict = policyOf(admitted.settings).rule
     let found = NO_PRIOR_STATE
     if (intent === 'client') {
       const held = hints.get(name).find((hint) => hint.target === target)?.keyState ?? EMPTY_KEY_STATE
-      const beside = this.#replica.checkAgainstHint(held, keyState, conflict)
+      const beside = this.#replica.checkAgainstHint(held, keyState, conflict, relaxesLimits)
       if (typeof beside === 'string') return { type: 'refused', reason: beside }
       found = beside
     }

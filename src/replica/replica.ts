@@ -27,16 +27,16 @@ import { isReferenced, refOf } from '../core/causality/value-ref.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import { type Conflict, EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-state.ts'
 import { keyStateDigest } from '../core/causality/key-state-digest.ts'
-import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
+import { type ConflictMode, MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 import { keyHash } from '../core/ring/key-hash.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
+import type { KeyName, PartitionId } from '../core/ring/partition.ts'
 import { invariant, QuorateError } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import { hasRefs } from '../storage/references.ts'
-import type { Lsn, Storage } from '../storage/storage.ts'
+import { type Lsn, REMOVAL_BYTES_MAX, type Storage } from '../storage/storage.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
@@ -45,29 +45,29 @@ import { SyncWaits } from './sync-waits.ts'
 import { type PruneCriteria, type Pruned, pruneRecord, stripRecord } from './pruning.ts'
 import { PurgeHorizon } from './purge-horizon.ts'
 import { isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
+import { onlyRemoves } from './removals.ts'
 import {
   bringsValue,
+  loggedBytesOf,
   outgrowsFrames,
   type Proposed,
   reasonToRefuse,
   recordsExpiry,
   type ReplicaLimits,
+  storedBytesOf,
 } from './write-limits.ts'
 import { type PriorState, priorStateOf, type Written, writtenOf } from './written.ts'
-
-export interface KeyName {
-  readonly partition: PartitionId
-  readonly bucket: string
-  readonly key: string
-}
 
 export interface WriteOptions {
   /**
    * Limits apply to client writes. Repair and handoff bypass most of them, because the write may already be
-   * acknowledged.
+   * acknowledged. No write bypasses the disk's reserve.
    */
   readonly intent: 'client' | 'repair' | 'handoff'
+  readonly relaxesLimits?: boolean | undefined
   readonly conflict: Conflict
+  /** The bucket's mode, where it is not the same as its merge rule. */
+  readonly mode?: ConflictMode
   /** Resolve only after the fsync. */
   readonly durable: boolean
   /** How long to wait for the fsync before rejecting with `timeout`. Unlimited if omitted. */
@@ -80,8 +80,8 @@ export interface WriteOptions {
   /** Whether the caller needs this replica's context. A caller that is itself a primary does not. */
   readonly returnContext: boolean
   /**
-   * The sender is leaving the cluster. Accept its hint even when full: no node can join to add capacity until it has
-   * left.
+   * The sender is leaving the cluster. Accept its hint even when memory is full: no node can join to add capacity
+   * until it has left.
    */
   readonly isFinalHandoff?: boolean
   /** Set for the writes of a batch. They do not wait for the fsync, so pass their results through `whenWritten`. */
@@ -93,9 +93,12 @@ export interface Moment {
   readonly wallMs: number
   readonly time: HybridTime
   readonly isFull: boolean
+  /** `Storage.diskRoomBytes`. Each write subtracts from it. */
+  diskRoomBytes: number
 }
 
-export type WriteResult = Written | { readonly type: 'refused'; readonly reason: RefusalReason }
+export type Refused = { readonly type: 'refused'; readonly reason: RefusalReason }
+export type WriteResult = Written | Refused
 
 /** What this replica knows of a key; `keyState` is null where it has no record. */
 export interface LocalRead {
@@ -190,7 +193,8 @@ export class Replica {
 
   moment(): Moment {
     const wallMs = this.#clock.now()
-    return { wallMs, time: this.#hybrid.read(wallMs), isFull: this.#storage.isFull }
+    const { isFull, diskRoomBytes } = this.#storage
+    return { wallMs, time: this.#hybrid.read(wallMs), isFull, diskRoomBytes }
   }
 
   /** Merges a key state into the key's record, and returns once the result is as durable as requested. */
@@ -206,10 +210,17 @@ export class Replica {
       cache?.merge(name.partition, before, arriving) ?? mergeIntoRecord(before, clock, arriving, options.conflict)
     const moment = options.batch ?? this.moment()
     const nowMs = msFromHybrid(moment.time)
+    moment.diskRoomBytes -= loggedBytesOf(merged.record?.versions)
+    const isShort = moment.isFull || moment.diskRoomBytes < 0
+    const isRemoval = isShort && onlyRemoves({ before, merged, keyState }, options.mode ?? options.conflict)
+    const isRetry = options.intent === 'client' && !merged.stored
+    if (isShort && !isRetry && !this.#fitsOnDisk(before, merged, isRemoval))
+      return { type: 'refused', reason: 'storage-full' }
     if (options.intent === 'client') {
       this.#served++
       const evictedUpTo = cache?.marks.timestampOf(name.partition)
-      const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo }, moment)
+      const { relaxesLimits } = options
+      const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo, relaxesLimits }, moment, isRemoval)
       if (reason) return { type: 'refused', reason }
     } else if (options.intent === 'repair') {
       // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
@@ -218,7 +229,7 @@ export class Replica {
     } else if (options.intent === 'handoff') {
       if (outgrowsFrames(this.#limits, before, merged)) return { type: 'refused', reason: 'too-many-siblings' }
       // Hinted handoff must not bypass the storage quota of a full primary.
-      if (merged.stored && moment.isFull && bringsValue(keyState) && !options.isFinalHandoff)
+      if (merged.stored && moment.isFull && !isRemoval && !options.isFinalHandoff)
         return { type: 'refused', reason: 'storage-full' }
     }
     let lsn = merged.changed ? this.#commit(name, entry, before, merged, cache) : (entry?.lsn ?? this.#storage.lastLsn)
@@ -240,7 +251,7 @@ export class Replica {
     result: T,
     options: Pick<WriteOptions, 'durable' | 'budgetMs'>,
   ): T | Promise<T> {
-    const lag = options.durable ? this.#storage.spillLag : null
+    const lag = (options.durable ? this.#storage.spillLag : null) ?? this.#storage.checkpointLag
     if (lag)
       return this.waits.until(lag, null, options.budgetMs).then(() => this.waits.synced(lsn, result, options.budgetMs))
     // A cache is slowed down to the pace of the disk instead of being refused.
@@ -257,19 +268,57 @@ export class Replica {
    * Checks a client's write against the hint `held` for its key, with a primary's limits. Returns the refusal or the
    * prior state.
    */
-  checkAgainstHint(held: KeyState, keyState: KeyState, conflict: Conflict): PriorState | RefusalReason {
+  checkAgainstHint(
+    held: KeyState,
+    keyState: KeyState,
+    conflict: Conflict,
+    relaxesLimits?: boolean,
+  ): PriorState | RefusalReason {
     const before: KeyRecord = { ...EMPTY_RECORD, versions: held.versions, tokenTombstones: held.tokenTombstones }
     const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
-    const reason = this.#reasonToRefuse({ before, merged, keyState }, this.moment())
+    const reason = this.#reasonToRefuse({ before, merged, keyState, relaxesLimits }, this.moment())
     return reason ?? priorStateOf({ before, merged, keyState, nowMs: this.#nowMs() })
   }
 
-  #reasonToRefuse(proposed: Proposed, moment: Moment): RefusalReason | null {
-    const { isFull, time } = moment
+  #reasonToRefuse(proposed: Proposed, moment: Moment, isRemoval = false): RefusalReason | null {
+    const { time } = moment
+    const isFull = moment.isFull && !isRemoval
     const reason = reasonToRefuse(this.#limits, isFull, proposed, moment)
     // A replica whose own clock is wrong cannot judge timestamps.
     if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
     return reasonToRefuse(this.#limits, isFull, proposed, { wallMs: Infinity, time })
+  }
+
+  /** Whether the disk and the key's bucket have room for a hint, and if not, the reason to refuse it. */
+  whyNoHint(name: KeyName, keyState: KeyState): RefusalReason | null {
+    const isRemoval = !bringsValue(keyState)
+    const heldBytes = isRemoval && this.#storage.hints.get(name).length > 0 ? 0 : null
+    if (!this.#storage.fitsOnDisk(loggedBytesOf(keyState.versions), heldBytes, isRemoval)) return 'storage-full'
+    return this.evictor.hasRoomForHint(name, keyState) ? null : 'hints-full'
+  }
+
+  #fitsOnDisk(
+    before: KeyRecord | undefined,
+    { record, stored, changed }: Merged,
+    isRemoval: boolean,
+    isSynced = false,
+  ): boolean {
+    if (record === null || !changed) return true
+    // Only the causal context changes, but the whole record is logged again.
+    if (!stored && record.versions.length === before?.versions.length) return !this.#storage.isReserveSpent
+    const bytes = loggedBytesOf(record.versions)
+    // With its causal context, a tombstone can be larger than the small value that it replaces.
+    const isInDoubt = bytes < REMOVAL_BYTES_MAX && bytes > this.#storage.diskRoomBytes
+    const freed = isInDoubt && before ? storedBytesOf(before) - storedBytesOf(record) : Infinity
+    // A late answer does not slow down a coordinator that has its quorum elsewhere, so only a refusal protects the WAL.
+    if (freed < REMOVAL_BYTES_MAX && this.#storage.isReserveSpent) return false
+    const frees = before !== undefined && freed >= 0
+    return this.#storage.fitsOnDisk(
+      bytes,
+      frees ? loggedBytesOf(before.versions) : null,
+      isRemoval || !stored,
+      isSynced,
+    )
   }
 
   #isDiskFull(): boolean {
@@ -397,8 +446,15 @@ export class Replica {
 
   /**
    * Merges one record from an anti-entropy sync. `peerClock` is the peer's partition clock at the time of its snapshot.
+   * Returns null, and leaves the record as it is, if the disk has no room for the result.
    */
-  mergeSynced(name: KeyName, keyState: KeyState, peerClock: DotSet | undefined, conflict: Conflict): Merged {
+  mergeSynced(
+    name: KeyName,
+    keyState: KeyState,
+    peerClock: DotSet | undefined,
+    conflict: Conflict,
+    isRemoval: boolean = !bringsValue(keyState),
+  ): Merged | null {
     const cache = this.evictor.of(name.bucket)
     this.evictor.makeRoom(cache, name.key, keyState)
     this.#storage.values?.restore(name, keyState.versions)
@@ -409,22 +465,29 @@ export class Replica {
     const merged =
       cache?.merge(name.partition, before, arriving, peerClock) ??
       mergeIntoRecord(before, clock, arriving, conflict, peerClock)
+    if (!this.#fitsOnDisk(before, merged, isRemoval, peerClock !== undefined)) return null
     if (merged.changed) this.#commit(name, entry, before, merged, cache)
     return merged
   }
 
   /**
    * Reconciles one record in a Merkle leaf that differs from a complete peer's, regardless of the clocks. `keyState` is
-   * empty if the peer has no record. Returns whether the local record changed.
+   * empty if the peer has no record. Returns whether the local record changed, or undefined if the disk has no room.
    *
    * A bootstrapping replica trusts the peer fully. Between complete replicas with equal clocks, one side may hold a
    * live version of which the other has no trace. That means corruption or, in `lww`, a late write (see "Not proved" in
    * the causality README), so the version is restored and never dropped. The exception is a local clock that has moved
    * ahead of the peer's: the version may have been deleted and purged since.
    */
-  reconcile(name: KeyName, keyState: KeyState, peerClock: DotSet, conflict: Conflict, bootstrapping: boolean): boolean {
+  reconcile(
+    name: KeyName,
+    keyState: KeyState,
+    peerClock: DotSet,
+    conflict: Conflict,
+    bootstrapping: boolean,
+  ): boolean | undefined {
     if (this.evictor.of(name.bucket)) return false
-    if (bootstrapping) return this.mergeSynced(name, keyState, peerClock, conflict).changed
+    if (bootstrapping) return this.mergeSynced(name, keyState, peerClock, conflict)?.changed
     const entry = this.#entry(name)
     const record = entry && decodeRecord(entry.bytes)
     // A value that expired and was purged before the clocks stepped back must not be mistaken for a lost one.
@@ -437,7 +500,7 @@ export class Replica {
       if (!isHeld) this.#purgeHorizon.advance(record.versions, nowMs)
       // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is
       // dropped.
-      return this.mergeSynced(name, keyState, isHeld ? undefined : peerClock, conflict).changed
+      return this.mergeSynced(name, keyState, isHeld ? undefined : peerClock, conflict)?.changed
     }
     const clock = this.#storage.clockOf(name.partition)
     // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
@@ -449,10 +512,11 @@ export class Replica {
       if (!clock.isSubsetOf(peerClock)) return false
       const kept = record && isPurgedThere ? { ...record, versions: NO_VERSIONS, past: DotSet.empty() } : record
       const merged = mergeIntoRecord(kept, clock.subtract(keyState.seen), keyState, conflict)
+      if (!this.#fitsOnDisk(record, merged, false)) return undefined
       this.#commit(name, entry, record, merged, undefined)
       return true
     }
-    if (record) return this.mergeSynced(name, keyState, undefined, conflict).changed
+    if (record) return this.mergeSynced(name, keyState, undefined, conflict)?.changed
     return this.#learnTokenTombstones(name, keyState, conflict)
   }
 
@@ -464,8 +528,10 @@ export class Replica {
     const { tokenTombstones } = this.#withoutOldTokens(keyState)
     const clock = this.#storage.clockOf(name.partition)
     if (tokenTombstones.length === 0 || !keyState.versions.every(({ dot }) => clock.has(dot))) return false
-    return this.mergeSynced(name, { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }, undefined, conflict)
-      .changed
+    return (
+      this.mergeSynced(name, { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }, undefined, conflict)
+        ?.changed === true
+    )
   }
 
   /** Ends a full sync by adopting the peer's clock. This is valid only after every differing record has been merged. */
@@ -481,6 +547,14 @@ export class Replica {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
     const pruned = (this.evictor.of(entry.bucket) ? stripRecord : pruneRecord)(record, clock, criteria)
+    // A rewrite that frees little would take more of the disk's last space than it gives back.
+    if (
+      pruned.next &&
+      pruned.next !== record &&
+      this.#storage.isReserveSpent &&
+      storedBytesOf(record) < 2 * storedBytesOf(pruned.next)
+    )
+      return { purged: 0, isWaiting: true, againAtMs: -Infinity }
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
     if (pruned.next !== record)
       this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, pruned.next, [])
@@ -567,7 +641,7 @@ export class Replica {
     if (entry || after)
       this.#indexes.update(partition, entry ?? { bucket, key, hash: keyHash(bucket, key) }, before, after, dueAtMs)
     for (const { dot } of after?.versions ?? NO_VERSIONS)
-      invariant(clock.has(dot), 'a held dot is in the partition clock')
+      invariant(clock.has(dot) || holds(before.versions, dot), 'a newly stored dot is in the partition clock')
     return lsn
   }
 }

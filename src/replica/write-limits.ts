@@ -1,8 +1,7 @@
 // The limits on which a replica refuses a client's write: storage quota, clock skew, idempotency conflicts, the
 // number and size of siblings, touches of values that are gone, and lease writes that a later write has overtaken.
 //
-// Invariants: a write that the replica has already seen is never refused, and a delete is never refused for lack of
-// space.
+// Invariant: a write that the replica has already seen is never refused.
 
 import { isSameKey, liveOf, tokenUseOf } from '../core/causality/attempts.ts'
 import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
@@ -14,8 +13,8 @@ import {
   msFromHybrid,
   timestampAfter,
 } from '../core/causality/hybrid-clock.ts'
-import type { KeyRecord, Merged } from '../core/causality/record.ts'
-import { valueLengthOf } from '../core/causality/value-ref.ts'
+import { type KeyRecord, type Merged, splitRecord } from '../core/causality/record.ts'
+import { isReferenced, valueLengthOf } from '../core/causality/value-ref.ts'
 import { compareOrigins, greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { hasRemovals, isMarker } from '../core/data-types/data-type.ts'
@@ -36,12 +35,17 @@ export interface Proposed {
   readonly keyState: KeyState
   /** The partition's eviction mark, in a bucket with eviction. */
   readonly evictedUpTo?: HybridTime | undefined
+  /** The write copies a key whose siblings were accepted by different replicas, and may exceed the limits together. */
+  readonly relaxesLimits?: boolean | undefined
 }
+
+/** With `relaxesLimits`, a key may have this multiple of `siblingsMax`. Frames limit its bytes to a lower multiple. */
+const RELAXED_SIBLINGS_FACTOR = 16
 
 export function reasonToRefuse(
   limits: ReplicaLimits,
   isFull: boolean,
-  { before, merged, keyState, evictedUpTo = 0 }: Proposed,
+  { before, merged, keyState, evictedUpTo = 0, relaxesLimits }: Proposed,
   { wallMs, time }: { readonly wallMs: number; readonly time: HybridTime },
 ): RefusalReason | null {
   if (!merged.stored) return null
@@ -62,11 +66,12 @@ export function reasonToRefuse(
   for (const { timestamp } of keyState.tokenTombstones) if (timestamp > latest) return 'clock-ahead'
   for (const version of keyState.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
   const after = merged.record?.versions ?? NO_VERSIONS
+  const bytesMax = limits.siblingBytesMax * (relaxesLimits ? GROWTH_MAX : 1)
   // Check the size even if no sibling is added, because the siblings could be replaced by large ones one at a time.
-  if (after.length > 1 && bytesOf(after) > Math.max(limits.siblingBytesMax, bytesOf(had))) return 'too-many-siblings'
+  if (after.length > 1 && bytesOf(after) > Math.max(bytesMax, bytesOf(had))) return 'too-many-siblings'
   if (after.length <= had.length) return null
   const shown = liveOf(after, nowMs).length
-  if (shown > limits.siblingsMax) return 'too-many-siblings'
+  if (shown > limits.siblingsMax * (relaxesLimits ? RELAXED_SIBLINGS_FACTOR : 1)) return 'too-many-siblings'
   // Hidden versions (tombstones, expired versions and duplicate attempts) accumulate until they are purged, so bound
   // them too.
   return after.length - shown > 4 * limits.siblingsMax ? 'too-many-siblings' : null
@@ -96,6 +101,18 @@ export function recordsExpiry({ before, merged, keyState }: Proposed): boolean {
   if (!merged.stored || !before?.versions.some(({ expiresAtMs }) => expiresAtMs !== null)) return false
   const timestamps = before.versions.map((v) => expiryTimestampOf(v.timestamp))
   return keyState.versions.some((v) => (v.content === null || hasRemovals(v)) && timestamps.includes(v.timestamp))
+}
+
+/** The size of the values that are logged with these versions, which leaves out those in value files. */
+export function loggedBytesOf(versions: readonly Version[] = NO_VERSIONS): number {
+  let bytes = 0
+  for (const version of versions) if (!isReferenced(version)) bytes += valueLengthOf(version.content)
+  return bytes
+}
+
+/** The size of a record, including its values in files. */
+export function storedBytesOf(record: KeyRecord): number {
+  return splitRecord(record).length + bytesOf(record.versions) - loggedBytesOf(record.versions)
 }
 
 function bytesOf(versions: readonly Version[]): number {

@@ -6,8 +6,8 @@ import type { ClusterView } from '../../src/core/membership/cluster-view.ts'
 import type { AttemptToken } from '../../src/core/causality/version.ts'
 import { LEAVES } from '../../src/core/merkle/merkle-tree.ts'
 import { keyHash, leafOfHash } from '../../src/core/ring/key-hash.ts'
+import type { KeyName } from '../../src/core/ring/partition.ts'
 import type { SyncReply } from '../../src/protocol/messages.ts'
-import type { KeyName } from '../../src/replica/replica.ts'
 import { putOver } from '../core/causality/model-replica.ts'
 import { A, B, keyIn, PARTITIONS, version, write } from '../replica/memory-primary.ts'
 import { syncingPrimaries } from './syncing-primaries.ts'
@@ -125,7 +125,7 @@ test('a sync is refused for a storage that the member table does not list, or a 
     x!.syncService.sync({ name: 'y', storage }, { ...request, partition }).then(({ records }) => records.length)
   expect(await asked(y!.storageId, key.partition)).toBe(1)
   await expect(asked('the next storage of y', key.partition)).rejects.toThrow('another storage')
-  await expect(asked(y!.storageId, 16 * 1000 + 3)).rejects.toThrow('not shared')
+  await expect(asked(y!.storageId, 16 * 1000 + 3)).rejects.toMatchObject({ code: 'refused' })
 })
 
 test('records overwritten while a long page is read all arrive, and none is mistaken for superseded', async () => {

@@ -7,7 +7,7 @@
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { valueLengthOf } from '../../core/causality/value-ref.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
-import type { HintAddress } from '../../storage/hint-store.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
 import type { PartitionIndexes } from '../partition-index.ts'
 import { bringsValue } from '../write-limits.ts'
 import { CacheBucket, type CacheBucketDeps, KEY_OVERHEAD_BYTES } from './cache-bucket.ts'
@@ -84,7 +84,7 @@ export class Evictor {
   }
 
   /** Whether the key's bucket may keep this hint too. Anti-entropy delivers the writes that get none. */
-  hasRoomForHint(address: HintAddress, keyState: KeyState): boolean {
+  hasRoomForHint(address: KeyName, keyState: KeyState): boolean {
     const bucket = this.of(address.bucket)
     if (bucket === undefined) return true
     const { storage } = this.#deps

@@ -46,8 +46,7 @@ export class EvictionMarks {
   constructor(storage: Storage, bucket: string) {
     this.#storage = storage
     this.#catalogName = CATALOG_PREFIX + bucket
-    const stored = storage.catalog(this.#catalogName)
-    this.#stored = (stored && Number(Buffer.from(stored).toString())) || 0
+    this.#stored = Number(storage.catalogText(this.#catalogName)) || 0
     if (this.#stored === 0) return
     for (const partition of storage.partitions())
       this.adopt(partition, { timestamp: this.#stored, dots: storage.clockOf(partition) })
