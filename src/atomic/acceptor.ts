@@ -19,6 +19,8 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { NO_META, type Version } from '../core/causality/version.ts'
+import { idOf, type KeyName } from '../core/ring/partition.ts'
+import { invariant } from '../errors.ts'
 import type {
   AcceptReply,
   AcceptRequest,
@@ -28,7 +30,7 @@ import type {
 } from '../protocol/atomic-messages.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
-import type { KeyName, Replica } from '../replica/replica.ts'
+import type { Refused, Replica } from '../replica/replica.ts'
 import type { ReplicaService } from '../replica/replica-service.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
@@ -40,11 +42,6 @@ export interface AcceptorDeps {
   readonly service: ReplicaService
   readonly bootstrap: BootstrapState
   readonly ballots: Ballots
-}
-
-export interface Refused {
-  readonly type: 'refused'
-  readonly reason: RefusalReason
 }
 
 /** The promise rejects if the disk fails or is too slow for the request's budget. The request may still have taken effect. */
@@ -130,9 +127,15 @@ export class Acceptor {
     // The revision can outgrow the ballot. Later ballots must exceed it, because a key in a new generation of the bucket
     // starts its revisions at its ballot.
     if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
-    const { record } = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww')
+    const merged = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww', !request.addsData)
+    if (merged === null) return { type: 'refused', reason: 'storage-full' }
+    const { record } = merged
     if (record === null || !holds(record.versions, version.dot)) return reply(false)
+    // The promise for a tombstone may have raised the floor above this ballot, which binds only later votes.
+    invariant(ballot >= state.promised && ballot > state.held, 'a vote breaks no promise')
     if (register !== null) ballots.promises.drop(id)
+    if (storage.checkpointLag)
+      return replica.whenWritten(bucket, storage.lastLsn, reply(true), { durable: true, budgetMs })
     return this.#onceSynced(storage.lastLsn, reply(true), budgetMs)
   }
 
@@ -154,11 +157,6 @@ export class Acceptor {
 }
 
 const NO_TOKENS = [] as const
-
-/** Unambiguous whatever characters the names contain. */
-export function idOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): string {
-  return `${bucket.length}:${bucket}${key}`
-}
 
 function heldIn(entry: MemtableEntry | undefined): Held {
   let held = NOTHING_HELD

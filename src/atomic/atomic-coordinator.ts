@@ -2,12 +2,13 @@
 // the outcomes in `coordinator/operations.ts`. R, W, `sloppy` and contexts have no effect here.
 
 import { emptyResult } from '../coordinator/answers.ts'
-import type { Batch } from '../coordinator/batch.ts'
+import type { RequestBatch } from '../coordinator/batch.ts'
 import { type Call, optionsAt } from '../coordinator/calls.ts'
 import { answer, type Item } from '../core/receiver.ts'
-import type { Opener } from '../coordinator/opening.ts'
-import { ReadOpener } from '../coordinator/read-opening.ts'
+import type { FastPath } from '../coordinator/fast-path.ts'
+import { ReadFastPath } from '../coordinator/fast-read.ts'
 import type { ReadingDeps } from '../coordinator/reading.ts'
+import { noReplica } from '../coordinator/salvage.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
 import type {
   DeleteOptions,
@@ -29,13 +30,13 @@ import type {
 import { heldSince, heldUpRefusal } from '../coordinator/held-up.ts'
 import type { Pauses } from '../coordinator/pauses.ts'
 import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
-import { defaultLifetimeMs, type Plan, receiptOf, startPlan } from '../coordinator/plan.ts'
-import { BALLOT_MAX, majorityOf } from '../core/atomic/paxos.ts'
+import { defaultLifetimeMs, type KeyPlan, receiptOf, startPlan } from '../coordinator/plan.ts'
+import { BALLOT_MAX, majorityOf, newestOf } from '../core/atomic/paxos.ts'
 import { isReadOnly } from '../core/atomic/proposal.ts'
 import { GET, PROGRAM_LEVEL, type Step, type StepResult, type Value } from '../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type Dot, formatDot, parseDot } from '../core/causality/dot.ts'
-import { hybridFromMs } from '../core/causality/hybrid-clock.ts'
+import { hybridFromMs, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { type Content, type IdempotencyToken, NO_META, type Version } from '../core/causality/version.ts'
 import { NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
@@ -72,13 +73,13 @@ export class AtomicCoordinator {
    * Returns a fast path for the call's reads, which answers when a majority reports the same vote, since that proposal
    * is chosen. Returns null if the reads must take the general path.
    */
-  openReads(call: Call<'get'>, batch: Batch): Opener<Item> | null {
+  readFastPath(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null {
     const { options } = call
     const plan = options.explain ? null : batch.plan(options)
     if (plan === null || 'type' in plan) return null
     const quorum = majorityOf(plan.n)
     const receipt = receiptOf(plan, quorum, { replied: quorum, hinted: 0, durable: 0, guarantee: 'linearizable' })
-    return new ReadOpener(this.#deps, batch, plan, call, {
+    return new ReadFastPath(this.#deps, batch, plan, call, {
       quorum,
       ofVotes: true,
       conclude: (at, { versions }, nowMs) => {
@@ -100,12 +101,29 @@ export class AtomicCoordinator {
   }
 
   get(options: GetOptions): Promise<GetOutcome> {
+    if (options.salvage) return this.#salvage(options)
     return this.#one(options, GET, (result, diagnostics) => {
       if (result.content === null) return { type: 'not-found', context: null, ...diagnostics }
       const versions = [versionOf(result, result.content)]
       const { revision } = result
       return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(result), revision, ...diagnostics }
     })
+  }
+
+  /** Shows the newest proposal within reach, which may be outdated, or may never be chosen. */
+  async #salvage(options: GetOptions): Promise<GetOutcome> {
+    const { router, hybrid, clock } = this.#deps
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    const reports = await router.salvage(plan)
+    if (reports.length === 0) return noReplica(plan)
+    const { register } = newestOf(reports)
+    const { value = null, revision = 0 } = register ? decodeRegister(register) : {}
+    const receipt = receiptOf(plan, 1, { replied: reports.length, hinted: 0, durable: 0, guarantee: 'eventual' })
+    if (value === null || (value.expiresAtMs ?? Infinity) <= msFromHybrid(hybrid.read(clock.now())))
+      return { type: 'not-found', context: null, receipt }
+    const versions = [versionOf(value, value.content)]
+    return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(value), revision, receipt }
   }
 
   put(options: PutOptions): Promise<PutOutcome> {
@@ -263,7 +281,7 @@ function tokenOf({ bucket, key, idempotencyKey }: KeyOptions & RetryOptions, ste
   return idempotencyTokenOf(bucket, key, idempotencyKey, { ...content, contentType })
 }
 
-function diagnosticsOf(plan: Plan, { verdict, granted, durable, answers }: CommandReply): Diagnostics {
+function diagnosticsOf(plan: KeyPlan, { verdict, granted, durable, answers }: CommandReply): Diagnostics {
   const guarantee = verdict === 'done' || verdict === 'mismatch' ? 'linearizable' : 'eventual'
   const receipt: Receipt = receiptOf(plan, majorityOf(plan.n), { replied: granted, hinted: 0, durable, guarantee })
   if (plan.options.explain !== true) return { receipt }
@@ -271,7 +289,7 @@ function diagnosticsOf(plan: Plan, { verdict, granted, durable, answers }: Comma
 }
 
 /** The failure of a request whose bucket was deleted a moment ago. */
-function notFinalized(plan: Plan, operation: 'read' | 'write'): Failure {
+function notFinalized(plan: KeyPlan, operation: 'read' | 'write'): Failure {
   const required = majorityOf(plan.n)
   const replicas = [{ node: plan.self, answer: 'refused:stale-settings' }]
   const counts = { required, acknowledged: 0 }

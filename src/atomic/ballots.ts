@@ -23,8 +23,7 @@ export class Ballots {
 
   constructor(storage: Storage) {
     this.#storage = storage
-    const stored = storage.catalog(CEILING)
-    this.#ceiling = stored ? Number(Buffer.from(stored).toString()) : NO_BALLOT
+    this.#ceiling = Number(storage.catalogText(CEILING) ?? NO_BALLOT)
     this.#durable = this.#ceiling
     this.promises = new Promises(this.#ceiling)
   }

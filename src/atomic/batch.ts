@@ -16,14 +16,15 @@ import {
 } from '../core/atomic/proposal.ts'
 import { decodeRegister, encodeRegister } from '../core/atomic/register.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { KeyName } from '../core/ring/partition.ts'
+import { invariant } from '../errors.ts'
 import { sleep } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { GenerationFloors } from './generation-floors.ts'
-import { type Offer, Round, type RoundDeps, type Tally } from './round.ts'
+import { type Offer, PaxosRound, type PaxosRoundDeps, type VoteTally } from './round.ts'
 
-export interface BatchDeps extends RoundDeps {
+export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly clusterView: () => ClusterView
   readonly random: Random
   readonly floors: GenerationFloors
@@ -65,21 +66,21 @@ const BACKOFF_MS_MAX = 64
 /** How many rounds in a row may fail for reasons other than a competing proposer. */
 const SETBACKS_MAX = 5
 
-export class Batch {
-  readonly #deps: BatchDeps
+export class ProposalBatch {
+  readonly #deps: ProposalBatchDeps
   readonly #name: KeyName
   #jobs: readonly Job[]
   /** The results of each proposal that an acceptor may hold, in ballot order. */
   #proposed: Map<Ballot, Results> | null = null
-  #round: Round | null = null
+  #round: PaxosRound | null = null
 
-  constructor(deps: BatchDeps, name: KeyName, jobs: readonly Job[]) {
+  constructor(deps: ProposalBatchDeps, name: KeyName, jobs: readonly Job[]) {
     this.#deps = deps
     this.#name = name
     this.#jobs = jobs
   }
 
-  get tally(): Tally | null {
+  get tally(): VoteTally | null {
     return this.#round?.tally ?? null
   }
 
@@ -94,7 +95,7 @@ export class Batch {
       const lastDeadlineAt = this.#jobs.reduce((latest, job) => Math.max(latest, job.deadlineAt), 0)
       const deadlineAt = Math.min(lastDeadlineAt, clock.monotonic() + ROUND_MS * 2 ** setbacks)
       const trace = this.#jobs.find((job) => job.trace !== null)?.trace ?? null
-      const round = new Round(this.#deps, view, this.#name, deadlineAt, trace)
+      const round = new PaxosRound(this.#deps, view, this.#name, deadlineAt, trace)
       // The register records which of this node's proposals were adopted. Only an acceptor can keep the sweeper from
       // removing it, so the batch fails if this node is no longer one.
       const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.version <= ringVersion + 1
@@ -118,7 +119,7 @@ export class Batch {
    * The fast path, which assumes that this node holds the newest register and so skips a phase where it can. Returns
    * whether the jobs have been answered.
    */
-  async #firstRound(round: Round): Promise<boolean> {
+  async #firstRound(round: PaxosRound): Promise<boolean> {
     const { acceptor, ballots, clock } = this.#deps
     const own = acceptor.held(this.#name)
     const ballot = ballots.next(own.ballot, clock.now())
@@ -137,7 +138,7 @@ export class Batch {
     return this.#offer(round, offerOf(proposal, ballot, own.ballot), resultsOf(jobs, proposal))
   }
 
-  async #fullRound(round: Round): Promise<boolean> {
+  async #fullRound(round: PaxosRound): Promise<boolean> {
     const { acceptor, ballots, clock, run } = this.#deps
     const own = acceptor.held(this.#name)
     const ballot = ballots.next(own.ballot, clock.now())
@@ -152,6 +153,7 @@ export class Batch {
       return true
     }
     const earlier = adopted === null ? undefined : this.#proposed?.get(adopted)
+    invariant(adopted === null || earlier !== undefined, 'an adopted proposal is completed, and not applied again')
     if (earlier !== undefined) {
       const fate = await round.accept({ ballot, after: null, addsData: false, register: base.register })
       return fate === 'chosen' && this.#succeed(earlier)
@@ -188,8 +190,11 @@ export class Batch {
     return since === Infinity ? aged(command, now - sentAt) : asRetry(command, now - Math.min(since, sentAt))
   }
 
-  async #offer(round: Round, offer: Offer, results: Results): Promise<boolean> {
-    for (const [job] of results) job.exposures++
+  async #offer(round: PaxosRound, offer: Offer, results: Results): Promise<boolean> {
+    for (const [job] of results) {
+      invariant(!job.isOver, 'a command that has been answered is not proposed')
+      job.exposures++
+    }
     const fate = await round.accept(offer)
     if (fate === 'chosen') return this.#succeed(results)
     if (fate === 'unknown') (this.#proposed ??= new Map()).set(offer.ballot, results)
@@ -220,9 +225,9 @@ export class Batch {
   }
 }
 
-export const NO_TALLY: Tally = { answers: [], granted: 0, durable: 0 }
+export const NO_TALLY: VoteTally = { answers: [], granted: 0, durable: 0 }
 
-export function failureOf(job: Job, verdict: 'no-quorum' | 'storage-full', tally: Tally | null): CommandReply {
+export function failureOf(job: Job, verdict: 'no-quorum' | 'storage-full', tally: VoteTally | null): CommandReply {
   return { type: 'command', verdict, mayApply: job.exposures > 0, results: [], ...(tally ?? NO_TALLY) }
 }
 

@@ -7,9 +7,9 @@ import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-tok
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { hashOfFields } from '../core/hash64.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { CellStore } from './serial-batch.ts'
 
 /**

@@ -46,8 +46,8 @@ export class GenerationFloors {
   isKnown(stored: string): boolean {
     const { bucket, generation } = parseStoredName(stored)
     if (generation === 0) return true
-    const known = this.#deps.storage.catalog(CATALOG_PREFIX + bucket)
-    return known !== undefined && Number(Buffer.from(known).toString()) >= generation
+    const known = this.#deps.storage.catalogText(CATALOG_PREFIX + bucket)
+    return known !== undefined && Number(known) >= generation
   }
 
   /** Resolves with whether the floor is known. If this node had to collect it, the reachable members then know it too. */
@@ -110,10 +110,9 @@ export class GenerationFloors {
   #askAll(bucket: string | null, floor: Ballot | null): Promise<(FloorReply | Loss)[]> {
     const { replicas, others, levelOf, budgetMs } = this.#deps
     const ask = (member: string): Promise<FloorReply | Loss> =>
-      new Promise((resolve) => {
-        if (levelOf(member) < FLOOR_LEVEL) resolve({ type: 'unreachable' })
-        else replicas.call(member, { type: 'floor', bucket, floor }, { budgetMs }, resolve)
-      })
+      levelOf(member) < FLOOR_LEVEL
+        ? Promise.resolve({ type: 'unreachable' })
+        : replicas.request(member, { type: 'floor', bucket, floor }, { budgetMs })
     // A member that does not know the generation refuses. The refusal syncs the bucket settings, so ask it once more.
     return Promise.all(
       others().map((member) => ask(member).then((answer) => (answer.type === 'refused' ? ask(member) : answer))),

@@ -8,14 +8,14 @@
 import { FanOut, type Timed } from '../coordinator/fan-out.ts'
 import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
 import type { Command } from '../core/atomic/proposal.ts'
+import { idOf, type KeyName } from '../core/ring/partition.ts'
+import { invariant } from '../errors.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
-import type { KeyName } from '../replica/replica.ts'
-import { idOf } from './acceptor.ts'
-import { Batch, type BatchDeps, failureOf, type Job } from './batch.ts'
+import { ProposalBatch, type ProposalBatchDeps, failureOf, type Job } from './batch.ts'
 import { cacheStore, registerStore } from './cell-stores.ts'
 import { hasProgram, type Programs, SerialBatch } from './serial-batch.ts'
 
-export interface ProposerDeps extends BatchDeps {
+export interface ProposerDeps extends ProposalBatchDeps {
   readonly keys: KeyCoordinator
   readonly programs: Programs | undefined
   /** Keeps the node from stopping until the work has ended. */
@@ -24,7 +24,7 @@ export interface ProposerDeps extends BatchDeps {
 
 interface Lane {
   readonly waiting: Job[]
-  batch: Batch | SerialBatch | null
+  batch: ProposalBatch | SerialBatch | null
 }
 
 const BATCH_COMMANDS_MAX = 512
@@ -78,6 +78,7 @@ export class Proposer {
 
   async #drain(id: string, name: KeyName, lane: Lane): Promise<void> {
     const { proposing } = this.#deps.acceptor
+    invariant(!this.#lanes.has(id), 'one batch at a time runs for a key')
     this.#lanes.set(id, lane)
     proposing.add(id)
     try {
@@ -95,20 +96,20 @@ export class Proposer {
    * Takes the waiting jobs that need the same kind of batch as the first. Waiting jobs are concurrent, so they may be
    * reordered.
    */
-  #nextBatch(name: KeyName, lane: Lane): Batch | SerialBatch {
+  #nextBatch(name: KeyName, lane: Lane): ProposalBatch | SerialBatch {
     const deps = this.#deps
     const { clock, keys, programs } = deps
     const { settings } = deps.clusterView().settingsOf(name.bucket)
     const taken = lane.waiting.splice(0, BATCH_COMMANDS_MAX)
     if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, name, settings), taken)
-    if (!taken.some(isSerial)) return new Batch(deps, name, taken)
+    if (!taken.some(isSerial)) return new ProposalBatch(deps, name, taken)
     const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
     const isSerialFirst = serial[0] === taken[0]
     lane.waiting.unshift(...(isSerialFirst ? plain : serial))
-    if (!isSerialFirst) return new Batch(deps, name, plain)
+    if (!isSerialFirst) return new ProposalBatch(deps, name, plain)
     const store = registerStore(async (steps, deadlineAt) => {
       const job = this.#jobOf(lane, { steps, token: null, ageMs: 0 }, deadlineAt - clock.monotonic(), null, null)
-      await new Batch(deps, name, [job]).run()
+      await new ProposalBatch(deps, name, [job]).run()
       return job.reply.promise
     })
     return new SerialBatch(deps, programs, store, serial)

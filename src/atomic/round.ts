@@ -11,6 +11,7 @@ import {
   type Ballot,
   chosenOf,
   type Held,
+  isPairQuorum,
   isQuorum,
   majorityOf,
   NO_BALLOT,
@@ -19,7 +20,9 @@ import {
 import type { Dot } from '../core/causality/dot.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { Eventually } from '../core/receiver.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import type { Primaries } from '../core/ring/ring.ts'
+import { invariant } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import type {
   AcceptReply,
@@ -29,11 +32,10 @@ import type {
   PrepareReply,
   PrepareRequest,
 } from '../protocol/atomic-messages.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { Acceptor } from './acceptor.ts'
 import type { Ballots } from './ballots.ts'
 
-export interface RoundDeps {
+export interface PaxosRoundDeps {
   readonly clock: Clock
   readonly acceptor: Acceptor
   readonly ballots: Ballots
@@ -49,7 +51,7 @@ export interface RoundDeps {
 type Answer = PrepareReply | AcceptReply | Loss
 
 /** The acceptors' answers in the last phase, for receipts and errors. */
-export type Tally = Pick<CommandReply, 'answers' | 'granted' | 'durable'>
+export type VoteTally = Pick<CommandReply, 'answers' | 'granted' | 'durable'>
 
 export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'register'>
 
@@ -60,12 +62,12 @@ type Ask = (member: string, request: AcceptRequest, done: (answer: Answer) => vo
 
 const UNREACHABLE: Loss = { type: 'unreachable' }
 
-export class Round {
+export class PaxosRound {
   readonly address: AtomicAddress
   readonly primaries: Primaries
   /** The primary replicas; during a membership change, both the old and the new ones. */
   readonly acceptors: readonly string[]
-  readonly #deps: RoundDeps
+  readonly #deps: PaxosRoundDeps
   readonly #self: string
   readonly #deadlineAt: number
   readonly #trace: string | null
@@ -74,7 +76,7 @@ export class Round {
   #asked: readonly string[] | null = null
   #addsData = false
 
-  constructor(deps: RoundDeps, view: ClusterView, name: KeyName, deadlineAt: number, trace: string | null) {
+  constructor(deps: PaxosRoundDeps, view: ClusterView, name: KeyName, deadlineAt: number, trace: string | null) {
     const { bucket, key, partition } = name
     const { ring, membersDigest } = view
     this.#deps = deps
@@ -119,6 +121,24 @@ export class Round {
       },
     })
     return chosen
+  }
+
+  /** Returns what the reachable acceptors hold, chosen or not. This node's record counts even during a rebuild. */
+  async salvage(): Promise<readonly Held[]> {
+    const { clock, hedgeMs, canAsk, acceptor } = this.#deps
+    const own = this.acceptors.includes(this.#self) ? [acceptor.held(this.address)] : []
+    const request = this.#prepareRequest('read', NO_BALLOT, NOTHING_HELD)
+    const heldIn = (answers: ReadonlyMap<string, Answer>): Held[] => [
+      ...own,
+      ...reportsIn(answers, NOTHING_HELD).values(),
+    ]
+    return await quorumCall<Answer>({
+      clock,
+      hedgeMs,
+      first: this.acceptors.filter((member) => member !== this.#self && canAsk(member)),
+      ask: (member, done) => this.#ask(member, request, done),
+      judge: (answers) => (heldIn(answers).some(({ register }) => register !== null) ? 'doubtful' : 'open'),
+    }).then(heldIn)
   }
 
   /**
@@ -167,6 +187,10 @@ export class Round {
     // The fields are copied one by one, because object spread would cost more than the rest of this method.
     const { bucket, key, partition, membersDigest, settingsVersion } = address
     const { ballot, after, addsData, register } = offer
+    invariant(
+      after === null || isPairQuorum(this.primaries),
+      'the prepare phase is skipped only where two are a quorum',
+    )
     const { actor, counter } = dot
     const request: AcceptRequest = {
       type: 'accept',
@@ -251,7 +275,7 @@ export class Round {
     return this.#answers?.values().some((answer) => 'isGranted' in answer && !answer.isGranted) === true
   }
 
-  get tally(): Tally {
+  get tally(): VoteTally {
     let granted = 0
     let durable = 0
     const answers = this.acceptors.map((node) => {

@@ -15,10 +15,10 @@ import { decodeRegister } from '../core/atomic/register.ts'
 import { PROGRAM_LEVEL } from '../core/atomic/steps.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
-import type { Plan } from '../coordinator/plan.ts'
-import type { Refused } from './acceptor.ts'
+import type { KeyPlan } from '../coordinator/plan.ts'
+import type { Refused } from '../replica/replica.ts'
 import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
-import { Round } from './round.ts'
+import { PaxosRound } from './round.ts'
 
 export interface RouterDeps extends ProposerDeps {
   /** How long to keep trying while links come up or member tables are synced. */
@@ -37,7 +37,7 @@ const CONTENDED_MS = 1000
 /** The approximate encoded size of a step, without its value. */
 const STEP_BYTES = 32
 
-type Route = Pick<Plan, 'name' | 'deadlineAt' | 'options' | 'primaries' | 'self' | 'settings'>
+type Route = Pick<KeyPlan, 'name' | 'deadlineAt' | 'options' | 'primaries' | 'self' | 'settings'>
 
 export class Router {
   readonly #deps: RouterDeps
@@ -93,7 +93,7 @@ export class Router {
     const isRead = isReadOnly(command)
     const startedAt = clock.monotonic()
     let view = clusterView()
-    let round!: Round
+    let round!: PaxosRound
     let failedAt: number | undefined
     let wasSent = false
     const current = (mayApply: boolean): Command => {
@@ -109,7 +109,7 @@ export class Router {
       effect: isRead ? 'none' : command.token === null ? 'not-idempotent' : 'idempotent',
       startPass: () => {
         view = clusterView()
-        round = new Round(this.#deps, view, name, deadlineAt, trace)
+        round = new PaxosRound(this.#deps, view, name, deadlineAt, trace)
         return this.#inOrder(round.acceptors)
       },
       withoutPrimary: () =>
@@ -144,6 +144,10 @@ export class Router {
     })
     if (reply === null) return failureOf(round, losses, mayApply)
     return mayApply || reply.verdict === 'no-quorum' ? { ...reply, mayApply } : reply
+  }
+
+  salvage({ name, deadlineAt, options }: Route): ReturnType<PaxosRound['salvage']> {
+    return new PaxosRound(this.#deps, this.#deps.clusterView(), name, deadlineAt, options.trace ?? null).salvage()
   }
 
   #inOrder(primaries: readonly string[]): readonly string[] {
@@ -184,7 +188,7 @@ export class Router {
   }
 
   /** Null if the acceptors disagree or the value has expired. Either needs a round. */
-  async #read(round: Round, command: Command, asksAll: boolean): Promise<CommandReply | null> {
+  async #read(round: PaxosRound, command: Command, asksAll: boolean): Promise<CommandReply | null> {
     const chosen = await round.read(asksAll)
     if (chosen === null) return null
     const reader = { run: 0, ballot: NO_BALLOT, nowMs: this.#deps.nowMs(), monotonicMs: 0 }
@@ -221,7 +225,7 @@ export class Router {
 }
 
 /** The reply for a command that no proposer answered. It reports why the first one that was asked did not. */
-function failureOf(round: Round, losses: ReadonlyMap<string, Loss>, mayApply: boolean): CommandReply {
+function failureOf(round: PaxosRound, losses: ReadonlyMap<string, Loss>, mayApply: boolean): CommandReply {
   const { answers, granted, durable } = round.tally
   const [first] = losses
   const noted = answers.map((entry) => (entry.node === first?.[0] ? { ...entry, answer: labelOf(first[1]) } : entry))

@@ -8,8 +8,8 @@ import { afterGuard, applyStep, type Cell, GET, type Step, type StepResult } fro
 import { NO_META } from '../core/causality/version.ts'
 import { sleep } from '../ports/clock.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
-import { type BatchDeps, failureOf, type Job, NO_TALLY } from './batch.ts'
-import type { Tally } from './round.ts'
+import { type ProposalBatchDeps, failureOf, type Job, NO_TALLY } from './batch.ts'
+import type { VoteTally } from './round.ts'
 
 /** Runs a program on a key. If the reply would exceed `replyBytesMax`, it is an error and the key stays unchanged. */
 export type Interpreter = (
@@ -52,12 +52,12 @@ interface Applied {
 
 export class SerialBatch {
   readonly tally = null
-  readonly #deps: BatchDeps
+  readonly #deps: ProposalBatchDeps
   readonly #programs: Programs | undefined
   readonly #store: CellStore
   #jobs: readonly Job[]
 
-  constructor(deps: BatchDeps, programs: Programs | undefined, store: CellStore, jobs: readonly Job[]) {
+  constructor(deps: ProposalBatchDeps, programs: Programs | undefined, store: CellStore, jobs: readonly Job[]) {
     this.#deps = deps
     this.#programs = programs
     this.#store = store
@@ -119,7 +119,7 @@ export class SerialBatch {
     return applied
   }
 
-  #succeed(applied: readonly Applied[], { answers, granted, durable }: Tally = NO_TALLY): void {
+  #succeed(applied: readonly Applied[], { answers, granted, durable }: VoteTally = NO_TALLY): void {
     let at = 0
     for (const job of this.#jobs) {
       const results = applied.slice(at, (at += job.command.steps.length)).map(({ result }) => result)

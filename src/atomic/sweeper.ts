@@ -13,10 +13,9 @@ import { newestOf } from '../core/atomic/paxos.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
 import { OpenWindow } from '../core/atomic/result-window.ts'
-import type { KeyName } from '../replica/replica.ts'
-import { idOf } from './acceptor.ts'
+import { idOf, type KeyName } from '../core/ring/partition.ts'
 import type { Proposer, ProposerDeps } from './proposer.ts'
-import { Round } from './round.ts'
+import { PaxosRound } from './round.ts'
 
 export interface SweeperDeps extends ProposerDeps {
   readonly isServing: () => boolean
@@ -70,7 +69,7 @@ export class Sweeper {
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
     if (register === null || register.value !== null || register.results !== null) return
-    const round = new Round(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
+    const round = new PaxosRound(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
     if (round.primaries.others !== null || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk))
       return
     const ballot = ballots.next(Math.max(own.ballot, register.revision), clock.now())

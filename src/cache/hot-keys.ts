@@ -7,12 +7,13 @@ import type { GetOptions, GetOutcome } from '../coordinator/operations.ts'
 import { planFor } from '../coordinator/plan.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import { idOf } from '../core/ring/partition.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { KeyRate } from '../protocol/messages.ts'
 import { KeySketch, NAMES_MAX } from './key-sketch.ts'
 import { LocalCache, type Validity } from './local-cache.ts'
 import { ReadCoalescer } from './read-coalescer.ts'
-import { answerFor, idOf } from './shared-answer.ts'
+import { answerFor } from './shared-answer.ts'
 
 /** The most keys that one member contributes to the cluster's report of hot keys. */
 export const KEYS_PER_MEMBER_MAX = 512

@@ -2,7 +2,7 @@
 // Nodes on different sides of a network partition choose different owners, so each side may have a holder.
 
 import { Forwarder } from '../coordinator/forwarding.ts'
-import type { Plan } from '../coordinator/plan.ts'
+import type { KeyPlan } from '../coordinator/plan.ts'
 import type { Peers } from '../link/peers.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { LeaseRequest } from '../protocol/messages.ts'
@@ -22,7 +22,7 @@ export interface LeaseOwnerDeps {
 /** A slow primary is not skipped, because the next one would grant a second lease. */
 export async function askLeaseOwner(
   { clock, peers, table }: LeaseOwnerDeps,
-  { name, primaries, self, options }: Plan,
+  { name, primaries, self, options }: KeyPlan,
   question: LeaseQuestion,
   withinMs: number,
 ): Promise<LeaseOwnerAnswer> {

@@ -4,9 +4,8 @@
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { LEASE_MS_MAX } from '../core/causality/lease-token.ts'
 import { hash64, hexOf } from '../core/hash64.ts'
-import type { KeyAddress } from '../protocol/key-messages.ts'
+import { idOf, type KeyName } from '../core/ring/partition.ts'
 import type { LeaseRequest } from '../protocol/messages.ts'
-import { idOf } from './shared-answer.ts'
 
 /** Beyond this many leases, the one that was granted or renewed longest ago is forgotten. */
 export const LEASES_MAX = 65_536
@@ -14,7 +13,7 @@ export const LEASES_MAX = 65_536
 export interface LeaseTableDeps {
   readonly monotonic: () => number
   /** The timestamp of the version that this node's replica holds, or else its eviction mark. */
-  readonly latestTimestamp: (name: KeyAddress) => HybridTime
+  readonly latestTimestamp: (name: KeyName) => HybridTime
 }
 
 interface Entry {
@@ -54,7 +53,7 @@ export class LeaseTable {
     return false
   }
 
-  #isVoid({ writeTimestamp }: Entry, name: KeyAddress): boolean {
+  #isVoid({ writeTimestamp }: Entry, name: KeyName): boolean {
     return writeTimestamp !== null && this.#deps.latestTimestamp(name) >= writeTimestamp
   }
 }

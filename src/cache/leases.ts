@@ -19,7 +19,7 @@ import type {
   RenewOptions,
   RenewOutcome,
 } from '../coordinator/operations.ts'
-import { type Plan, planFor, receiptOf } from '../coordinator/plan.ts'
+import { type KeyPlan, planFor, receiptOf } from '../coordinator/plan.ts'
 import { type PrimariesRead, readAllPrimaries, type ReadPrimariesDeps } from '../coordinator/read-primaries.ts'
 import { parseStoredName } from '../core/bucket-generation.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
@@ -29,10 +29,11 @@ import { entityTag } from '../core/causality/key-state-digest.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { idOf } from '../core/ring/partition.ts'
 import type { Random } from '../ports/random.ts'
 import { askLeaseOwner, type LeaseOwnerDeps } from './lease-owner.ts'
 import { LeaseWaiters, type LeaseWaitersDeps } from './lease-waiters.ts'
-import { type Answer, idOf } from './shared-answer.ts'
+import type { Answer } from './shared-answer.ts'
 
 export interface LeasesDeps extends LeaseOwnerDeps, ReadPrimariesDeps, LeaseWaitersDeps {
   readonly random: Random
@@ -41,7 +42,7 @@ export interface LeasesDeps extends LeaseOwnerDeps, ReadPrimariesDeps, LeaseWait
   readonly clockBoundMs: number
   readonly clusterView: () => ClusterView
   readonly read: (options: GetOptions) => Promise<GetOutcome>
-  readonly reserve: (plan: Plan, lease: Lease) => Promise<Lease | undefined>
+  readonly reserve: (plan: KeyPlan, lease: Lease) => Promise<Lease | undefined>
 }
 
 /** Totals since the start, for the requests that this node coordinated. */
@@ -136,14 +137,14 @@ export class Leases {
     return outcome
   }
 
-  #plan(options: KeyOptions, startedAt: number): Plan | Failure {
+  #plan(options: KeyOptions, startedAt: number): KeyPlan | Failure {
     const plan = planFor(this.#deps.clusterView(), options, startedAt)
     if ('badQuorum' in plan) return { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt }
     return plan.settings.eviction ? plan : { type: 'lease-unsupported', ...emptyResult(plan, plan.r) }
   }
 
   /** Turns a miss into a stale hit if the expired value is within its stale window, and marks a negative entry. */
-  #judge({ settings }: Plan, answer: Answer): Leased {
+  #judge({ settings }: KeyPlan, answer: Answer): Leased {
     if (answer.type === 'found') return { ...answer, lease: {} }
     const { expiredVersion, ...miss } = answer
     const nowMs = this.#deps.nowMs()
@@ -173,7 +174,7 @@ export class Leases {
     )
   }
 
-  async #withLease(plan: Plan, seen: Leased, leaseMs: number | null): Promise<Leased> {
+  async #withLease(plan: KeyPlan, seen: Leased, leaseMs: number | null): Promise<Leased> {
     const { clock, hedgeMs } = this.#deps
     const name = idOf(plan.name)
     const hasValue = seen.type === 'found'
@@ -211,7 +212,7 @@ export class Leases {
   }
 
   /** Grants the lease, unless the primaries have a fresh result that the first read missed. */
-  #grant(plan: Plan, seen: Leased, known: PrimariesRead, id: number): Leased {
+  #grant(plan: KeyPlan, seen: Leased, known: PrimariesRead, id: number): Leased {
     const nowMs = this.#deps.nowMs()
     const leaseTimestamp = greatestTimestamp(known.keyState.versions)
     const [latest] = known.keyState.versions
@@ -231,11 +232,11 @@ export class Leases {
   }
 
   /** Tells the lease owner, without waiting for it, to hold the lease for `leaseMs` from now. Zero releases it. */
-  #confirm(plan: Plan, id: number, leaseMs: number, writeTimestamp: number | null): void {
+  #confirm(plan: KeyPlan, id: number, leaseMs: number, writeTimestamp: number | null): void {
     void askLeaseOwner(this.#deps, plan, { action: 'confirm', id, leaseMs, writeTimestamp }, BACKGROUND_MS)
   }
 
-  #waiting(plan: Plan): NonNullable<LeaseState['wait']> {
+  #waiting(plan: KeyPlan): NonNullable<LeaseState['wait']> {
     const { bucket, key } = plan.name
     const isTaken = async (): Promise<boolean> => {
       // The primaries may change during the wait.
@@ -253,7 +254,7 @@ export class Leases {
 
 /** What an ordinary read of these primaries would return. It is `eventual`, because nothing was written back. */
 function answerOf(
-  plan: Plan,
+  plan: KeyPlan,
   { keyState, evictedUpTo, replied }: PrimariesRead,
   before: CausalContext | null,
   nowMs: number,

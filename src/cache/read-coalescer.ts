@@ -9,8 +9,9 @@
 
 import type { GetOptions, GetOutcome } from '../coordinator/operations.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
+import { idOf } from '../core/ring/partition.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
-import { answerFor, idOf, levelOf } from './shared-answer.ts'
+import { answerFor, levelOf } from './shared-answer.ts'
 
 export interface ReadCoalescerDeps {
   readonly clock: Clock

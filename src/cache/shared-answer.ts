@@ -27,17 +27,14 @@ export type SharedOptions = Listed<{
   isFresh: 'per caller'
   expectConflict: 'per caller'
   context: 'per caller'
+  relaxesLimits: 'no effect on reads'
+  salvage: 'never shared'
 }>
 type Listed<Table extends Record<keyof GetOptions, string>> = Table
 
 /** The options besides bucket and key in which reads must agree to share an answer. */
 export function levelOf({ r, w, sloppy }: GetOptions): string {
   return r === undefined && w === undefined && sloppy === undefined ? '' : `${r} ${w} ${sloppy}`
-}
-
-/** Unambiguous whatever characters the names contain. */
-export function idOf({ bucket, key }: Pick<GetOptions, 'bucket' | 'key'>): string {
-  return `${bucket.length}:${bucket}${key}`
 }
 
 /** Returns the answer with the caller's context joined in, or null if the answer does not include that context. */

@@ -31,7 +31,7 @@ import { hash64, hexOf } from '../core/hash64.ts'
 import { writeGuarantee } from '../core/quorum/guarantee.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
-import { type OtherPrimaries, type Plan, receiptOf } from './plan.ts'
+import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
 import type { ReadResult } from './reading.ts'
 import type { WriteRoundResult } from './write-round.ts'
 
@@ -57,7 +57,7 @@ export function aliasesOf(versions: readonly Version[], held: readonly Version[]
 }
 
 /** The answer to a GET. Its context is the union of the client's context, `given`, and the result of this read. */
-export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): Found | NotFound {
+export function answerOf(plan: KeyPlan, found: ReadResult, given?: CausalContext): Found | NotFound {
   const held = found.keyState.versions
   const receipt = readReceipt(plan, found)
   const versions = shown(found)
@@ -76,7 +76,7 @@ export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): 
 }
 
 /** Like `answerOf`, for a caller that ignores contexts. */
-export function valuesOf(plan: Plan, found: ReadResult): Found | NotFound {
+export function valuesOf(plan: KeyPlan, found: ReadResult): Found | NotFound {
   const receipt = readReceipt(plan, found)
   const versions = shown(found)
   if (versions.length === 0) return { type: 'not-found', context: null, receipt }
@@ -91,7 +91,7 @@ export function shownTag(versions: readonly Version[], held: readonly Version[])
 }
 
 function expiredVersionIn(
-  { settings }: Plan,
+  { settings }: KeyPlan,
   [version]: readonly Version[],
 ): { readonly expiredVersion: Version } | null {
   return settings.eviction && version !== undefined && version.expiresAtMs !== null ? { expiredVersion: version } : null
@@ -169,11 +169,11 @@ export function preconditionFails(
   return !precondition.etags.some((etag) => etag === shown || etag === whole || duplicates?.get(etag) === shown)
 }
 
-export function emptyResult(plan: Plan, required: number): { readonly receipt: Receipt } {
+export function emptyResult(plan: KeyPlan, required: number): { readonly receipt: Receipt } {
   return { receipt: receiptOf(plan, required, { replied: 0, hinted: 0, durable: 0, guarantee: 'eventual' }) }
 }
 
-export function readReceipt(plan: Plan, result: ReadResult): Receipt {
+export function readReceipt(plan: KeyPlan, result: ReadResult): Receipt {
   return receiptOf(plan, plan.r, {
     replied: result.replied,
     hinted: result.hinted,
@@ -182,7 +182,7 @@ export function readReceipt(plan: Plan, result: ReadResult): Receipt {
   })
 }
 
-export function writeReceipt(plan: Plan, { verdict, tally, doubted = [] }: WriteRoundResult): Receipt {
+export function writeReceipt(plan: KeyPlan, { verdict, tally, doubted = [] }: WriteRoundResult): Receipt {
   const { counts } = verdict
   const facts = {
     n: plan.n,
@@ -246,7 +246,7 @@ function isOutOfSpaceFailure({ replicas }: WriteRoundResult['tally'], reasons: r
   return isSpace && allAnswered && reasons.includes('storage-full')
 }
 
-export function lost(plan: Plan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
+export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
   const { verdict, tally, notAsked } = result
   if (verdict.state === 'lost' && isOutOfSpaceFailure(tally, verdict.reasons))
     return { type: 'storage-full', outcome: verdict.outcome, ...diagnostics }

@@ -3,27 +3,27 @@
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { FanOut } from './fan-out.ts'
 import type { Failure, KeyOptions } from './operations.ts'
-import { type Plan, planAgain, planIn, type StartDeps } from './plan.ts'
+import { type KeyPlan, planAgain, planIn, type StartDeps } from './plan.ts'
 
-export interface BatchDeps extends StartDeps {
+export interface RequestBatchDeps extends StartDeps {
   readonly hedgeMs: number
 }
 
 const SAME_TIME_MS = 2
 
 /** All operations of a batch must start synchronously, before anything is awaited. */
-export class Batch {
+export class RequestBatch {
   /** In monotonic time. */
   readonly startedAt: number
   readonly wallMs: number
   readonly view: ClusterView | null
-  readonly #deps: BatchDeps
+  readonly #deps: RequestBatchDeps
   readonly #notServing: string | null
   #fanOut: FanOut | null = null
   #following: FanOut | null = null
   #followingAt = -Infinity
 
-  constructor(deps: BatchDeps) {
+  constructor(deps: RequestBatchDeps) {
     this.#deps = deps
     this.#notServing = deps.notServing()
     this.startedAt = deps.clock.monotonic()
@@ -31,24 +31,24 @@ export class Batch {
     this.view = deps.clusterView()
   }
 
-  plan(options: KeyOptions): Plan | Failure {
+  plan(options: KeyOptions): KeyPlan | Failure {
     return planIn(this.view, this.#notServing, options, this.startedAt)
   }
 
   /** Whether the members, the ring and the bucket's settings are unchanged since this batch made `plan`. */
-  isCurrent(plan: Plan): boolean {
+  isCurrent(plan: KeyPlan): boolean {
     return this.#deps.clusterView() === this.view && planAgain(plan, this.view) === plan
   }
 
   /** Consecutive operations with the same deadline get the same fan-out. */
-  fanOutOf({ deadlineAt }: Plan): FanOut {
+  fanOutOf({ deadlineAt }: KeyPlan): FanOut {
     const { clock, hedgeMs } = this.#deps
     if (this.#fanOut?.deadlineAt !== deadlineAt) this.#fanOut = new FanOut(clock, deadlineAt, hedgeMs, this.startedAt)
     return this.#fanOut
   }
 
   /** The fan-out for an operation's second round. Rounds that start at about the same time share one. */
-  fanOutAfter({ deadlineAt }: Plan): FanOut {
+  fanOutAfter({ deadlineAt }: KeyPlan): FanOut {
     const { clock, hedgeMs } = this.#deps
     const now = clock.monotonic()
     if (this.#following?.deadlineAt === deadlineAt && now - this.#followingAt < SAME_TIME_MS) return this.#following

@@ -13,9 +13,9 @@ import type { KeyState } from '../core/causality/key-state.ts'
 import { keyStateDigest } from '../core/causality/key-state-digest.ts'
 import { hasRemovals, isMarker } from '../core/data-types/data-type.ts'
 import { joinedAfterExpiry } from '../core/data-types/expiry.ts'
-import { invariant } from '../errors.ts'
+import { invariant, race } from '../errors.ts'
 import { writeReceipt } from './answers.ts'
-import { atBucketW, type Plan } from './plan.ts'
+import { atBucketW, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadResult } from './reading.ts'
 import { write, type WritingDeps } from './writing.ts'
@@ -32,7 +32,7 @@ export class ExpiryRecorder {
   }
 
   /** Returns the read as it may be reported. It is no longer strict if the tombstone did not reach a quorum in time. */
-  record(plan: Plan, read: ReadResult): ReadResult | Promise<ReadResult> {
+  record(plan: KeyPlan, read: ReadResult): ReadResult | Promise<ReadResult> {
     if (read.guarantee !== 'strict') return read
     const expired = expiredIn(read)
     if (expired.length === 0) return read
@@ -43,7 +43,7 @@ export class ExpiryRecorder {
     return this.#record(plan, read, expired)
   }
 
-  async #record(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<ReadResult> {
+  async #record(plan: KeyPlan, read: ReadResult, expired: readonly Version[]): Promise<ReadResult> {
     const isShown = liveOf(read.keyState.versions, read.asOfMs).some(({ dot }) =>
       expired.some((v) => sameDot(v.dot, dot)),
     )
@@ -58,7 +58,7 @@ export class ExpiryRecorder {
     const { clock } = this.#deps
     const late = Promise.withResolvers<null>()
     const timer = clock.after(Math.max(0, plan.deadlineAt - clock.monotonic()) / 2, () => late.resolve(null))
-    const keyState = await Promise.race([writing, late.promise])
+    const keyState = await race([writing, late.promise])
     timer.cancel()
     return keyState ? { ...read, keyState } : { ...read, guarantee: 'eventual' }
   }
@@ -66,7 +66,7 @@ export class ExpiryRecorder {
   /**
    * Returns the key's state with the tombstone in place of the expired versions, or null if the write was not strict.
    */
-  async #writeTombstone(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<KeyState | null> {
+  async #writeTombstone(plan: KeyPlan, read: ReadResult, expired: readonly Version[]): Promise<KeyState | null> {
     const { keyState: before, asOfMs } = read
     const joined = expired.some(hasRemovals) && joinedAfterExpiry(before.versions, plan.settings.conflict, asOfMs)
     const replaced = joined ? before.versions : expired

@@ -6,6 +6,7 @@
 // Invariant: `judge` runs after each event and never during one, although an answer may arrive while its request is
 // still being sent. An answer that arrives after the round has ended is passed to `take`, but `judge` does not run.
 
+import { invariant } from '../errors.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 
 /** A round, as its fan-out sees it. */
@@ -53,6 +54,7 @@ export class FanOut {
 
   /** Called by a round when it ends. */
   release(): void {
+    invariant(this.#running > 0, 'a round ends once')
     if (--this.#running > 0) return
     this.#timer?.cancel()
     this.#timer = null
@@ -72,7 +74,7 @@ export class FanOut {
 }
 
 /** `Role` is the data that a round keeps with each request, such as the primary that a fallback stands in for. */
-export abstract class Round<Answer, Role = void> implements Timed {
+export abstract class QuorumRound<Answer, Role = void> implements Timed {
   /** The number of requests that have not been answered. */
   protected open = 0
   protected isOver = false
@@ -96,6 +98,7 @@ export abstract class Round<Answer, Role = void> implements Timed {
     this.open++
     this.send(member, role, (answer) => {
       this.#depth++
+      invariant(this.open > 0, 'a request is answered once')
       this.open--
       this.take(member, role, answer)
       this.#leave()

@@ -13,7 +13,7 @@ import { isLive, type Version } from '../core/causality/version.ts'
 import { emptyResult } from './answers.ts'
 import type { Failure, PutOptions, RetryOptions } from './operations.ts'
 import type { Pauses } from './pauses.ts'
-import { baseReadPlan, byPrimaries, type Plan } from './plan.ts'
+import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './reading.ts'
 
@@ -60,15 +60,15 @@ function isBrief(pauses: Pauses, { arrivedAt = Infinity, delayedSince }: RetryOp
 export async function reread(
   deps: HeldUpDeps,
   reach: QuorumReachability,
-  plan: Plan,
+  plan: KeyPlan,
   writes: readonly RetryOptions[],
 ): Promise<Reread | null> {
   const isOptional = writes.every((write) => isBrief(deps.pauses, write))
   // While the only primary is paused, a retry is stored on a fallback, where this read cannot find it.
   const isAlone = plan.n === 1 && plan.primaries.includes(plan.self)
   if (isAlone && plan.sloppy && plan.fallbacks.length > 0 && plan.settings.conflict !== 'counter') return null
-  const question = (asked: Plan): Plan => ({
-    ...baseReadPlan(byPrimaries(asked), deps.clock.monotonic()),
+  const question = (asked: KeyPlan): KeyPlan => ({
+    ...(isOptional ? withHalfTimeout : baseReadPlan)(byPrimaries(asked), deps.clock.monotonic()),
     r: Math.max(asked.bucketR, (asked.n >> 1) + 1),
     isBinding: false,
   })
@@ -87,7 +87,7 @@ export async function reread(
  */
 export function mayRepeat(
   { pauses, clock, clockBoundMs }: HeldUpDeps,
-  { settings }: Plan,
+  { settings }: KeyPlan,
   write: Write,
   fresh: Reread | null,
   windowOf: () => Window,
@@ -115,7 +115,7 @@ export function mayRepeat(
 }
 
 /** Clients treat this as a node that is not ready, and send the write again as a new attempt. */
-export function heldUpRefusal(plan: Plan): Failure {
+export function heldUpRefusal(plan: KeyPlan): Failure {
   const detail =
     'the write may have waited while a node was paused, and its key cannot show whether a retry was applied meanwhile; this attempt was not applied, so send it again if you still wait for it'
   return { type: 'not-serving', detail, ...emptyResult(plan, plan.w) }

@@ -2,7 +2,7 @@
 // one of the outcomes in `operations.ts`. This file determines which versions a write supersedes. A touch is passed on
 // to `touching.ts`, and a lease holder's write to `lease-writing.ts`.
 //
-// Most GETs and PUTs take the fast path in `opening.ts`, and rarely need more.
+// Most GETs and PUTs take the fast path in `fast-path.ts`, and rarely need more.
 //
 // Invariant: the dot is allocated before anything is sent.
 
@@ -26,7 +26,7 @@ import {
   valuesOf,
   writeReceipt,
 } from './answers.ts'
-import type { Batch } from './batch.ts'
+import type { RequestBatch } from './batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer, type Eventually, type Item } from '../core/receiver.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
@@ -34,7 +34,7 @@ import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
 import { writeWithLease, writePlaceholder } from './lease-writing.ts'
 import { lifetimeOf, needsPreparing, writeAgain, writeNewVersion, type WrittenVersion } from './new-version.ts'
-import type { HeadStart, Opener } from './opening.ts'
+import type { RequestsInFlight, FastPath } from './fast-path.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -49,15 +49,16 @@ import type {
   TouchOptions,
   TouchOutcome,
 } from './operations.ts'
-import { baseReadPlan, byPrimaries, type Plan, startPlan } from './plan.ts'
+import { baseReadPlan, byPrimaries, type KeyPlan, startPlan } from './plan.ts'
 import { readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
-import { ReadOpener } from './read-opening.ts'
+import { ReadFastPath } from './fast-read.ts'
 import { agreedResult, readUnderCurrentSettings } from './reading.ts'
 import type { ReadAnswer } from './replica-answers.ts'
+import { salvage } from './salvage.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
-import { WriteOpener } from './write-opening.ts'
+import { WriteFastPath } from './fast-write.ts'
 import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
 import { type Attempt, type Started, unknown, write } from './writing.ts'
 
@@ -82,12 +83,12 @@ export class KeyCoordinator {
   }
 
   /** Returns the fast path for the call's reads, or null if they need full rounds. */
-  openReads(call: Call<'get'>, batch: Batch): Opener<Item> | null {
+  readFastPath(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call
     const plan = options.explain || options.context || options.spread ? null : batch.plan(options)
     if (plan === null || 'type' in plan) return null
-    return new ReadOpener(deps, batch, plan, call, {
+    return new ReadFastPath(deps, batch, plan, call, {
       quorum: plan.r,
       ofVotes: false,
       conclude: (at, keyState, nowMs, latestMs) => {
@@ -96,13 +97,14 @@ export class KeyCoordinator {
         call.resolve(options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found), at)
         return true
       },
-      inFull: (at, head) => answer(call, this.get(optionsAt(call, at), head), at),
+      inFull: (at, inFlight) => answer(call, this.get(optionsAt(call, at), inFlight), at),
     })
   }
 
-  async get(options: GetOptions, head: HeadStart<ReadAnswer> | null = null): Promise<GetOutcome> {
-    const started = this.#start(options, head)
+  async get(options: GetOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): Promise<GetOutcome> {
+    const started = this.#start(options, inFlight)
     if ('type' in started) return started
+    if (options.salvage) return salvage(this.#deps, started.plan)
     const { explanation } = started
     const mustInclude = options.context?.seen ?? null
     const effective = await readUnderCurrentSettings(
@@ -112,7 +114,7 @@ export class KeyCoordinator {
       unchanged,
       mustInclude,
       explanation,
-      head,
+      inFlight,
     )
     if (effective.found.type === 'context-not-reached' && effective.plan.settings.eviction) {
       // The context's versions may have been evicted. A miss is never stale, so report one, unless a fallback answered.
@@ -130,26 +132,26 @@ export class KeyCoordinator {
   }
 
   /** Returns the fast path for the call's writes, or null if they need full rounds. */
-  openWrites(call: Call<'put'>, batch: Batch): Opener<Item> | null {
+  writeFastPath(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call
     const { context = EMPTY_CONTEXT, precondition, idempotencyKey, lease, explain, returnRepresentation } = options
-    if (idempotencyKey !== undefined || lease || explain || returnRepresentation) return null
+    if (idempotencyKey !== undefined || lease || explain || returnRepresentation || options.relaxesLimits) return null
     const plan =
       contentEncodingOf(options.content) !== undefined || !deps.replicas.full.isEmpty ? null : batch.plan(options)
     if (plan === null || 'type' in plan || plan.others !== null) return null
-    if (context === 'latest' || precondition) return this.#openAfterRead(call, batch, plan)
-    return needsPreparing(deps, context) ? null : new WriteOpener(deps, this.#reach, batch, plan, call, context)
+    if (context === 'latest' || precondition) return this.#fastPathAfterRead(call, batch, plan)
+    return needsPreparing(deps, context) ? null : new WriteFastPath(deps, this.#reach, batch, plan, call, context)
   }
 
   /** A fast-path read, then a fast-path write under its context. Not for `lww`, which must also check the order. */
-  #openAfterRead(call: Call<'put'>, batch: Batch, plan: Plan): Opener<Item> | null {
+  #fastPathAfterRead(call: Call<'put'>, batch: RequestBatch, plan: KeyPlan): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call
     if (call.items || policyOf(plan.settings).ordersByTimestamp) return null
     let arrivedAt: HybridTime | undefined
-    return new ReadOpener(deps, batch, plan, call, {
-      onOpen: () => (arrivedAt = this.#arrival()),
+    return new ReadFastPath(deps, batch, plan, call, {
+      onStart: () => (arrivedAt = this.#arrival()),
       quorum: plan.r,
       ofVotes: false,
       conclude: (at, keyState, nowMs, latestMs) => {
@@ -157,14 +159,18 @@ export class KeyCoordinator {
         if (found === null || preconditionFails(options.precondition, shown(found), keyState.versions)) return false
         const context = contextOf(keyState)
         if (needsPreparing(deps, context) || !deps.replicas.full.isEmpty) return false
-        return new WriteOpener(deps, this.#reach, batch, plan, call, context).open(options, at, arrivedAt)
+        return new WriteFastPath(deps, this.#reach, batch, plan, call, context).tryStart(options, at, arrivedAt)
       },
-      inFull: (at, head) => answer(call, this.put(options, head, arrivedAt), at),
+      inFull: (at, inFlight) => answer(call, this.put(options, inFlight, arrivedAt), at),
     })
   }
 
-  async put(options: PutOptions, head: HeadStart<ReadAnswer> | null = null, since?: HybridTime): Promise<PutOutcome> {
-    const started = this.#start(options, head)
+  async put(
+    options: PutOptions,
+    inFlight: RequestsInFlight<ReadAnswer> | null = null,
+    since?: HybridTime,
+  ): Promise<PutOutcome> {
+    const started = this.#start(options, inFlight)
     if ('type' in started) return started
     const { content, context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
     if (contentEncodingOf(content) !== undefined) {
@@ -175,7 +181,7 @@ export class KeyCoordinator {
     if (options.lease) return this.#putWithLease(started, options, options.lease)
     const arrivedAt = since ?? this.#arrival()
     if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined)
-      return this.#putAfterRead(started, options, arrivedAt, head)
+      return this.#putAfterRead(started, options, arrivedAt, inFlight)
     const lifetimeMs = this.#lifetimeMs(started.plan, options, arrivedAt)
     const draft = { content, context, token: null, arrivedAt, lifetimeMs, read: null }
     return this.#stored(started, options, await writeNewVersion(this.#deps, this.#reach, started, draft))
@@ -186,12 +192,12 @@ export class KeyCoordinator {
     first: Started,
     options: PutOptions,
     arrivedAt: HybridTime,
-    head: HeadStart<ReadAnswer> | null,
+    inFlight: RequestsInFlight<ReadAnswer> | null,
   ): Promise<PutOutcome> {
     const { bucket, key, content, context: given, precondition, idempotencyKey } = options
     const idempotencyToken =
       idempotencyKey === undefined ? null : idempotencyTokenOf(bucket, key, idempotencyKey, content)
-    const request = { given, precondition, idempotencyToken, retry: options, head }
+    const request = { given, precondition, idempotencyToken, retry: options, inFlight }
     const base = await readBase(this.#deps, first, request, this.#reach, this.#expiries)
     if ('type' in base) return base
     const { started, attempt, context, token, read } = base
@@ -218,7 +224,7 @@ export class KeyCoordinator {
       : storedOutcome(this.#deps, started, options, written)
   }
 
-  reserve(plan: Plan, lease: Lease): Promise<Lease | undefined> {
+  reserve(plan: KeyPlan, lease: Lease): Promise<Lease | undefined> {
     return writePlaceholder(this.#deps, this.#reach, plan, lease)
   }
 
@@ -246,7 +252,8 @@ export class KeyCoordinator {
     const { explanation } = started
     const given =
       options.context === undefined || options.context === 'latest' || options.precondition ? null : options.context
-    const question = (plan: Plan): Plan => baseReadPlan(given ? plan : byPrimaries(plan), this.#deps.clock.monotonic())
+    const question = (plan: KeyPlan): KeyPlan =>
+      baseReadPlan(given ? plan : byPrimaries(plan), this.#deps.clock.monotonic())
     const { plan, found } = await readUnderCurrentSettings(
       this.#deps,
       this.#reach,
@@ -329,8 +336,8 @@ export class KeyCoordinator {
 
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #start(options: KeyOptions, head: HeadStart<ReadAnswer> | null = null): Started | Failure {
-    const plan = head?.batch.plan(options) ?? startPlan(this.#deps, options)
+  #start(options: KeyOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): Started | Failure {
+    const plan = inFlight?.batch.plan(options) ?? startPlan(this.#deps, options)
     return 'type' in plan ? plan : { plan, explanation: options.explain ? new Explanation(this.#deps.clock) : null }
   }
 
@@ -340,11 +347,11 @@ export class KeyCoordinator {
     return hybrid.tick(clock.now(), 0, clockBoundMs)
   }
 
-  #lifetimeMs({ settings }: Plan, { ttlMs, expiresAtMs }: PutOptions, arrivedAt: HybridTime): number | null {
+  #lifetimeMs({ settings }: KeyPlan, { ttlMs, expiresAtMs }: PutOptions, arrivedAt: HybridTime): number | null {
     return lifetimeOf(this.#deps, settings, ttlMs, expiresAtMs, arrivedAt)
   }
 }
 
-function unchanged(plan: Plan): Plan {
+function unchanged(plan: KeyPlan): KeyPlan {
   return plan
 }

@@ -23,7 +23,7 @@ import type { Content, Version } from '../core/causality/version.ts'
 import { emptyResult } from './answers.ts'
 import type { WrittenVersion } from './new-version.ts'
 import type { Failure } from './operations.ts'
-import { atBucketW, type Plan } from './plan.ts'
+import { atBucketW, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type PrimariesRead, readAllPrimaries } from './read-primaries.ts'
 import { isProvenLatest, latestKnown, replicateIfInFuture, type TimestampDeps } from './timestamps.ts'
@@ -54,7 +54,7 @@ export function needsPlaceholder({ evictedUpTo }: PrimariesRead, { writeTimestam
 export async function writePlaceholder(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  plan: Plan,
+  plan: KeyPlan,
   lease: Lease,
 ): Promise<Lease | undefined> {
   const started = { plan: atBucketW(plan), explanation: null }

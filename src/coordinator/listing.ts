@@ -16,6 +16,7 @@ import { ListingCursors, offsetOf, positionAt } from './listing-cursor.ts'
 import type { GetOptions, GetOutcome, ListOptions, ListOutcome } from './operations.ts'
 import { planFor } from './plan.ts'
 import { read } from './reading.ts'
+import { salvage } from './salvage.ts'
 import { partitionAt, type ScanDeps, type Scanned, type ScanPlan, ScanRound, startOf } from './scan-round.ts'
 
 export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHere'> {
@@ -67,7 +68,8 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const asked = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
   if (asked === 'bad-quorum')
     return { type: 'bad-quorum', detail: `R=${options.r} cannot be met: the effective N is ${n}` }
-  const required = settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
+  const isSalvage = options.salvage === true
+  const required = isSalvage ? 1 : settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
   const { bucket, prefix, timeoutMs } = options
   const range = options.order && {
     start: options.start ?? '',
@@ -84,6 +86,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
       ...(range && { range }),
     },
     required,
+    isSalvage,
     halfTimeAt: deps.clock.monotonic() + timeoutMs / 2,
     slow: new Set(),
   }
@@ -103,6 +106,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
     cursor: isComplete ? null : cursor,
     more: !isComplete,
     ...(mayMissWrites && { resyncing: true as const }),
+    ...(isSalvage && { partial: listing.isPartial }),
   } as const
   if (!isComplete && start !== null) {
     const offset = offsetOf(position)
@@ -117,6 +121,7 @@ class Listing {
   position: ListPosition
   isComplete = false
   mayMissWrites = false
+  isPartial = false
   readonly #deps: ListingDeps
   readonly #plan: ScanPlan
   readonly #limit: number
@@ -137,12 +142,13 @@ class Listing {
     let turnBegan = clock.monotonic()
     for (let entries = 0; ;) {
       const limit = Math.max(this.#limit - this.keys.length, Math.min(ENTRIES_MAX, 2 * entries))
-      const { candidates, end, acknowledged, mayMissWrites } = await new Promise<Scanned>((resolve) => {
+      const { candidates, end, acknowledged, mayMissWrites, isPartial } = await new Promise<Scanned>((resolve) => {
         const round = new ScanRound(this.#deps, this.#plan, this.position, limit, resolve)
         new FanOut(clock, this.#deadlineAt, hedgeMs).run(round)
       })
       entries += candidates.length
       this.mayMissWrites ||= mayMissWrites
+      this.isPartial ||= isPartial
       const open = candidates.filter(({ isLive }) => isLive !== false)
       while (open.length > 0) {
         if (this.keys.length === this.#limit) return null
@@ -167,18 +173,19 @@ class Listing {
     }
   }
 
-  /** Reads the key at R. Returns null if the read fails. */
+  /** Reads the key at R. Returns null if the read fails; a salvage listing then includes the key. */
   async #isLive(key: string): Promise<boolean | null> {
     const { clock, getAtomic } = this.#deps
-    const { view, question, required } = this.#plan
+    const { view, question, required, isSalvage } = this.#plan
     const { bucket } = question
     const timeoutMs = Math.max(1, this.#deadlineAt - clock.monotonic())
     if (view.settingsOf(bucket).settings.conflict === 'atomic') {
-      const { type } = await getAtomic({ bucket, key, timeoutMs })
-      return type === 'found' || (type === 'not-found' ? false : null)
+      const { type } = await getAtomic({ bucket, key, timeoutMs, salvage: isSalvage })
+      return type !== 'not-found' && (type === 'found' || isSalvage || null)
     }
     const plan = planFor(view, { bucket, key, r: required, sloppy: false, timeoutMs }, clock.monotonic())
     if ('badQuorum' in plan) return null
+    if (isSalvage) return (await salvage(this.#deps, plan)).type !== 'not-found'
     const result = await read(this.#deps, plan, null, null)
     if (result.type !== 'read') return null
     if (result.mayMissWrites) this.mayMissWrites = true

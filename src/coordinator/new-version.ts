@@ -11,8 +11,8 @@ import { policyOf } from '../core/causality/merge-policy.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Eventually } from '../core/receiver.ts'
-import type { HeadStart } from './opening.ts'
-import { defaultLifetimeMs, type Plan } from './plan.ts'
+import type { RequestsInFlight } from './fast-path.ts'
+import { defaultLifetimeMs, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadResult } from './reading.ts'
 import type { WriteAnswer } from './replica-answers.ts'
@@ -25,9 +25,9 @@ import {
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
-import { type Attempt, type Started, unknown, write, type WriteResult } from './writing.ts'
+import { type Attempt, type Started, unknown, write, type QuorumWriteResult } from './writing.ts'
 
-export interface Draft {
+export interface VersionDraft {
   /** Null for a tombstone. */
   readonly content: Content | null
   readonly context: CausalContext
@@ -40,7 +40,7 @@ export interface Draft {
   readonly read: ReadResult | null
 }
 
-export interface WrittenVersion extends WriteResult {
+export interface WrittenVersion extends QuorumWriteResult {
   /** The last attempt that was sent, and the context that it was written under. */
   readonly attempt: Attempt
   readonly context: CausalContext
@@ -60,7 +60,7 @@ export async function writeNewVersion(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: Started,
-  draft: Draft,
+  draft: VersionDraft,
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { plan } = started
   const { read } = draft
@@ -82,18 +82,18 @@ export async function writeNewVersion(
   return read?.guarantee === 'strict' && !isFuture ? first : inOrder(deps, reach, started, draft, first, sentAt)
 }
 
-/** Continues a write that began on the fast path (`write-opening.ts`) and needed no read or preparation. */
+/** Continues a write that began on the fast path (`fast-write.ts`) and needed no read or preparation. */
 export async function writeAllocated(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: Started,
-  draft: Draft,
+  draft: VersionDraft,
   attempt: Attempt,
-  head: HeadStart<WriteAnswer>,
+  inFlight: RequestsInFlight<WriteAnswer>,
 ): Promise<WrittenVersion> {
-  const written = await write(deps, reach, started, attempt, head)
+  const written = await write(deps, reach, started, attempt, inFlight)
   const first = { ...written, attempt, context: draft.context, isUnproven: false }
-  return inOrder(deps, reach, started, draft, first, head.batch.startedAt)
+  return inOrder(deps, reach, started, draft, first, inFlight.batch.startedAt)
 }
 
 export function needsPreparing(deps: TimestampDeps, context: CausalContext): boolean {
@@ -103,7 +103,7 @@ export function needsPreparing(deps: TimestampDeps, context: CausalContext): boo
 /** Null if the version never expires. */
 export function lifetimeOf(
   { random }: TimestampDeps,
-  settings: Plan['settings'],
+  settings: KeyPlan['settings'],
   ttlMs: number | null | undefined,
   expiresAtMs: number | undefined,
   arrivedAt: HybridTime,
@@ -117,7 +117,7 @@ function inOrder(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: Started,
-  draft: Draft,
+  draft: VersionDraft,
   first: WrittenVersion,
   sentAt: number,
 ): Eventually<WrittenVersion> {
@@ -149,7 +149,7 @@ async function reissueIfLost(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: Started,
-  draft: Draft,
+  draft: VersionDraft,
   first: WrittenVersion,
   sentAt: number,
 ): Promise<WrittenVersion> {
@@ -211,7 +211,7 @@ function following(context: CausalContext, timestamp: HybridTime): CausalContext
 export function allocate(
   deps: TimestampDeps,
   partition: PartitionId,
-  draft: Draft,
+  draft: VersionDraft,
   context: CausalContext,
   predecessor: KeyState | undefined,
 ): Attempt {

@@ -29,6 +29,8 @@ export interface KeyOptions {
   readonly ignoresContext?: boolean
   /** The operation is refused unless the bucket has this mode. */
   readonly expectConflict?: ConflictMode
+  /** A write may take the key beyond the usual limits, as concurrent writes can, so that such a key can be copied. */
+  readonly relaxesLimits?: boolean
 }
 
 /** If-Match or If-None-Match. `core/causality/key-state-digest.ts` defines how entity tags name versions. */
@@ -43,6 +45,8 @@ export interface GetOptions extends KeyOptions {
   readonly times?: number
   /** The answer must not come from the coordinator's local cache. */
   readonly isFresh?: boolean
+  /** Returns what the reachable primary replicas hold, without a quorum and without changing anything. */
+  readonly salvage?: boolean
 }
 
 /** In atomic buckets, these apply to every write. In other buckets, only a PUT takes `idempotencyKey`. */
@@ -328,7 +332,7 @@ export interface UpgradeRequired {
 
 // ── listing ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-export interface ListOptions extends Pick<KeyOptions, 'expectConflict'> {
+export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvage'> {
   readonly bucket: string
   readonly trace?: string | null
   readonly prefix: string
@@ -354,6 +358,8 @@ export interface Page {
   readonly more: boolean
   /** The page relies on a resyncing replica, so it may miss strict writes and deletes. */
   readonly resyncing?: true
+  /** With `salvage`: whether the page covers a partition of which no complete replica answered. */
+  readonly partial?: boolean
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */
   readonly cursors?: readonly string[]
   /** With `fromOffset`, unless the listing has ended: the next offset, and how many of `keys` lie before it. */

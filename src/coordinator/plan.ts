@@ -4,13 +4,13 @@
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import type { Ring } from '../core/ring/ring.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { Failure, KeyOptions, Receipt } from './operations.ts'
 
-export interface Plan {
+export interface KeyPlan {
   readonly name: KeyName
   readonly options: KeyOptions
   readonly settings: BucketSettings
@@ -45,6 +45,10 @@ export interface Plan {
    * reads.
    */
   readonly isBinding: boolean
+  /** The members that did not answer a round of this request in time. Its later writes ask fallbacks at once. */
+  readonly silent: Set<string>
+  /** Whether a read treats those members as unreachable. */
+  readonly skipsSilent: boolean
 }
 
 /**
@@ -65,7 +69,7 @@ export interface StartDeps {
 }
 
 /** The plan for a request that has just arrived, or why this node cannot run it. */
-export function startPlan({ clusterView, notServing, clock }: StartDeps, options: KeyOptions): Plan | Failure {
+export function startPlan({ clusterView, notServing, clock }: StartDeps, options: KeyOptions): KeyPlan | Failure {
   return planIn(clusterView(), notServing(), options, clock.monotonic())
 }
 
@@ -75,18 +79,9 @@ export function planIn(
   why: string | null,
   options: KeyOptions,
   monotonicNow: number,
-): Plan | Failure {
+): KeyPlan | Failure {
   if (!clusterView || why !== null) {
-    const receipt: Receipt = {
-      n: 0,
-      required: 0,
-      replied: 0,
-      hinted: 0,
-      durable: 0,
-      guarantee: 'eventual',
-      node: clusterView?.self ?? '',
-      ring: 0,
-    }
+    const receipt = emptyReceipt(0, clusterView?.self ?? '', 0)
     return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet', receipt }
   }
   const plan = planFor(clusterView, options, monotonicNow)
@@ -104,7 +99,7 @@ export function planFor(
   clusterView: ClusterView,
   options: KeyOptions,
   monotonicNow: number,
-): Plan | { readonly badQuorum: string; readonly receipt: Receipt } {
+): KeyPlan | { readonly badQuorum: string; readonly receipt: Receipt } {
   const { ring, self } = clusterView
   const { settings, version: settingsVersion } = clusterView.settingsOf(options.bucket)
   const partition = ring.partitionIdOf(options.bucket, options.key, settings.n)
@@ -116,16 +111,7 @@ export function planFor(
   const w = options.w === undefined ? bucketW : resolveQuorum(options.w, n)
   if (r === 'bad-quorum' || w === 'bad-quorum') {
     const [which, asked] = r === 'bad-quorum' ? ['R', options.r] : ['W', options.w]
-    const receipt: Receipt = {
-      n,
-      required: 0,
-      replied: 0,
-      hinted: 0,
-      durable: 0,
-      guarantee: 'eventual',
-      node: self,
-      ring: ring.version,
-    }
+    const receipt = emptyReceipt(n, self, ring.version)
     return { badQuorum: `${which}=${asked} cannot be met: the effective N is ${n}`, receipt }
   }
   const deadlineAt = monotonicNow + options.timeoutMs
@@ -149,6 +135,8 @@ export function planFor(
     deadlineAt,
     writeBackUntil: deadlineAt,
     isBinding: true,
+    silent: new Set(),
+    skipsSilent: false,
   }
 }
 
@@ -173,19 +161,25 @@ function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, sett
  * The plan for the read before a write. Write-back gets half the time, so a stalled primary (a full disk, say) leaves
  * time to write.
  */
-export function baseReadPlan(plan: Plan, monotonicNow: number): Plan {
+export function baseReadPlan(plan: KeyPlan, monotonicNow: number): KeyPlan {
   return { ...plan, writeBackUntil: monotonicNow + Math.max(0, plan.deadlineAt - monotonicNow) / 2 }
 }
 
+/** An advisory read gets half of the remaining time, leaving the rest to the write. */
+export function withHalfTimeout(plan: KeyPlan, now: number): KeyPlan {
+  const { writeBackUntil } = baseReadPlan(plan, now)
+  return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false, skipsSilent: true }
+}
+
 /** The plan for an internal write: it goes to the bucket's W primaries, whatever W the request asked for. */
-export function atBucketW(plan: Plan): Plan {
+export function atBucketW(plan: KeyPlan): KeyPlan {
   const options = { ...plan.options, w: plan.settings.w, sloppy: false }
   const others = plan.others && { ...plan.others, w: plan.others.bucketW }
   return { ...plan, options, others, w: plan.bucketW, sloppy: false }
 }
 
 /** Disables sloppy reads, because a fallback knows only the hints that it holds for a key. */
-export function byPrimaries(plan: Plan): Plan {
+export function byPrimaries(plan: KeyPlan): KeyPlan {
   return plan.sloppy ? { ...plan, sloppy: false } : plan
 }
 
@@ -193,16 +187,21 @@ export function byPrimaries(plan: Plan): Plan {
  * Replans the request under the current ring and settings, or returns the same plan if neither changed. This node may
  * learn of a change only from a refusal, and the retried request must then be judged by the new quorums.
  */
-export function planAgain(plan: Plan, clusterView: ClusterView | null): Plan {
+export function planAgain(plan: KeyPlan, clusterView: ClusterView | null): KeyPlan {
   const version = clusterView?.settingsOf(plan.name.bucket).version ?? NOT_FINALIZED
   if (!clusterView || version === NOT_FINALIZED) return plan
   if (version === plan.settingsVersion && clusterView.ring === plan.ring) return plan
   const again = planFor(clusterView, plan.options, plan.deadlineAt - plan.options.timeoutMs)
-  return 'badQuorum' in again ? plan : again
+  return 'badQuorum' in again ? plan : { ...again, silent: plan.silent }
+}
+
+/** The receipt of a request that was refused before any replica was asked. */
+export function emptyReceipt(n: number, node: string, ring: number): Receipt {
+  return { n, required: 0, replied: 0, hinted: 0, durable: 0, guarantee: 'eventual', node, ring }
 }
 
 export function receiptOf(
-  plan: Plan,
+  plan: KeyPlan,
   required: number,
   facts: Pick<Receipt, 'replied' | 'hinted' | 'durable' | 'guarantee'>,
 ): Receipt {

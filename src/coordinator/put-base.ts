@@ -21,9 +21,9 @@ import { contextOf, preconditionFails, readReceipt, shown } from './answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import type { Explanation } from './explanation.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './held-up.ts'
-import type { HeadStart } from './opening.ts'
+import type { RequestsInFlight } from './fast-path.ts'
 import type { Failure, Precondition, RetryOptions } from './operations.ts'
-import { baseReadPlan, byPrimaries, type Plan } from './plan.ts'
+import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, type ReadResult } from './reading.ts'
 import type { ReadAnswer } from './replica-answers.ts'
@@ -45,7 +45,7 @@ export interface BaseRequest {
   readonly precondition: Precondition | undefined
   readonly idempotencyToken: IdempotencyToken | null
   readonly retry: RetryOptions
-  readonly head?: HeadStart<ReadAnswer> | null
+  readonly inFlight?: RequestsInFlight<ReadAnswer> | null
 }
 
 export async function readBase(
@@ -73,7 +73,7 @@ export async function readBase(
 async function findBase(
   deps: ReadingDeps,
   { plan: first, explanation }: Started,
-  { given, precondition, idempotencyToken, head }: BaseRequest,
+  { given, precondition, idempotencyToken, inFlight }: BaseRequest,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<Base | Failure> {
@@ -86,9 +86,9 @@ async function findBase(
   // made.
   const isRetry = asked !== null && context.tokenTombstones.some((seen) => isRetryOf(asked, seen))
   const isNeeded = mustRead || isRetry
-  const question = (plan: Plan): Plan => baseReadPlan(mustRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
+  const question = (plan: KeyPlan): KeyPlan => baseReadPlan(mustRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = isNeeded
-    ? await readUnderCurrentSettings(deps, reach, first, question, mustInclude, explanation, head)
+    ? await readUnderCurrentSettings(deps, reach, first, question, mustInclude, explanation, inFlight)
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
@@ -121,13 +121,13 @@ function maybeApplied(failure: Failure, asked: Asked | null): Failure {
 export async function readCurrent(
   deps: ReadingDeps,
   reach: QuorumReachability,
-  first: Plan,
+  first: KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
 ): Promise<ReadUnderSettings & { readonly includesContext: boolean }> {
   // Wait for the links that the write needs anyway, but not for a read quorum.
   await reach.enoughToWrite(first)
-  const question = (plan: Plan): Plan => withHalfTimeout(plan, deps.clock.monotonic())
+  const question = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
   let diagnostics = await readUnderCurrentSettings(deps, null, first, question, mustInclude, explanation)
   if (diagnostics.found.type === 'read') return { ...diagnostics, includesContext: true }
   if (diagnostics.found.type === 'context-not-reached')
@@ -141,7 +141,8 @@ export async function readCurrent(
         deps,
         null,
         diagnostics.plan,
-        (plan) => ({ ...question(plan), r }),
+        // N may have fallen since `r` was chosen.
+        (plan) => ({ ...question(plan), r: Math.min(r, plan.n) }),
         null,
         explanation,
       )
@@ -177,12 +178,6 @@ function baseForRetry(started: Started, keyState: KeyState, made: Version, conte
 
 interface Asked extends IdempotencyToken {
   readonly timestamp: HybridTime
-}
-
-/** An advisory read gets half of the remaining time, leaving the rest to the write. */
-function withHalfTimeout(plan: Plan, now: number): Plan {
-  const { writeBackUntil } = baseReadPlan(plan, now)
-  return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false }
 }
 
 /**

@@ -4,7 +4,7 @@
 // Invariant: the call ends exactly once, and later answers are dropped.
 
 import type { Clock } from '../ports/clock.ts'
-import { FanOut, Round } from './fan-out.ts'
+import { FanOut, QuorumRound } from './fan-out.ts'
 
 export interface QuorumCall<Answer> {
   readonly clock: Clock
@@ -27,12 +27,12 @@ export interface QuorumCall<Answer> {
 export function quorumCall<Answer>(call: QuorumCall<Answer>): Promise<ReadonlyMap<string, Answer>> {
   const { clock, deadlineAt = Infinity, hedgeMs, reserve } = call
   const fanOut = new FanOut(clock, deadlineAt, reserve?.length ? hedgeMs : Infinity)
-  return new Promise((resolve) => fanOut.run(new QuorumRound(call, resolve)))
+  return new Promise((resolve) => fanOut.run(new QuorumCallRound(call, resolve)))
 }
 
 const NOBODY: readonly string[] = []
 
-class QuorumRound<Answer> extends Round<Answer> {
+class QuorumCallRound<Answer> extends QuorumRound<Answer> {
   readonly #call: QuorumCall<Answer>
   readonly #resolve: (answers: ReadonlyMap<string, Answer>) => void
   readonly #answers = new Map<string, Answer>()

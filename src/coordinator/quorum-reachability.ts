@@ -2,7 +2,7 @@
 // up. It never waits longer than the grace period or past the request's deadline.
 
 import type { Clock } from '../ports/clock.ts'
-import type { Plan } from './plan.ts'
+import type { KeyPlan } from './plan.ts'
 import type { Replicas } from './replicas.ts'
 
 export class QuorumReachability {
@@ -20,16 +20,16 @@ export class QuorumReachability {
    * Waits until `required` replicas are reachable or the grace period ends. Returns undefined if there is no need to
    * wait.
    */
-  enough(plan: Plan, required: number): Promise<void> | undefined {
+  enough(plan: KeyPlan, required: number): Promise<void> | undefined {
     return this.#until(plan, () => this.isEnough(plan, required))
   }
 
   /** Like `enough`, for a write quorum. */
-  enoughToWrite(plan: Plan): Promise<void> | undefined {
+  enoughToWrite(plan: KeyPlan): Promise<void> | undefined {
     return this.#until(plan, () => this.canWrite(plan))
   }
 
-  #until(plan: Plan, isEnough: () => boolean): Promise<void> | undefined {
+  #until(plan: KeyPlan, isEnough: () => boolean): Promise<void> | undefined {
     if (isEnough()) return undefined
     const clock = this.#clock
     return new Promise((resolve) => {
@@ -45,7 +45,7 @@ export class QuorumReachability {
     })
   }
 
-  isEnough(plan: Plan, required: number): boolean {
+  isEnough(plan: KeyPlan, required: number): boolean {
     return this.count(plan, required) >= required
   }
 
@@ -53,13 +53,13 @@ export class QuorumReachability {
    * Whether W replicas are reachable. During a membership change this must hold in both ring layouts, because a joining
    * node becomes a primary before every member has a link to it.
    */
-  canWrite(plan: Plan): boolean {
+  canWrite(plan: KeyPlan): boolean {
     const { others } = plan
     return this.isEnough(plan, plan.w) && (!others || this.isEnough({ ...plan, primaries: others.primaries }, others.w))
   }
 
   /** Counts the reachable primaries, plus fallbacks if the plan is sloppy, up to `most`. */
-  count({ primaries, fallbacks, sloppy }: Plan, most: number): number {
+  count({ primaries, fallbacks, sloppy }: KeyPlan, most: number): number {
     const replicas = this.#replicas
     let reachable = 0
     for (const primary of primaries) if (reachable < most && replicas.reachable(primary)) reachable++

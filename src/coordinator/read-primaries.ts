@@ -4,7 +4,7 @@
 
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
-import type { Plan } from './plan.ts'
+import type { KeyPlan } from './plan.ts'
 import { type QuorumCall, quorumCall } from './quorum-call.ts'
 import type { Answered } from './read-round.ts'
 import type { ReadingDeps } from './reading.ts'
@@ -29,7 +29,7 @@ export interface PrimariesRead extends Known {
 export type ReadPrimariesDeps = Pick<ReadingDeps, 'replicas' | 'clock' | 'hedgeMs'>
 
 /** Uses at most half of the remaining time. Once the result is conclusive, other primaries get one hedge delay. */
-export async function readAllPrimaries(deps: ReadPrimariesDeps, plan: Plan): Promise<PrimariesRead> {
+export async function readAllPrimaries(deps: ReadPrimariesDeps, plan: KeyPlan): Promise<PrimariesRead> {
   const isConclusive = (answers: ReadonlyMap<string, ReadAnswer>): boolean =>
     [...answers.values()].filter((answer) => isComplete(answer) && !answer.resyncing).length > plan.n - plan.bucketW
   const answers = await readEach(deps, plan, plan.primaries, (all) => (isConclusive(all) ? 'doubtful' : 'open'))
@@ -45,7 +45,7 @@ export async function readAllPrimaries(deps: ReadPrimariesDeps, plan: Plan): Pro
 /** Reads the key from each of `members`, within half of the remaining time. */
 export function readEach(
   { replicas, clock, hedgeMs }: ReadPrimariesDeps,
-  { name, options, deadlineAt: endsAt }: Plan,
+  { name, options, deadlineAt: endsAt }: KeyPlan,
   members: readonly string[],
   judge: QuorumCall<ReadAnswer>['judge'] = () => 'open',
 ): Promise<ReadonlyMap<string, ReadAnswer>> {

@@ -13,39 +13,39 @@ import { greatestTimestamp } from '../core/causality/version.ts'
 import {
   beginRead,
   type ReadEvent,
+  type ReadParams,
   type ReadTally,
   type ReadVerdict,
   readVerdict,
   repliesMissing,
   tallyRead,
 } from '../core/quorum/read-tally.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { Explanation } from './explanation.ts'
-import { Round } from './fan-out.ts'
-import type { HeadStart } from './opening.ts'
+import { QuorumRound } from './fan-out.ts'
+import type { RequestsInFlight } from './fast-path.ts'
 import { type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
-export interface ReadRoundParams {
+export interface ReadRoundParams extends ReadParams {
   readonly self: string
   readonly name: KeyName
   readonly conflict: Conflict
-  readonly primaries: readonly string[]
-  readonly fallbacks: readonly string[]
-  readonly required: number
-  readonly sloppy: boolean
   /** How many primaries that are not resyncing should answer. The round waits for them until it hedges. */
   readonly overlap?: number
   /** Ask all primaries at once instead of only as many as R needs. */
   readonly askAll: boolean
   readonly mustInclude: DotSet | null
+  /** See `KeyPlan`. */
+  readonly silent?: Set<string>
+  readonly skipsSilent?: boolean
   /** The client's `traceparent`, forwarded with every request. */
   readonly trace: string | null
   /** Whether a key state has a live version. */
   readonly isLive: (keyState: KeyState) => boolean
   /** The requests that the fast path has already sent. Their members come first in `primaries`. */
-  readonly head?: HeadStart<ReadAnswer> | null
+  readonly inFlight?: RequestsInFlight<ReadAnswer> | null
 }
 
 export type Answered = Extract<ReadAnswer, { type: 'answered' }>
@@ -80,7 +80,7 @@ export interface ReadRoundResult {
 const DEADLINE = { type: 'deadline' } as const
 
 /** The `Role` of a request is true if its member is asked as a fallback. */
-export class ReadRound extends Round<ReadAnswer, boolean> {
+export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
   readonly #replicas: Replicas
   readonly #params: ReadRoundParams
   readonly #explanation: Explanation | null
@@ -131,6 +131,7 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
 
   protected hedge(): void {
     this.#hasHedged = true
+    this.#noteSilent()
     this.#awaitsOwn = false
     this.#askEveryPrimary()
     if (this.open === 0) return
@@ -143,7 +144,12 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
   }
 
   protected expire(): void {
+    this.#noteSilent()
     this.#note(DEADLINE)
+  }
+
+  #noteSilent(): void {
+    for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') this.#params.silent?.add(replica)
   }
 
   protected judge(): void {
@@ -197,7 +203,8 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
   }
 
   #ask(member: string, fallback: boolean): void {
-    if (!this.#replicas.reachable(member)) {
+    const { silent, skipsSilent } = this.#params
+    if (!this.#replicas.reachable(member) || (skipsSilent && silent?.has(member))) {
       this.#explanation?.note(member, fallback ? 'home' : null, 'unreachable', this.fanOut.clock.monotonic())
       this.#note({ type: 'unreachable', replica: member })
     } else this.ask(member, fallback)
@@ -206,12 +213,12 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
   protected send(member: string, fallback: boolean, done: (answer: ReadAnswer) => void): void {
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
-    const { name, mustInclude, trace, head } = this.#params
+    const { name, mustInclude, trace, inFlight } = this.#params
     const { clock, deadlineAt } = this.fanOut
     const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
-    if (head?.hasAsked(member)) {
+    if (inFlight?.hasAsked(member)) {
       // `same` refers to the local copy that the fast path read. If that copy has changed since, ask again.
-      return head.adopt(member, (answer) => {
+      return inFlight.adopt(member, (answer) => {
         const expected = question.expect && (question.expect.keyState ?? EMPTY_KEY_STATE)
         if (answer.type !== 'answered' || !answer.same) done(answer)
         else if (expected && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expected)) done(answer)
@@ -233,6 +240,7 @@ export class ReadRound extends Round<ReadAnswer, boolean> {
       this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
       return
     }
+    this.#params.silent?.delete(member)
     if (this.#tally.closed) {
       if (!fallback && !answer.bootstrapping) this.#onLate(member, answer, this.#keyState)
       return

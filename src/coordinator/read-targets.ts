@@ -2,7 +2,7 @@
 // same turn of the event loop make the same choice where they can, so that they share one batch.
 
 import type { Random } from '../ports/random.ts'
-import type { Plan } from './plan.ts'
+import type { KeyPlan } from './plan.ts'
 import type { Replicas } from './replicas.ts'
 
 export interface ReadTargetDeps {
@@ -13,7 +13,7 @@ export interface ReadTargetDeps {
 }
 
 /** The local replica is always asked first. A read at R=1 uses the preference order. */
-export function readOrder({ replicas, random }: ReadTargetDeps, plan: Plan): readonly string[] {
+export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): readonly string[] {
   const { primaries, r, options } = plan
   if (options.spread) return rotatedPrimaries(plan, random.next())
   const peer = replicas.preferredReader
@@ -21,7 +21,7 @@ export function readOrder({ replicas, random }: ReadTargetDeps, plan: Plan): rea
   return [peer, ...primaries.filter((primary) => primary !== peer)]
 }
 
-export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: Plan): boolean {
+export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: KeyPlan): boolean {
   if (r >= n) return false
   // Most reads at R=1 ask no peer, so each decides for itself instead of sharing this turn's decision.
   if (r === 1) return random.next() < readAllRate
@@ -30,7 +30,7 @@ export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, 
 }
 
 /** The primaries with this node first, if it is one, and the others rotated by `fraction` (0..1) of their number. */
-function rotatedPrimaries({ primaries, self }: Plan, fraction: number): readonly string[] {
+function rotatedPrimaries({ primaries, self }: KeyPlan, fraction: number): readonly string[] {
   const others = primaries.filter((primary) => primary !== self)
   const first = Math.floor(fraction * others.length)
   return [...(others.length < primaries.length ? [self] : []), ...others.slice(first), ...others.slice(0, first)]

@@ -10,12 +10,12 @@ import { decodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { decodeKeyState, EMPTY_KEY_STATE, type KeyState } from '../core/causality/key-state.ts'
 import { evictedUpToIn, keyStateDigest } from '../core/causality/key-state-digest.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import { type BatchedRead, type BatchedWrite, USUAL_WRITES } from '../protocol/batch-messages.ts'
 import type { ReadReply } from '../protocol/key-messages.ts'
-import type { RefusalReason } from '../protocol/messages.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { Hinted, LocalReadResult } from '../replica/replica-service.ts'
+import type { Refused } from '../replica/replica.ts'
 import type { Written } from '../replica/written.ts'
 
 export interface OutgoingWrite {
@@ -28,6 +28,7 @@ export interface OutgoingWrite {
    * For a hint: dots of writes that were merged into it (storage/hint-store.ts). The replica records them as received.
    */
   readonly mergedAway?: DotSet
+  readonly relaxesLimits?: boolean | undefined
   /** The client's `traceparent`. */
   readonly trace?: string | null
   /** For a write with a future timestamp: the stored state that it directly follows (`timestamps.ts`). */
@@ -36,14 +37,7 @@ export interface OutgoingWrite {
   encoded?: Uint8Array | undefined
 }
 
-export type WriteAnswer =
-  | Written
-  | Hinted
-  | { readonly type: 'refused'; readonly reason: RefusalReason }
-  /** The replica may or may not have received the write. */
-  | { readonly type: 'failed' }
-  /** Nothing was sent. */
-  | { readonly type: 'unreachable' }
+export type WriteAnswer = Written | Hinted | Loss
 
 export type ReadAnswer =
   | {
@@ -67,9 +61,7 @@ export type ReadAnswer =
       /** A hybrid time that the replica has reached. */
       readonly time: HybridTime
     }
-  | { readonly type: 'refused'; readonly reason: RefusalReason }
-  | { readonly type: 'failed' }
-  | { readonly type: 'unreachable' }
+  | Loss
 
 export interface ReplicaRead {
   readonly name: KeyName
@@ -89,7 +81,7 @@ export interface Expectation {
   digest: string | null
 }
 
-export type Refused = { readonly type: 'refused'; readonly reason: RefusalReason }
+/** After `failed`, the replica may or may not have received the request. After `unreachable`, nothing was sent. */
 export type Loss = { readonly type: 'failed' } | { readonly type: 'unreachable' } | Refused
 
 export const FAILED: Loss = { type: 'failed' }

@@ -47,7 +47,7 @@ const REQUEST_BYTES_MAX = 16 << 10
 /** A batch of this size takes no more requests, so that the link need not send it in parts. */
 const BATCH_BYTES_MAX = 64 << 10
 
-interface Batch<Request> {
+interface PeerBatch<Request> {
   readonly member: string
   readonly group: string
   /** The deadline of its first request. */
@@ -59,7 +59,7 @@ interface Batch<Request> {
 export class ReplicaBatches<Question, Answer> {
   readonly #batching: Batching
   readonly #kind: BatchKind<Question, Answer>
-  #batches: Batch<Queued<Question, Answer>>[] = []
+  #batches: PeerBatch<Queued<Question, Answer>>[] = []
 
   constructor(batching: Batching, kind: BatchKind<Question, Answer>) {
     this.#batching = batching
@@ -76,7 +76,7 @@ export class ReplicaBatches<Question, Answer> {
     if (bytes > REQUEST_BYTES_MAX) return this.#kind.sendAlone(member, request)
     const { deadlineAt } = request
     for (let at = this.#batches.length - 1; at >= 0; at--) {
-      const batch = this.#batches[at] as Batch<Queued<Question, Answer>>
+      const batch = this.#batches[at] as PeerBatch<Queued<Question, Answer>>
       if (batch.member !== member || batch.group !== group) continue
       if (Math.abs(batch.deadlineAt - deadlineAt) > DEADLINES_APART_MS_MAX) continue
       if (batch.requests.length >= BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX) break
@@ -94,7 +94,7 @@ export class ReplicaBatches<Question, Answer> {
     for (const batch of batches) this.#send(batch, now)
   }
 
-  #send({ member, requests }: Batch<Queued<Question, Answer>>, now: number): void {
+  #send({ member, requests }: PeerBatch<Queued<Question, Answer>>, now: number): void {
     const kind = this.#kind
     const { levelOf } = this.#batching
     const keysMin = kind.keysMin ?? this.#batching.keysMin

@@ -11,9 +11,10 @@ import { splitKeyState } from '../core/causality/key-state.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { Peers, RequestOptions } from '../link/peers.ts'
 import { type AtomicReply, type AtomicRequest, BATCH_EXTENSION_LEVEL, BATCH_LEVEL } from '../protocol/batch-messages.ts'
-import type { ReadRequest, WriteRequest } from '../protocol/key-messages.ts'
+import { type ReadRequest, RELAXED_LIMITS_LEVEL, type WriteRequest } from '../protocol/key-messages.ts'
 import type { RefusalReason, ReplyOf, Request } from '../protocol/messages.ts'
 import type { ConfigVersion, Reader, ReaderOptions, ReplicaService } from '../replica/replica-service.ts'
+import type { Refused } from '../replica/replica.ts'
 import { readBatchOf, roughBytesOf, tracesOf, writeBatchOf } from './batch-requests.ts'
 import { FullReplicas } from './full-replicas.ts'
 import {
@@ -31,7 +32,6 @@ import {
   type ReadAnswer,
   type ReplicaRead,
   remoteReadAnswer,
-  type Refused,
   type WriteAnswer,
   remoteWriteAnswer,
 } from './replica-answers.ts'
@@ -63,18 +63,12 @@ const NOT_FINAL: Loss = { type: 'refused', reason: 'stale-settings' }
 
 export class Replicas {
   readonly full: FullReplicas = new FullReplicas(
-    () => this.#clusterView().self,
-    () => this.#service.isFull,
+    () => this.#deps.clusterView().self,
+    () => this.#deps.service.isFull,
   )
   /** Whether this turn's reads ask all primaries; see `read-targets.ts`. */
   readsAskAll = false
-  readonly #clusterView: () => ClusterView
-  readonly #peers: Peers
-  readonly #service: ReplicaService
-  readonly #corrections: TableSync
-  readonly #monotonic: () => number
-  readonly #hybridNow: () => HybridTime
-  readonly #levelOf: (member: string) => number
+  readonly #deps: ReplicasDeps
   readonly #reads: ReplicaBatches<ReplicaRead, ReadAnswer>
   readonly #votes: ReplicaBatches<ReplicaRead, ReadAnswer>
   readonly #writes: ReplicaBatches<OutgoingWrite, WriteAnswer>
@@ -87,13 +81,7 @@ export class Replicas {
   } | null = null
 
   constructor(deps: ReplicasDeps) {
-    this.#clusterView = deps.clusterView
-    this.#peers = deps.peers
-    this.#service = deps.service
-    this.#corrections = deps.corrections
-    this.#monotonic = deps.monotonic
-    this.#hybridNow = deps.hybridNow
-    this.#levelOf = deps.levelOf
+    this.#deps = deps
     this.#reads = new ReplicaBatches<ReplicaRead, ReadAnswer>(deps, {
       level: BATCH_LEVEL,
       sendAlone: (member, read) =>
@@ -115,7 +103,7 @@ export class Replicas {
     this.#atomic = new ReplicaBatches(deps, {
       level: BATCH_EXTENSION_LEVEL,
       sendAlone: (member, { question: { request, trace }, deadlineAt, done }) => {
-        const budgetMs = deadlineAt - this.#monotonic()
+        const budgetMs = deadlineAt - this.#deps.monotonic()
         if (budgetMs > 0) this.call(member, request, { budgetMs, trace }, (answer) => done(answer, member))
         else done(NOT_SENT, member)
       },
@@ -136,11 +124,11 @@ export class Replicas {
   }
 
   reachable(member: string): boolean {
-    return member === this.#clusterView().self || this.#peers.reachable(member)
+    return member === this.#deps.clusterView().self || this.#deps.peers.reachable(member)
   }
 
   onChange(listener: () => void): () => void {
-    return this.#peers.onChange(listener)
+    return this.#deps.peers.onChange(listener)
   }
 
   /**
@@ -154,7 +142,7 @@ export class Replicas {
     deadlineAt: number,
     done: (answer: WriteAnswer) => void,
   ): void {
-    if (hintFor !== null || write.intent !== 'client' || write.mergedAway)
+    if (hintFor !== null || write.intent !== 'client' || write.mergedAway || write.relaxesLimits)
       this.#writeAlone(member, write, hintFor, deadlineAt, done)
     else this.#writes.add(member, write.name.bucket, roughBytesOf(write), { question: write, deadlineAt, done })
   }
@@ -173,7 +161,7 @@ export class Replicas {
     done: (answer: WriteAnswer) => void,
   ): void {
     this.#attempt(write.name.bucket, deadlineAt, done, (configVersion, budgetMs, take) =>
-      member === this.#clusterView().self
+      member === this.#deps.clusterView().self
         ? this.#writeLocal(write, hintFor, configVersion, budgetMs, take)
         : this.#writeRemote(member, write, hintFor, configVersion, budgetMs, take),
     )
@@ -182,12 +170,12 @@ export class Replicas {
   readonly #writeAll: BatchKind<OutgoingWrite, WriteAnswer>['sendAll'] = (member, writes, budgetMs, done) => {
     const configVersion = this.#configVersionOf(writes[0]?.name.bucket ?? '')
     if (configVersion === null) return done(NOT_FINAL)
-    if (member === this.#clusterView().self) {
+    if (member === this.#deps.clusterView().self) {
       const durable = writes.some((write) => write.durable)
-      const written = orLoss(() => this.#service.writeAll(member, writes, configVersion, { durable }))
+      const written = orLoss(() => this.#deps.service.writeAll(member, writes, configVersion, { durable }))
       return written instanceof Promise ? void written.then(done, failWith(done)) : done(written)
     }
-    const request = writeBatchOf(writes, configVersion, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL)
+    const request = writeBatchOf(writes, configVersion, this.#deps.levelOf(member) >= BATCH_EXTENSION_LEVEL)
     this.call(member, request, { budgetMs }, (reply) => {
       if (reply.type !== 'write-batch') return done(reply)
       if (reply.results.length !== writes.length) return done(FAILED)
@@ -202,18 +190,24 @@ export class Replicas {
     leftMs: number,
     take: (answer: WriteAnswer) => void,
   ): void {
-    const { name, keyState, intent, durable, mergedAway } = write
+    const { name, keyState, intent, durable, mergedAway, relaxesLimits } = write
     // A client's write waits for the local fsync without a limit, because a node keeps no hints for itself.
     const budgetMs = intent === 'client' ? Infinity : leftMs
     if (hintFor !== null) {
-      void this.#service
-        .hint(name, keyState, configVersion, hintFor, { intent, durable, budgetMs })
+      void this.#deps.service
+        .hint(name, keyState, configVersion, hintFor, { intent, durable, budgetMs, relaxesLimits })
         .then(take, failWith(take))
       return
     }
-    const { self } = this.#clusterView()
+    const { self } = this.#deps.clusterView()
     const result = orLoss(() =>
-      this.#service.write(self, name, keyState, configVersion, { intent, durable, budgetMs, mergedAway }),
+      this.#deps.service.write(self, name, keyState, configVersion, {
+        intent,
+        durable,
+        budgetMs,
+        mergedAway,
+        relaxesLimits,
+      }),
     )
     if (result instanceof Promise) void result.then(take, failWith(take))
     else take(result)
@@ -227,9 +221,12 @@ export class Replicas {
     budgetMs: number,
     take: (answer: WriteAnswer) => void,
   ): void {
+    const request = this.#writeRequest(write, hintFor, configVersion)
     this.call(
       member,
-      this.#writeRequest(write, hintFor, configVersion),
+      write.relaxesLimits && this.#deps.levelOf(member) >= RELAXED_LIMITS_LEVEL
+        ? { ...request, relaxesLimits: true }
+        : request,
       { budgetMs, trace: write.trace ?? null },
       (reply) => take(reply.type === 'write' ? orLoss(() => remoteWriteAnswer(write, reply)) : reply),
     )
@@ -262,8 +259,8 @@ export class Replicas {
 
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
   read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    if (member === this.#clusterView().self) {
-      const budgetMs = deadlineAt - this.#monotonic()
+    if (member === this.#deps.clusterView().self) {
+      const budgetMs = deadlineAt - this.#deps.monotonic()
       const configVersion = this.#configVersionOf(question.name.bucket)
       if (budgetMs <= 0 || configVersion === null) done(budgetMs <= 0 ? NOT_SENT : NOT_FINAL)
       else this.#readLocal(question, configVersion, budgetMs, done)
@@ -273,7 +270,8 @@ export class Replicas {
 
   /** Sends a plain read to a peer, batched with this turn's other reads. Returns false if the peer cannot be asked. */
   queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, ofVotes: boolean): boolean {
-    if (!this.#peers.reachable(member) || (ofVotes && this.#levelOf(member) < BATCH_EXTENSION_LEVEL)) return false
+    if (!this.#deps.peers.reachable(member) || (ofVotes && this.#deps.levelOf(member) < BATCH_EXTENSION_LEVEL))
+      return false
     const { bucket, key } = read.question.name
     ;(ofVotes ? this.#votes : this.#reads).add(member, bucket, key.length, read)
     return true
@@ -282,7 +280,7 @@ export class Replicas {
   /** See `ReplicaService.reader`. */
   localReader(bucket: string, options: ReaderOptions): Reader | null {
     const configVersion = this.#configVersionOf(bucket)
-    return configVersion && this.#service.reader(bucket, configVersion, options)
+    return configVersion && this.#deps.service.reader(bucket, configVersion, options)
   }
 
   #readAll(
@@ -294,7 +292,7 @@ export class Replicas {
   ): void {
     const configVersion = this.#configVersionOf(reads[0]?.name.bucket ?? '')
     if (configVersion === null) return done(NOT_FINAL)
-    const request = readBatchOf(reads, configVersion, this.#levelOf(member) >= BATCH_EXTENSION_LEVEL, ofVotes)
+    const request = readBatchOf(reads, configVersion, this.#deps.levelOf(member) >= BATCH_EXTENSION_LEVEL, ofVotes)
     this.call(member, request, { budgetMs }, (reply, time = 0) => {
       if (reply.type !== 'read-batch') return done(reply)
       done(reply.results.map((one, at) => one && batchedReadAnswer(reads[at]?.expect ?? null, one, time)))
@@ -314,10 +312,10 @@ export class Replicas {
     take: (answer: ReadAnswer) => void,
   ): void {
     const { name, fallback, mustInclude = null } = question
-    const time = this.#hybridNow()
+    const time = this.#deps.hybridNow()
     const localRead = fallback
-      ? this.#service.readHints(name, configVersion, mustInclude, budgetMs)
-      : this.#service.localRead(name, configVersion, mustInclude, budgetMs)
+      ? this.#deps.service.readHints(name, configVersion, mustInclude, budgetMs)
+      : this.#deps.service.localRead(name, configVersion, mustInclude, budgetMs)
     if (localRead instanceof Promise) void localRead.then((late) => take(localReadAnswer(late, time)), failWith(take))
     else take(localReadAnswer(localRead, time))
   }
@@ -342,7 +340,7 @@ export class Replicas {
       settingsVersion: configVersion.settingsVersion,
       ...(question.ownCopyOnly && { ownCopyOnly: true }),
     }
-    this.call(member, request, { budgetMs, trace, time: this.#hybridNow() }, (reply, time = 0) =>
+    this.call(member, request, { budgetMs, trace, time: this.#deps.hybridNow() }, (reply, time = 0) =>
       take(reply.type === 'read' ? orLoss(() => remoteReadAnswer(expect, reply, time)) : reply),
     )
   }
@@ -370,14 +368,19 @@ export class Replicas {
     options: RequestOptions,
     done: (answer: ReplyOf[R['type']] | Loss, time?: HybridTime) => void,
   ): void {
-    this.#peers.ask(member, request, options, (answer) => {
+    this.#deps.peers.ask(member, request, options, (answer) => {
       if (answer instanceof Error) return done(lossOf(answer))
       const { reply, storage, time } = answer
       // Handle refusals before the storage check: a member with a new storage announces it in its refusal.
       if (reply.type === 'refused') return this.#correct(member, reply, options.budgetMs, done)
-      if (storage !== this.#clusterView().storageOf(member)) return done({ type: 'failed' })
+      if (storage !== this.#deps.clusterView().storageOf(member)) return done({ type: 'failed' })
       done(reply, time)
     })
+  }
+
+  /** `call`, with a promise for the answer. */
+  request<R extends Request>(member: string, request: R, options: RequestOptions): Promise<ReplyOf[R['type']] | Loss> {
+    return new Promise((resolve) => this.call(member, request, options, resolve))
   }
 
   /** Reports a refusal, after synchronizing the member table or bucket settings if a mismatch caused it. */
@@ -390,7 +393,7 @@ export class Replicas {
     const what = reason === 'stale-members' ? 'members' : reason === 'stale-settings' ? 'settings' : null
     const refused: Refused = { type: 'refused', reason }
     if (what === null) return take(refused)
-    const corrected = this.#corrections.sync(member, what, correction, budgetMs)
+    const corrected = this.#deps.corrections.sync(member, what, correction, budgetMs)
     void corrected.then(() => take(refused), failWith(take))
   }
 
@@ -402,7 +405,7 @@ export class Replicas {
     ask: (configVersion: ConfigVersion, budgetMs: number, take: (answer: A | Loss) => void) => void,
     attempt: number = 1,
   ): void {
-    const budgetMs = deadlineAt - this.#monotonic()
+    const budgetMs = deadlineAt - this.#deps.monotonic()
     if (budgetMs <= 0) return done(attempt === 1 ? NOT_SENT : { type: 'refused', reason: 'stale-members' })
     const configVersion = this.#configVersionOf(bucket)
     if (configVersion === null) return done(NOT_FINAL)
@@ -416,7 +419,7 @@ export class Replicas {
    * Returns the same object while the members and settings are unchanged, or null while the bucket is being finalized.
    */
   #configVersionOf(bucket: string): ConfigVersion | null {
-    const { membersDigest, settingsOf } = this.#clusterView()
+    const { membersDigest, settingsOf } = this.#deps.clusterView()
     const settingsVersion = settingsOf(bucket).version
     if (settingsVersion === NOT_FINALIZED) return null
     const last = this.#lastConfigVersion

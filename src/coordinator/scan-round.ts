@@ -15,12 +15,13 @@ import { type PartitionId, partitionId, partitionOf } from '../core/ring/partiti
 import {
   type ListPosition,
   listRequestOf,
+  SALVAGE_LEVEL,
   SCAN_LEVEL,
   scanReplyOf,
   type ScanReply,
   type ScanRequest,
 } from '../protocol/listing-messages.ts'
-import { Round } from './fan-out.ts'
+import { QuorumRound } from './fan-out.ts'
 import { failWith, isStale, type Loss } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
@@ -35,6 +36,8 @@ export interface ScanPlan {
   readonly view: ClusterView
   readonly question: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion' | 'range'>
   readonly required: number
+  /** All reachable replicas are asked, including bootstrapping ones, and a partition without any is skipped. */
+  readonly isSalvage: boolean
   /** From this monotonic time on, a round returns the keys that it has instead of waiting for more. */
   readonly halfTimeAt: number
   /** The members that missed a hedge delay. Later rounds ask them last. */
@@ -55,6 +58,8 @@ export interface Scanned {
   readonly acknowledged: number | null
   /** Some partition was read from a resyncing replica and from too few up-to-date ones. */
   readonly mayMissWrites: boolean
+  /** No complete replica answered for some partition. */
+  readonly isPartial: boolean
 }
 
 interface Tally {
@@ -80,7 +85,7 @@ const PARTITIONS_MAX = 4096
 /** The most partitions per round while a reachable member is so old that it needs a request for each. */
 const SINGLE_PARTITIONS_MAX = 16
 
-export class ScanRound extends Round<ScanReply | Loss, Ask> {
+export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
   readonly #deps: ScanDeps
   readonly #plan: ScanPlan
   readonly #after: ListPosition
@@ -171,6 +176,7 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
       const known = this.#found.get(key)
       if (known === undefined) this.#found.set(key, { hash, key, isLive: live, digest, tally, votes: 1 })
       else if (known.digest === digest && known.isLive === live) known.votes++
+      else known.isLive = null
     }
     if (reply?.end) this.#stopAt(reply.end)
   }
@@ -189,16 +195,18 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
   }
 
   protected judge(): void {
-    const { required } = this.#plan
+    const { required, isSalvage } = this.#plan
     while (!this.#isExpired && this.#askMore());
     const tallies = this.#tallies
-    const short = tallies.findIndex(({ answered }) => answered < required)
+    const short = tallies.findIndex(({ answered, open }) => answered < required && (!isSalvage || open > 0))
     const first = tallies[short]
     if (first === undefined) {
       if (this.#isExpired || !tallies.some((tally) => tally.open > 0 && this.#missing(tally) > 0))
         return this.#finish(null)
       // Every partition has its quorum. Wait one hedge delay for the replicas asked in place of resyncing ones.
-      if (!this.#hasQuorums) this.after(this.fanOut.hedgeDelayMs(), () => this.expire())
+      // A salvage listing waits longer, because any replica may have the only copy of a key.
+      if (!this.#hasQuorums)
+        this.after(isSalvage ? this.fanOut.leftMs / 2 : this.fanOut.hedgeDelayMs(), () => this.expire())
       this.#hasQuorums = true
       return
     }
@@ -210,12 +218,13 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
   }
 
   #missing({ answered, complete }: Tally): number {
+    if (this.#plan.isSalvage) return Infinity
     return Math.max(this.#plan.required - answered, this.#overlap - complete)
   }
 
   /** Returns whether any member was asked. The caller repeats it, because a request may fail synchronously. */
   #askMore(): boolean {
-    const { view, question, required, slow } = this.#plan
+    const { view, question, required, slow, isSalvage } = this.#plan
     const ranks = new Map<string, number>()
     const rankOf = (member: string): number => {
       let rank = ranks.get(member)
@@ -237,17 +246,18 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
           if (wanted.get(member)?.push(id) === undefined) wanted.set(member, [id])
         }
       // The listing cannot pass this partition.
-      if (tally.answered + tally.open < required) break
+      if (tally.answered + tally.open < required && !isSalvage) break
     }
     const count = this.#tallies.length
     for (const [member, ids] of wanted) {
+      const salvage = isSalvage && !this.#deps.membersBelow(SALVAGE_LEVEL).includes(member)
       for (const partitions of this.#older.includes(member) ? ids.map((id) => [id]) : [ids]) {
         // Keys are spread evenly, so ask for fewer if the member has few of the partitions, or its first one is late.
         const skipped = this.#isRange ? 0 : partitionOf(partitions[0] as PartitionId) - this.#first
         const share = (this.#isRange ? 0 : 1 / (skipped + 1)) + partitions.length / count
         const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
         const after = skipped === 0 ? this.#after : null
-        const request = { type: 'scan', ...question, partitions, after, limit } as const
+        const request = { type: 'scan', ...question, partitions, after, limit, ...(salvage && { salvage }) } as const
         this.ask(member, { request, isOverdue: false, isAgain: false })
       }
     }
@@ -277,8 +287,9 @@ export class ScanRound extends Round<ScanReply | Loss, Ask> {
     const candidates = [...this.#found.values()].filter((found) => end === null || this.#compare(found, end) <= 0)
     for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
     const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
+    const isPartial = this.#tallies.some(({ answered }) => answered === 0)
     this.end()
-    this.#done({ candidates: candidates.sort(this.#compare), end, acknowledged, mayMissWrites })
+    this.#done({ candidates: candidates.sort(this.#compare), end, acknowledged, mayMissWrites, isPartial })
   }
 }
 
@@ -316,7 +327,7 @@ function isValid(
   if (keys.length === 0 && end === null) return true
   const listed = new Set(request.partitions.map(partitionOf))
   const [first = 0] = listed
-  for (const id of bootstrapping) listed.delete(partitionOf(id))
+  if (!request.salvage) for (const id of bootstrapping) listed.delete(partitionOf(id))
   let previous = request.after ?? startOf(first, partitions)
   for (const entry of keys) {
     if (!hash64FromHex(entry.hash) || !listed.has(partitionAt(entry, partitions))) return false

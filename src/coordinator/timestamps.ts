@@ -20,7 +20,7 @@ import { policyOf } from '../core/causality/merge-policy.ts'
 import { strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import type { Written } from '../replica/written.ts'
 import type { Pauses } from './pauses.ts'
-import type { Plan } from './plan.ts'
+import type { KeyPlan } from './plan.ts'
 import { readCurrent } from './put-base.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { Answered } from './read-round.ts'
@@ -59,7 +59,7 @@ export interface Prepared {
 export async function followFutureContext(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  plan: Plan,
+  plan: KeyPlan,
   context: CausalContext,
 ): Promise<Prepared> {
   const { found, includesContext } = await readCurrent(deps, reach, plan, context.seen, null)
@@ -86,7 +86,7 @@ export async function followFutureContext(
 export async function replicateIfInFuture(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  plan: Plan,
+  plan: KeyPlan,
   known: Known,
 ): Promise<KeyState | undefined> {
   const timestamp = latestKnown(known)
@@ -116,7 +116,7 @@ export interface OrderCheck extends Known {
 /**
  * Whether a write round proves by itself that its `lww` write lost to no earlier write. True for nearly every write.
  */
-export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boolean {
+export function isProvenLatest(plan: KeyPlan, { written }: WriteRoundResult): boolean {
   if (written.some(({ refused }) => refused.length > 0)) return false
   return written.every(knowsEarlierWrites) || witnessesOf(plan, written).size >= witnessesNeeded(plan)
 }
@@ -125,7 +125,11 @@ export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boole
  * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping or resyncing replica accepts a
  * write without knowing the earlier ones, so the remaining primaries are asked too if too few others have answered.
  */
-export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: WriteRoundResult): Promise<OrderCheck> {
+export async function checkOrder(
+  deps: TimestampDeps,
+  plan: KeyPlan,
+  { written }: WriteRoundResult,
+): Promise<OrderCheck> {
   const witnesses = witnessesOf(plan, written)
   const needed = witnessesNeeded(plan)
   const answered: Answered[] = []
@@ -148,7 +152,7 @@ function knowsEarlierWrites({ bootstrapping, resyncing }: Pick<Written, 'bootstr
 }
 
 /** The complete primaries that accepted the write as their latest version. */
-function witnessesOf(plan: Plan, written: WriteRoundResult['written']): Set<string> {
+function witnessesOf(plan: KeyPlan, written: WriteRoundResult['written']): Set<string> {
   const accepted = written.filter(
     (one) => knowsEarlierWrites(one) && one.refused.length === 0 && plan.primaries.includes(one.member),
   )
@@ -158,11 +162,11 @@ function witnessesOf(plan: Plan, written: WriteRoundResult['written']): Set<stri
 /**
  * Any set of this many primaries includes one that holds each strict write. The number is capped at the write's own W.
  */
-function witnessesNeeded({ n, w, bucketR, bucketW }: Plan): number {
+function witnessesNeeded({ n, w, bucketR, bucketW }: KeyPlan): number {
   return Math.min(w, n - strictPrimariesNeeded(n, bucketR, bucketW) + 1)
 }
 
-function halfway({ clock }: TimestampDeps, { deadlineAt }: Plan): number {
+function halfway({ clock }: TimestampDeps, { deadlineAt }: KeyPlan): number {
   const now = clock.monotonic()
   return now + Math.max(0, deadlineAt - now) / 2
 }

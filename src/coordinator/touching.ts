@@ -22,7 +22,7 @@ import {
 } from './answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import type { Failure, TouchOptions, TouchOutcome } from './operations.ts'
-import { baseReadPlan, type Plan } from './plan.ts'
+import { baseReadPlan, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './reading.ts'
 import { type Started, write, type WritingDeps } from './writing.ts'
@@ -63,7 +63,7 @@ export class Touching {
     /** The failure of an earlier round whose touch some replica may hold. */
     let partial: Failure | null = null
     for (let round = 1, current = first; ; round++) {
-      const question = (plan: Plan): Plan => baseReadPlan(withLatestVersion(plan, round), clock.monotonic())
+      const question = (plan: KeyPlan): KeyPlan => baseReadPlan(withLatestVersion(plan, round), clock.monotonic())
       const read = await readUnderCurrentSettings(this.#deps, this.#reach, current, question, mustInclude, explanation)
       const { plan, found } = read
       if (found.type !== 'read') return partial ?? found
@@ -92,7 +92,7 @@ export class Touching {
     }
   }
 
-  #refusal(plan: Plan): Failure | null {
+  #refusal(plan: KeyPlan): Failure | null {
     const { conflict } = plan.settings
     if (!policyOf(plan.settings).ordersByTimestamp)
       return { type: 'touch-unsupported', conflict, ...emptyResult(plan, plan.w) }
@@ -101,7 +101,7 @@ export class Touching {
     return { type: 'upgrade-required', feature: 'touching a key', members, ...emptyResult(plan, plan.w) }
   }
 
-  async #untouched(plan: Plan, found: ReadResult, options: TouchOptions): Promise<TouchOutcome> {
+  async #untouched(plan: KeyPlan, found: ReadResult, options: TouchOptions): Promise<TouchOutcome> {
     const recorded = await this.#expiries.record(plan, found)
     const receipt = readReceipt(plan, recorded)
     const versions = shown(recorded)
@@ -144,7 +144,7 @@ const NOT_LIVE = 'refused:not-live'
  * stays within W, which the touch has to reach anyway. Later rounds read W replicas. Only that can prove strictly that
  * a delete has beaten a partial touch, or find that a replica evicts the value again as it arrives.
  */
-function withLatestVersion(plan: Plan, round: number): Plan {
+function withLatestVersion(plan: KeyPlan, round: number): KeyPlan {
   const r = round > 1 ? plan.w : Math.min(plan.w, plan.n - plan.bucketW + 1)
   return r > plan.r ? { ...plan, r } : plan
 }

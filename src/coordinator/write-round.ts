@@ -8,11 +8,13 @@
 import { VOLATILE_QUORUM_MS_MAX } from '../core/quorum/guarantee.ts'
 import {
   beginWrite,
-  type PendingPrimaries,
   mayProveNotApplied,
+  neediestOf,
+  type PendingPrimaries,
   tallyWrite,
   writeCounts,
   type WriteEvent,
+  type WriteParams,
   type WriteTally,
   type WriteVerdict,
   writeVerdict,
@@ -20,25 +22,23 @@ import {
 import type { Clock } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
-import { Round } from './fan-out.ts'
-import type { HeadStart } from './opening.ts'
-import type { Plan } from './plan.ts'
+import { QuorumRound } from './fan-out.ts'
+import type { RequestsInFlight } from './fast-path.ts'
+import type { KeyPlan } from './plan.ts'
 import { bringsValue } from '../replica/write-limits.ts'
 import type { PriorState, Written } from '../replica/written.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
-export interface WriteRoundParams {
-  readonly primaries: readonly string[]
+export interface WriteRoundParams extends Omit<WriteParams, 'moving' | 'durable'> {
   /** Null unless a membership change is moving this partition. */
   readonly moving: PendingPrimaries | null
-  readonly fallbacks: readonly string[]
-  readonly required: number
-  readonly sloppy: boolean
   /** Too few replicas are reachable. Nothing is sent, so that the write is certainly not applied. */
   readonly nothingToSend: boolean
   /** The requests that the fast path has already sent to all primaries. */
-  readonly head?: HeadStart<WriteAnswer> | null
+  readonly inFlight?: RequestsInFlight<WriteAnswer> | null
+  /** See `KeyPlan.silent`. They are still asked, but are replaced at once. */
+  readonly silent?: Set<string>
 }
 
 export interface Acknowledgement extends Written {
@@ -75,7 +75,7 @@ const NONE: ReadonlySet<string> = new Set()
 const NO_MEMBERS: readonly string[] = []
 
 /** The `Role` of a request is the primary that it stores a hint for, or null. The round ends with its last request. */
-export class WriteRound extends Round<WriteAnswer, string | null> {
+export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   readonly #deps: RoundDeps
   readonly #write: OutgoingWrite
   readonly #params: WriteRoundParams
@@ -87,6 +87,8 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   #fallbacksAsked = 0
   /** For each primary, the fallback that holds its hint or was last asked to. Allocated lazily. */
   #fallbackByPrimary: Map<string, string> | null = null
+  /** While primaries move: the slow or absent ones that have been given no fallback yet. */
+  #uncovered: Set<string> | null = null
   #notAsked: Set<string> | null = null
   /** Whether a full replica would refuse the write. */
   readonly #needsRoom: boolean
@@ -125,17 +127,18 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     const { primaries, fallbacks, required, sloppy, moving } = params
     const quorum = { primaries, fallbacks, required, sloppy, durable: false }
     this.#tally = beginWrite(moving ? { ...quorum, moving } : quorum)
-    this.#startedAt = write.durable ? 0 : (params.head?.batch.startedAt ?? deps.clock.monotonic())
+    this.#startedAt = write.durable ? 0 : (params.inFlight?.batch.startedAt ?? deps.clock.monotonic())
   }
 
   protected start(): void {
-    const { primaries, head } = this.#params
-    if (head) {
+    const { primaries, inFlight, silent } = this.#params
+    if (inFlight) {
       for (const primary of primaries) this.ask(primary, null)
       return
     }
     if (this.#needsRoom && this.#needsFullReplica()) this.#waiting = []
     for (const primary of primaries) this.#ask(primary, null)
+    for (const primary of primaries) if (silent?.has(primary)) this.#askFallbackFor(primary)
   }
 
   #needsFullReplica(): boolean {
@@ -168,11 +171,11 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   protected send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
-    if (hintFor === null && this.#params.head) return this.#params.head.adopt(member, done)
+    if (hintFor === null && this.#params.inFlight) return this.#params.inFlight.adopt(member, done)
     if (explanation === null && hintFor === null) return this.#send(member, hintFor, done)
     const startedAt = this.#deps.clock.monotonic()
-    const timeout =
-      hintFor === null ? null : this.after(this.fanOut.hedgeDelayMs(), () => this.#replaceSlowFallback(member, hintFor))
+    const delayMs = this.#params.silent?.has(member) ? 0 : this.fanOut.hedgeDelayMs()
+    const timeout = hintFor === null ? null : this.after(delayMs, () => this.#replaceSlowFallback(member, hintFor))
     this.#send(member, hintFor, (answer) => {
       timeout?.cancel()
       // List the write's versions only for replicas that accepted it.
@@ -212,6 +215,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
 
   protected take(member: string, hintFor: string | null, answer: WriteAnswer): void {
     if (this.#needsRoom) this.#deps.replicas.full.note(member, answer)
+    if (isTaken(answer)) this.#params.silent?.delete(member)
     if (this.#waiting && isTaken(answer)) this.#askWaiting(this.#waiting)
     switch (answer.type) {
       case 'written':
@@ -247,6 +251,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
    * fallback fails.
    */
   #replaceSlowFallback(fallback: string, primary: string): void {
+    this.#params.silent?.add(fallback)
     if (this.#verdict) this.#replace(fallback, primary)
   }
 
@@ -261,8 +266,21 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     this.#askFallbackFor(hintFor ?? member)
   }
 
-  /** Asks the next reachable fallback to hold the write for `primary`. */
   #askFallbackFor(primary: string): void {
+    if (!this.#params.moving || !this.#verdict) this.#askNextFallback(primary)
+    else if (!this.#fallbackByPrimary?.has(primary)) (this.#uncovered ??= new Set()).add(primary)
+  }
+
+  /** Fallbacks may be scarce, so until the verdict they go only to a set of primaries that would lack its quorum. */
+  #coverQuorums(uncovered: Set<string>): void {
+    for (let primary; (primary = neediestOf(this.#tally, uncovered)) !== undefined;) {
+      uncovered.delete(primary)
+      this.#askNextFallback(primary)
+    }
+  }
+
+  /** Asks the next reachable fallback to hold the write for `primary`. */
+  #askNextFallback(primary: string): void {
     const { sloppy, fallbacks, nothingToSend } = this.#params
     if (!sloppy || this.#fallbackByPrimary?.has(primary) || this.#tally.closed || this.#hasAnswered(primary)) return
     for (;;) {
@@ -289,7 +307,9 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
 
   protected hedge(): void {
     for (const { replica, state } of this.#tally.replicas) {
-      if (state === 'in-flight' && this.#params.primaries.includes(replica)) this.#askFallbackFor(replica)
+      if (state !== 'in-flight' || !this.#params.primaries.includes(replica)) continue
+      this.#params.silent?.add(replica)
+      this.#askFallbackFor(replica)
     }
   }
 
@@ -298,6 +318,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
   }
 
   protected judge(): void {
+    if (this.#verdict && this.#uncovered) this.#coverQuorums(this.#uncovered)
     if (this.#verdict) this.#deliver(this.#verdict)
     if (this.open > 0 || this.#verdict) return
     this.end()
@@ -323,6 +344,7 @@ export class WriteRound extends Round<WriteAnswer, string | null> {
     const isSlow = !this.#write.durable && this.#decidedAt - this.#startedAt > VOLATILE_QUORUM_MS_MAX
     const doubted = isSlow ? written.map(({ member }) => member) : (this.#resyncing ?? NO_MEMBERS)
     callback({ verdict: final, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
+    if (final.state === 'met') for (const primary of this.#uncovered ?? NONE) this.#askNextFallback(primary)
   }
 
   /** If W was met only with a resyncing replica, the primaries that have not answered yet get one hedge delay. */
@@ -376,7 +398,7 @@ function isClockAhead(answer: WriteAnswer): boolean {
 
 /** The result of a write that met W on up-to-date primaries alone. Its tally lists no replicas. */
 export function metBy(
-  { primaries, w: required }: Pick<Plan, 'primaries' | 'w'>,
+  { primaries, w: required }: Pick<KeyPlan, 'primaries' | 'w'>,
   written: readonly Acknowledgement[],
 ): WriteRoundResult {
   const { length } = written

@@ -13,14 +13,14 @@ import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
-import type { HeadStart } from './opening.ts'
-import { type Plan, planAgain } from './plan.ts'
+import type { RequestsInFlight } from './fast-path.ts'
+import { type KeyPlan, planAgain } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
 import { type RoundDeps, WriteRound, type WriteRoundResult } from './write-round.ts'
 
 export interface Started {
-  readonly plan: Plan
+  readonly plan: KeyPlan
   readonly explanation: Explanation | null
 }
 
@@ -48,10 +48,10 @@ export interface WritingDeps extends RoundDeps {
   readonly inProgress: (dot: Dot) => () => void
 }
 
-export interface WriteResult {
+export interface QuorumWriteResult {
   readonly result: WriteRoundResult
   /** The plan under which the verdict was reached. */
-  readonly effectivePlan: Plan
+  readonly effectivePlan: KeyPlan
   /**
    * Whether a replica held a live value before this write. Null if that is unknown, because a primary's first reply was
    * lost.
@@ -69,8 +69,8 @@ export function write(
   reach: QuorumReachability,
   started: Started,
   attempt: Attempt,
-  first: HeadStart<WriteAnswer> | null = null,
-): Promise<WriteResult> {
+  first: RequestsInFlight<WriteAnswer> | null = null,
+): Promise<QuorumWriteResult> {
   // Count the write before its first round and between rounds too.
   const end = deps.inProgress(attempt.version.dot)
   const written = writeInRounds(deps, reach, started, attempt, first)
@@ -83,9 +83,9 @@ export function finishInBackground(
   deps: WritingDeps,
   started: Started,
   attempt: Attempt,
-  head: HeadStart<WriteAnswer>,
+  inFlight: RequestsInFlight<WriteAnswer>,
 ): void {
-  void writeRound(deps, started, attempt, attempt.keyState, false, head)
+  void writeRound(deps, started, attempt, attempt.keyState, false, inFlight)
 }
 
 function writeRound(
@@ -94,19 +94,20 @@ function writeRound(
   { version, intent, predecessor }: Attempt,
   keyState: KeyState,
   nothingToSend: boolean,
-  head: HeadStart<WriteAnswer> | null,
+  inFlight: RequestsInFlight<WriteAnswer> | null,
 ): Promise<WriteRoundResult> {
   const { name, settings, options, writeTargets: primaries, fallbacks, w: required, sloppy, others } = plan
   const durable = settings.durability === 'durable'
-  const outgoing = { name, keyState, intent, durable, trace: options.trace ?? null, predecessor, encoded: undefined }
+  const { trace = null, relaxesLimits } = options
+  const outgoing = { name, keyState, intent, durable, trace, relaxesLimits, predecessor, encoded: undefined }
   const moving = others && { readers: plan.primaries, others: others.primaries, othersRequired: others.w }
-  const params = { primaries, fallbacks, required, sloppy, nothingToSend, moving, head }
+  const params = { primaries, fallbacks, required, sloppy, nothingToSend, moving, inFlight, silent: plan.silent }
   const end = deps.inProgress(version.dot)
   const onComplete = (fullyReplicatedMs: number | null): void => {
     end()
     if (fullyReplicatedMs !== null) deps.onFullyReplicated(fullyReplicatedMs)
   }
-  const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, head?.batch.startedAt)
+  const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, inFlight?.batch.startedAt)
   return new Promise((resolve) => fanOut.run(new WriteRound(deps, outgoing, params, explanation, resolve, onComplete)))
 }
 
@@ -115,8 +116,8 @@ async function writeInRounds(
   reach: QuorumReachability,
   started: Started,
   attempt: Attempt,
-  first: HeadStart<WriteAnswer> | null,
-): Promise<WriteResult> {
+  first: RequestsInFlight<WriteAnswer> | null,
+): Promise<QuorumWriteResult> {
   let { plan } = started
   let { keyState } = attempt
   const reached = first ? undefined : reach.enoughToWrite(plan)
@@ -127,9 +128,9 @@ async function writeInRounds(
   const newTo: string[] = []
   for (let round = 1; ; round++) {
     if (round > 1) await reach.enoughToWrite(plan)
-    const head = round === 1 ? first : null
-    const digest = (head ? head.batch.view : deps.clusterView())?.membersDigest
-    const result = await writeRound(deps, { ...started, plan }, attempt, keyState, isQuorumUnreachable, head)
+    const inFlight = round === 1 ? first : null
+    const digest = (inFlight ? inFlight.batch.view : deps.clusterView())?.membersDigest
+    const result = await writeRound(deps, { ...started, plan }, attempt, keyState, isQuorumUnreachable, inFlight)
     for (const { member, stored } of result.written) if (stored) newTo.push(member)
     hadLiveValue = hadLiveValue === true || hadLiveValueIn(result, newTo)
     // If a storage was replaced meanwhile, its acknowledgement is void. If the bucket settings changed, W may differ.
@@ -173,7 +174,7 @@ export function priorState({ written, hinted }: Pick<WriteRoundResult, 'written'
 }
 
 /**
- * Computes `WriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that
+ * Computes `QuorumWriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that
  * nothing preceded it. `newTo` are those that did in earlier rounds.
  */
 function hadLiveValueIn(result: WriteRoundResult, newTo: readonly string[]): boolean | null {
@@ -206,7 +207,7 @@ function isInterrupted({ verdict, tally }: WriteRoundResult): boolean {
  * Waits for broken links to reconnect, and returns whether enough did in time. After a process pause, all may break
  * briefly.
  */
-async function isBack({ clock, notServing }: WritingDeps, reach: QuorumReachability, plan: Plan): Promise<boolean> {
+async function isBack({ clock, notServing }: WritingDeps, reach: QuorumReachability, plan: KeyPlan): Promise<boolean> {
   // This node closed the links itself because it is shutting down.
   if (notServing() !== null) return false
   await reach.enoughToWrite(plan)

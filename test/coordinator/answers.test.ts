@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { beginWrite, tallyWrite, type WriteEvent, writeVerdict } from '../../src/core/quorum/write-tally.ts'
 import { lost } from '../../src/coordinator/answers.ts'
 import type { Receipt } from '../../src/coordinator/operations.ts'
-import type { Plan } from '../../src/coordinator/plan.ts'
+import type { KeyPlan } from '../../src/coordinator/plan.ts'
 import type { RefusalReason } from '../../src/protocol/messages.ts'
 
 const PARAMS = { primaries: ['a', 'b', 'c'], fallbacks: ['d'], required: 2, sloppy: true, durable: false }
@@ -15,7 +15,7 @@ function named(...events: WriteEvent<RefusalReason>[]): unknown {
   if (verdict.state === 'pending') throw new Error('the verdict is still pending')
   // `lost` reads only W from the plan, and passes the receipt through.
   const failure = lost(
-    { w: 2 } as Plan,
+    { w: 2 } as KeyPlan,
     { verdict, written: [], hinted: [], tally, notAsked: new Set() },
     { receipt: {} as Receipt },
   )

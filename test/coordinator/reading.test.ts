@@ -4,7 +4,9 @@ import { expect, test } from 'vitest'
 import type { Dot } from '../../src/core/causality/dot.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { HybridClock } from '../../src/core/causality/hybrid-clock.ts'
-import { type Plan, planFor } from '../../src/coordinator/plan.ts'
+import { Ring } from '../../src/core/ring/ring.ts'
+import { type KeyPlan, planFor } from '../../src/coordinator/plan.ts'
+import { readCurrent } from '../../src/coordinator/put-base.ts'
 import { read } from '../../src/coordinator/reading.ts'
 import type { ReadAnswer, WriteAnswer } from '../../src/coordinator/replica-answers.ts'
 import type { Replicas } from '../../src/coordinator/replicas.ts'
@@ -25,9 +27,9 @@ async function stage() {
   invariant(!('badQuorum' in plan), 'the plan has a valid quorum')
   const deps = { clusterView: () => clusterView, clock, hybrid: new HybridClock(), random: new SeededRandom(1) }
   const how = { hedgeMs: 100, readAllRate: 0, readRepair: true, onReadRepair: () => {} }
-  const readFrom = (replicas: Played, by: Plan, mustInclude: DotSet | null = null): ReturnType<typeof read> =>
+  const readFrom = (replicas: Played, by: KeyPlan, mustInclude: DotSet | null = null): ReturnType<typeof read> =>
     time.runToCompletion(read({ ...deps, ...how, replicas: replicas as Replicas }, by, mustInclude, null))
-  return { time, plan, readFrom }
+  return { time, plan, readFrom, deps: { ...deps, ...how } }
 }
 
 // The local disk is full and never acknowledges the write-back. Waiting for it would leave no time for another round.
@@ -179,3 +181,29 @@ test.each([
     expect(time.now).toBeLessThan(withinMs)
   },
 )
+
+test('the best-effort read before a write lowers its R when N falls below it', async () => {
+  const { time, plan, deps } = await stage()
+  let view = deps.clusterView()
+  const replicas: Played = {
+    reachable: () => true,
+    onChange: () => () => {},
+    read: (member, _question, _deadlineAt, done) => {
+      const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }
+      time.after(1, () => done(member === 'x' ? { type: 'answered', keyState: null, ...facts } : { type: 'failed' }))
+    },
+    write: () => {},
+  }
+  const reach = {
+    enoughToWrite: () => undefined,
+    // The read at R=3 has failed, and the ring shrinks just as R=2 is chosen for the next try.
+    count: () => {
+      view = { ...view, ring: new Ring([{ ringMembers: [{ name: 'x', weight: 1, zone: '' }] }], view.ring.partitions) }
+      return 2
+    },
+  }
+  const shrinking = { ...deps, clusterView: () => view, replicas: replicas as Replicas }
+  const ofAll: KeyPlan = { ...plan, r: 3, options: { ...plan.options, r: 'all' } }
+  const result = await time.runToCompletion(readCurrent(shrinking, reach as never, ofAll, null, null))
+  expect(result).toMatchObject({ plan: { n: 1 }, found: { type: 'read' } })
+})

@@ -2,7 +2,7 @@
 // answers at its `readyMs` and then at fixed intervals, so asking it again after a batch takes no time and keeps the
 // order of the members' answers.
 
-import { Batch } from '../../src/coordinator/batch.ts'
+import { RequestBatch } from '../../src/coordinator/batch.ts'
 import { type Call, optionsAt } from '../../src/coordinator/calls.ts'
 import { DotAllocator } from '../../src/coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../../src/coordinator/key-coordinator.ts'
@@ -48,7 +48,7 @@ export interface Script {
 export interface Played {
   /** The outcome for the key `k0`, which must be the first of the call. */
   readonly outcome: GetOutcome | PutOutcome
-  readonly hasOpened: boolean
+  readonly tookFastPath: boolean
   /** What each member holds of `k0` once all background work has ended. */
   readonly stored: unknown
 }
@@ -130,26 +130,27 @@ export async function play(script: Script, request: Request, keysMin: number): P
     inProgress: () => () => {},
   }
 
-  let hasOpened = false
+  let tookFastPath = false
   const ended = new Promise<Played['outcome']>((resolveFirst, reject) => {
     const resolve = (outcome: Played['outcome'], at = 0): void => void (at === 0 && resolveFirst(outcome))
-    time.after(0, () => (hasOpened = start(deps, { ...request, resolve, reject })))
+    time.after(0, () => (tookFastPath = start(deps, { ...request, resolve, reject })))
   })
   await time.runUntilIdle()
   const held = primaries.map(async ({ replica, storage }) => ({
     keyState: (await replica.localRead(name, false)).keyState,
     hints: storage.hints.get(name).map(({ target, keyState }) => ({ target, keyState })),
   }))
-  return { outcome: await ended, hasOpened, stored: { held: await Promise.all(held), keptHints: keptHints.sort() } }
+  return { outcome: await ended, tookFastPath, stored: { held: await Promise.all(held), keptHints: keptHints.sort() } }
 }
 
 /** Starts each operation as `node/dispatch.ts` does. Returns whether the first one took the fast path. */
 function start(deps: KeyCoordinatorDeps, call: Call<'get'> | Call<'put'>): boolean {
   const coordinator = new KeyCoordinator(deps)
-  const batch = new Batch(deps)
-  const opener = call.method === 'get' ? coordinator.openReads(call, batch) : coordinator.openWrites(call, batch)
+  const batch = new RequestBatch(deps)
+  const fastPath =
+    call.method === 'get' ? coordinator.readFastPath(call, batch) : coordinator.writeFastPath(call, batch)
   const opened = (call.items ?? [call.options]).map((item, at) => {
-    if (opener?.open(item, at)) return true
+    if (fastPath?.tryStart(item, at)) return true
     if (call.method === 'get') answer(call, coordinator.get(optionsAt(call, at)), at)
     else answer(call, coordinator.put(optionsAt(call, at)), at)
     return false

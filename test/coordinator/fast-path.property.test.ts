@@ -1,5 +1,5 @@
-// An opening concludes only what the full round would. Each generated script is played with an opening, and with `explain`,
-// which skips the opening: once in batches and once in single messages. Outcome, receipt and stored state must be equal.
+// The fast path concludes only what the full round would. Each generated script is played on the fast path, and with `explain`,
+// which skips the fast path: once in batches and once in single messages. Outcome, receipt and stored state must be equal.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -11,7 +11,7 @@ import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { A, B, NOW_MS, version, write } from '../replica/memory-primary.ts'
 import { MEMBERS, type MemberScript, play, type Played, type Script } from './scripted-replicas.ts'
 
-const RUNS = Number(process.env['QUORATE_OPENING_RUNS'] ?? 500)
+const RUNS = Number(process.env['QUORATE_FAST_PATH_RUNS'] ?? 500)
 
 function written(actor: string, counter: number, text: string | null, atMs: number, ttlMs?: number): KeyState {
   const earlier = Array.from({ length: counter - 1 }, (_, at) => ({ actor, counter: at + 1 }))
@@ -83,14 +83,18 @@ function comparable({ outcome, stored }: Played, ignoresContext: boolean, withSe
 }
 
 /** `isPipelined`: the key is the first of two items in a call that ignores contexts, as from the Redis port. */
-async function checkOpening(given: Script, request: Parameters<typeof play>[1], isPipelined: boolean): Promise<Played> {
+async function checkFastPath(
+  given: Script,
+  request: Parameters<typeof play>[1],
+  isPipelined: boolean,
+): Promise<Played> {
   const ignoresContext = isPipelined && given.settings.conflict === 'lww'
   const items = ignoresContext && { items: [request.options, { ...request.options, key: 'k1' }] }
   const asked = (explain: boolean): typeof request =>
     ({ ...request, ...items, options: { ...request.options, ignoresContext, explain } }) as typeof request
   const opened = await play(given, asked(false), 1)
   const full = await play(given, asked(true), 1)
-  expect(full.hasOpened).toBe(false)
+  expect(full.tookFastPath).toBe(false)
   expect(comparable(opened, ignoresContext)).toEqual(comparable(full, ignoresContext))
   // A replica with the expected dot does not tell a batched read which superseded dots it has seen besides.
   const withSeen = request.method === 'put'
@@ -99,18 +103,18 @@ async function checkOpening(given: Script, request: Parameters<typeof play>[1], 
   return opened
 }
 
-/** The ends that operations with an opening came to. */
+/** The ends that operations on the fast path came to. */
 function endsOf(results: readonly Played[]): string[] {
-  const opened = results.filter(({ hasOpened }) => hasOpened)
+  const opened = results.filter(({ tookFastPath }) => tookFastPath)
   expect(opened.length).toBeGreaterThan(results.length / 2)
   return [...new Set(opened.map(({ outcome }) => `${outcome.type} ${outcome.receipt.guarantee}`))]
 }
 
-test('a read that begins with an opening ends like a full round', { timeout: 120_000 }, async () => {
+test('a read that begins on the fast path ends like a full round', { timeout: 120_000 }, async () => {
   const results: Played[] = []
   await fc.assert(
     fc.asyncProperty(script, fc.boolean(), async (given, isPipelined) => {
-      results.push(await checkOpening(given, { method: 'get', options: OPTIONS }, isPipelined))
+      results.push(await checkFastPath(given, { method: 'get', options: OPTIONS }, isPipelined))
     }),
     { numRuns: RUNS },
   )
@@ -123,7 +127,7 @@ test('a read of all replicas repairs a stale one after its hand-over, even if an
   const empty = { holds: [], behaviour: 'answers', readyMs: 10, level: 2 } as const
   const members = [{ ...empty, holds: [EXPIRED] }, empty, empty, { ...empty, behaviour: 'unreachable' }] as const
   const given = { settings: { ...DEFAULT_BUCKET, r: 1 }, members, self: 'w', readAllRate: 1 }
-  expect((await checkOpening(given, { method: 'get', options: OPTIONS }, false)).hasOpened).toBe(true)
+  expect((await checkFastPath(given, { method: 'get', options: OPTIONS }, false)).tookFastPath).toBe(true)
 })
 
 test('a write that reads first ends like two full rounds', { timeout: 120_000 }, async () => {
@@ -134,14 +138,14 @@ test('a write that reads first ends like two full rounds', { timeout: 120_000 },
     fc.asyncProperty(script, extras, async (given, extra) => {
       const settings = { ...given.settings, conflict: 'siblings' as const }
       const options = { ...OPTIONS, content, ...extra }
-      results.push(await checkOpening({ ...given, settings }, { method: 'put', options }, false))
+      results.push(await checkFastPath({ ...given, settings }, { method: 'put', options }, false))
     }),
     { numRuns: RUNS },
   )
   expect(endsOf(results)).toEqual(expect.arrayContaining(['stored strict', 'precondition-failed strict']))
 })
 
-test('a write that begins with an opening ends like a full round', { timeout: 120_000 }, async () => {
+test('a write that begins on the fast path ends like a full round', { timeout: 120_000 }, async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
   const contexts = WRITES.map(({ seen, versions }) => ({ ...EMPTY_CONTEXT, seen, timestamp: versions[0]!.timestamp }))
   const extras = fc.record({ context: fc.constantFrom(...contexts), ttlMs: fc.constant(3000) }, { requiredKeys: [] })
@@ -149,7 +153,7 @@ test('a write that begins with an opening ends like a full round', { timeout: 12
   await fc.assert(
     fc.asyncProperty(script, extras, fc.boolean(), async (given, extra, isPipelined) => {
       const options = { ...OPTIONS, content, ...extra }
-      results.push(await checkOpening(given, { method: 'put', options }, isPipelined))
+      results.push(await checkFastPath(given, { method: 'put', options }, isPipelined))
     }),
     { numRuns: RUNS },
   )

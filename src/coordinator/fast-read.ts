@@ -1,21 +1,23 @@
-// The fast path of a read (`opening.ts`). It reads the local copy and asks as many other primaries as the quorum needs.
-// It succeeds if they all hold the same versions, none has expired, and the cluster has not changed.
+// The fast path of a read (`fast-path.ts`). It reads the local copy and asks as many other primaries as the quorum
+// needs. It succeeds if they all hold the same versions, none has expired, and the cluster has not changed.
 // `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
 
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
 import { sameVersions } from '../core/causality/key-state-digest.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
-import type { KeyName, LocalRead } from '../replica/replica.ts'
+import type { KeyName } from '../core/ring/partition.ts'
+import type { LocalRead } from '../replica/replica.ts'
 import type { Reader } from '../replica/replica-service.ts'
-import type { Batch } from './batch.ts'
+import type { RequestBatch } from './batch.ts'
 import { type Call, sizeOf } from './calls.ts'
 import type { Item } from '../core/receiver.ts'
 import type { FanOut } from './fan-out.ts'
-import { type HeadStart, type Opener, Opening } from './opening.ts'
-import type { Plan } from './plan.ts'
+import { type RequestsInFlight, type FastPath, FastOperation } from './fast-path.ts'
+import type { KeyPlan } from './plan.ts'
 import { asksAll } from './read-targets.ts'
-import { type ReadingDeps, repairIfBehind } from './reading.ts'
+import type { ReadingDeps } from './reading.ts'
+import { repairIfBehind } from './write-back.ts'
 import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
 import type { Queued } from './replica-batches.ts'
 
@@ -24,17 +26,17 @@ export interface ReadRules {
   readonly quorum: number
   /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
   readonly ofVotes: boolean
-  onOpen?(): void
+  onStart?(): void
   /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
   conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
-  inFull(at: number, head: HeadStart<ReadAnswer>): void
+  inFull(at: number, inFlight: RequestsInFlight<ReadAnswer>): void
 }
 
 /** State shared by the reads of one call. `plan` is the plan of an arbitrary one of its keys. */
-export class ReadOpener implements Opener<Item> {
+export class ReadFastPath implements FastPath<Item> {
   readonly deps: ReadingDeps
-  readonly batch: Batch
-  readonly plan: Plan
+  readonly batch: RequestBatch
+  readonly plan: KeyPlan
   readonly rules: ReadRules
   /** How many replicas each read asks. */
   readonly width: number
@@ -42,7 +44,7 @@ export class ReadOpener implements Opener<Item> {
   readonly withSeen: boolean
   readonly #local: Reader | null
 
-  constructor(deps: ReadingDeps, batch: Batch, plan: Plan, call: Call<'get' | 'put'>, rules: ReadRules) {
+  constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: Call<'get' | 'put'>, rules: ReadRules) {
     const { ofVotes, quorum } = rules
     this.deps = deps
     this.batch = batch
@@ -58,41 +60,41 @@ export class ReadOpener implements Opener<Item> {
     })
   }
 
-  open({ key }: Item, at: number): boolean {
+  tryStart({ key }: Item, at: number): boolean {
     const { ring, self, settings, name: any } = this.plan
     const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
     const own = readers.includes(self) ? this.#local(name, null) : undefined
     if (own === null || own === true) return false
-    this.rules.onOpen?.()
-    this.batch.fanOutOf(this.plan).run(new ReadOpening(this, name, readers, at, own))
+    this.rules.onStart?.()
+    this.batch.fanOutOf(this.plan).run(new FastRead(this, name, readers, at, own))
     return true
   }
 }
 
 /** One object is both the request and its expectation: each extra object that awaits a reply costs a cache miss. */
-class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer> {
+class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer> {
   keyState: KeyState | null
   digest: string | null = null
   readonly expect: Expectation | null
   /** The local copy while its values are loaded from disk. */
   readonly #loading: Promise<LocalRead | null> | null
-  readonly #opener: ReadOpener
+  readonly #fastPath: ReadFastPath
   #agreeing: number
   #hasConcluded = false
   #latestTime = 0
 
   /** `own` is undefined if this node is not a primary. */
   constructor(
-    opener: ReadOpener,
+    fastPath: ReadFastPath,
     name: KeyName,
     primaries: readonly string[],
     at: number,
     own?: LocalRead | Promise<LocalRead | null>,
   ) {
     super(name, primaries, at)
-    this.#opener = opener
+    this.#fastPath = fastPath
     this.#loading = own instanceof Promise ? own : null
     this.keyState = own instanceof Promise ? null : (own?.keyState ?? null)
     this.expect = own === undefined ? null : this
@@ -103,16 +105,16 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
     return this
   }
 
-  get batch(): Batch {
-    return this.#opener.batch
+  get batch(): RequestBatch {
+    return this.#fastPath.batch
   }
 
   get deadlineAt(): number {
-    return this.#opener.plan.deadlineAt
+    return this.#fastPath.plan.deadlineAt
   }
 
   get trace(): string | null {
-    return this.#opener.plan.options.trace ?? null
+    return this.#fastPath.plan.options.trace ?? null
   }
 
   begin(fanOut: FanOut): void {
@@ -126,7 +128,7 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
   }
 
   #askOthers(): void {
-    const { deps, width, rules, plan } = this.#opener
+    const { deps, width, rules, plan } = this.#fastPath
     const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
     let asked = this.#agreeing
     if (asked < width && preferred !== undefined && this.primaries.includes(preferred)) asked += this.#ask(preferred)
@@ -137,14 +139,14 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
   }
 
   #ask(member: string): number {
-    const { deps, rules } = this.#opener
+    const { deps, rules } = this.#fastPath
     if (!deps.replicas.queueRead(member, this, rules.ofVotes)) return 0
     this.noteAsked(member)
     return 1
   }
 
   protected take(reply: ReadAnswer, member: string): void {
-    const { deps, plan, rules, withSeen } = this.#opener
+    const { deps, plan, rules, withSeen } = this.#fastPath
     const held = this.keyState ?? EMPTY_KEY_STATE
     if (reply.type !== 'answered' || reply.bootstrapping) return this.#handOver()
     if (this.#hasConcluded) return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
@@ -160,7 +162,7 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
   }
 
   #conclude(): void {
-    const { deps, batch, plan, rules } = this.#opener
+    const { deps, batch, plan, rules } = this.#fastPath
     if (this.fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
     const keyState = this.keyState ?? EMPTY_KEY_STATE
     const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
@@ -177,7 +179,7 @@ class ReadOpening extends Opening<ReadAnswer> implements ReplicaRead, Expectatio
   #handOver(): void {
     if (this.fanOut === null) return
     this.end()
-    this.#opener.rules.inFull(this.at, this)
+    this.#fastPath.rules.inFull(this.at, this)
   }
 }
 

@@ -1,4 +1,4 @@
-// The fast path of a PUT (`opening.ts`). It sends the new version to all primaries, answers the caller when W of them
+// The fast path of a PUT (`fast-path.ts`). It sends the new version to all primaries, answers the caller when W of them
 // have stored it as expected, and ends when all have.
 
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -7,16 +7,16 @@ import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import type { Content } from '../core/causality/version.ts'
 import { VOLATILE_QUORUM_MS_MAX } from '../core/quorum/guarantee.ts'
-import type { KeyName } from '../replica/replica.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import { writeReceipt } from './answers.ts'
-import type { Batch } from './batch.ts'
+import type { RequestBatch } from './batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer, type Item } from '../core/receiver.ts'
 import type { FanOut } from './fan-out.ts'
-import { allocate, type Draft, lifetimeOf, writeAllocated } from './new-version.ts'
-import { type Opener, Opening } from './opening.ts'
+import { allocate, type VersionDraft, lifetimeOf, writeAllocated } from './new-version.ts'
+import { type FastPath, FastOperation } from './fast-path.ts'
 import type { PutOutcome, Receipt } from './operations.ts'
-import type { Plan } from './plan.ts'
+import type { KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
 import type { Queued } from './replica-batches.ts'
@@ -26,11 +26,11 @@ import { type Acknowledgement, acknowledgementOf, metBy } from './write-round.ts
 import { type Attempt, finishInBackground } from './writing.ts'
 
 /** State shared by the writes of one call. `plan` is the plan of any one key whose partition is not moving. */
-export class WriteOpener implements Opener<Item> {
+export class WriteFastPath implements FastPath<Item> {
   readonly deps: TimestampDeps
   readonly reach: QuorumReachability
-  readonly batch: Batch
-  readonly plan: Plan
+  readonly batch: RequestBatch
+  readonly plan: KeyPlan
   readonly call: Call<'put'>
   readonly context: CausalContext
   /** The receipt is the same for all writes that finish on the fast path, so it is built once. */
@@ -42,8 +42,8 @@ export class WriteOpener implements Opener<Item> {
   constructor(
     deps: TimestampDeps,
     reach: QuorumReachability,
-    batch: Batch,
-    plan: Plan,
+    batch: RequestBatch,
+    plan: KeyPlan,
     call: Call<'put'>,
     context: CausalContext,
   ) {
@@ -56,7 +56,7 @@ export class WriteOpener implements Opener<Item> {
   }
 
   /** `readAt` is the write's arrival time, given only if a read preceded it. */
-  open({ key, content, ttlMs }: Item, at: number, readAt?: HybridTime): boolean {
+  tryStart({ key, content, ttlMs }: Item, at: number, readAt?: HybridTime): boolean {
     const { deps, batch, plan, context } = this
     const { ring, settings, name: any } = plan
     const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
@@ -70,7 +70,7 @@ export class WriteOpener implements Opener<Item> {
     const attempt = allocate(deps, name.partition, draft, context, undefined)
     this.#hold(attempt.version.dot)
     const fanOut = readAt === undefined ? batch.fanOutOf(plan) : batch.fanOutAfter(plan)
-    fanOut.run(new WriteOpening(this, name, readers, at, draft, attempt))
+    fanOut.run(new FastWrite(this, name, readers, at, draft, attempt))
     return true
   }
 
@@ -88,13 +88,13 @@ export class WriteOpener implements Opener<Item> {
   }
 }
 
-/** One object is both the opening and its request: each extra object that awaits a reply costs a cache miss. */
-class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued<OutgoingWrite, WriteAnswer> {
+/** One object is both the operation and its request: each extra object that awaits a reply costs a cache miss. */
+class FastWrite extends FastOperation<WriteAnswer> implements OutgoingWrite, Queued<OutgoingWrite, WriteAnswer> {
   readonly intent = 'client'
   readonly keyState: KeyState
   encoded: Uint8Array | undefined = undefined
-  readonly #opener: WriteOpener
-  readonly #draft: Draft
+  readonly #fastPath: WriteFastPath
+  readonly #draft: VersionDraft
   readonly #attempt: Attempt
   #acknowledged = 0
   #hadLiveValue = false
@@ -102,15 +102,15 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
   #concludedAt: number | null = null
 
   constructor(
-    opener: WriteOpener,
+    fastPath: WriteFastPath,
     name: KeyName,
     primaries: readonly string[],
     at: number,
-    draft: Draft,
+    draft: VersionDraft,
     attempt: Attempt,
   ) {
     super(name, primaries, at)
-    this.#opener = opener
+    this.#fastPath = fastPath
     this.#draft = draft
     this.#attempt = attempt
     this.keyState = attempt.keyState
@@ -120,34 +120,34 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
     return this
   }
 
-  get batch(): Batch {
-    return this.#opener.batch
+  get batch(): RequestBatch {
+    return this.#fastPath.batch
   }
 
   get deadlineAt(): number {
-    return this.#opener.plan.deadlineAt
+    return this.#fastPath.plan.deadlineAt
   }
 
   get durable(): boolean {
-    return this.#opener.plan.settings.durability === 'durable'
+    return this.#fastPath.plan.settings.durability === 'durable'
   }
 
   get trace(): string | null {
-    return this.#opener.plan.options.trace ?? null
+    return this.#fastPath.plan.options.trace ?? null
   }
 
   /** Marks all primaries as asked before sending, because a synchronous answer may already trigger the handover. */
   begin(fanOut: FanOut): void {
     this.fanOut = fanOut
     for (const member of this.primaries) this.noteAsked(member)
-    this.#opener.deps.replicas.queueWrite(this.primaries, this)
+    this.#fastPath.deps.replicas.queueWrite(this.primaries, this)
   }
 
   protected take(reply: WriteAnswer): void {
     if (this.fanOut === null) return
     if (reply.type !== 'written' || !reply.stored || reply.refused.length > 0 || reply.bootstrapping || reply.resyncing)
       return this.#handOver()
-    const { deps, batch, plan, call } = this.#opener
+    const { deps, batch, plan, call } = this.#fastPath
     this.#hadLiveValue ||= reply.hadLiveValue
     if (++this.#acknowledged === plan.w) {
       const now = deps.clock.monotonic()
@@ -159,16 +159,16 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
     if (this.#acknowledged < this.primaries.length) return
     deps.onFullyReplicated(this.#acknowledged === plan.w ? 0 : deps.clock.monotonic() - (this.#concludedAt ?? 0))
     this.end()
-    this.#opener.release()
+    this.#fastPath.release()
   }
 
   #outcome(): PutOutcome | Promise<PutOutcome> {
-    const opener = this.#opener
-    const { deps, plan, call, context } = opener
+    const fastPath = this.#fastPath
+    const { deps, plan, call, context } = fastPath
     const attempt = this.#attempt
     const hadLiveValue = this.#hadLiveValue
     if (call.options.ignoresContext === true) {
-      const receipt = (opener.receipt ??= writeReceipt(plan, metBy(plan, this.#written())))
+      const receipt = (fastPath.receipt ??= writeReceipt(plan, metBy(plan, this.#written())))
       const version = attempt.version.dot
       return {
         type: 'stored',
@@ -196,14 +196,14 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
 
   /** At the hedge delay, hands over only if there are fallbacks to ask, since a full round would do nothing else. */
   onTime(isHedge: boolean): void {
-    const { sloppy, fallbacks } = this.#opener.plan
+    const { sloppy, fallbacks } = this.#fastPath.plan
     if (this.fanOut !== null && (!isHedge || (sloppy && fallbacks.length > 0))) this.#handOver()
   }
 
   #handOver(): void {
-    const { deps, reach, batch, call } = this.#opener
+    const { deps, reach, batch, call } = this.#fastPath
     const options = optionsAt(call, this.at)
-    const started = { plan: batch.plan(options) as Plan, explanation: null }
+    const started = { plan: batch.plan(options) as KeyPlan, explanation: null }
     this.end()
     if (this.#concludedAt !== null) finishInBackground(deps, started, this.#attempt, this)
     else {
@@ -214,6 +214,6 @@ class WriteOpening extends Opening<WriteAnswer> implements OutgoingWrite, Queued
         this.at,
       )
     }
-    this.#opener.release()
+    this.#fastPath.release()
   }
 }

@@ -1,32 +1,32 @@
-// The fast path of a read or write, called its opening. It sends the first requests and counts the answers, which is
+// The fast path of a read or write. It sends the first requests and counts the expected answers, which is
 // all that nearly every operation needs, and it allocates only one small object. On anything unusual it hands over to
 // the full round (`read-round.ts`, `write-round.ts`), which adopts the requests already sent and continues from there.
 //
-// Invariant: an opening reaches only the result that the full round would reach from the same answers.
+// Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
-import type { KeyName } from '../replica/replica.ts'
-import type { Batch } from './batch.ts'
+import type { KeyName } from '../core/ring/partition.ts'
+import type { RequestBatch } from './batch.ts'
 import type { FanOut, Timed } from './fan-out.ts'
 
 /** The requests that an operation sent before its full round began. */
-export interface HeadStart<Answer> {
-  readonly batch: Batch
+export interface RequestsInFlight<Answer> {
+  readonly batch: RequestBatch
   hasAsked(member: string): boolean
   /** Passes the answer of a member that was asked to `done`, now or when it arrives. */
   adopt(member: string, done: (answer: Answer) => void): void
 }
 
 /** Starts one operation of a call. Returns false, having done nothing, if the operation needs a full round anyway. */
-export interface Opener<Item> {
-  open(item: Item, at: number): boolean
+export interface FastPath<Item> {
+  tryStart(item: Item, at: number): boolean
 }
 
-export abstract class Opening<Answer extends object> implements HeadStart<Answer>, Timed {
+export abstract class FastOperation<Answer extends object> implements RequestsInFlight<Answer>, Timed {
   readonly name: KeyName
   protected readonly primaries: readonly string[]
   /** The index of this operation's item in the call. */
   protected readonly at: number
-  /** Null once the opening has ended or handed over. */
+  /** Null once the fast path has ended or handed over. */
   protected fanOut: FanOut | null = null
   /** Per primary: undefined if not asked, null if pending, the full round's callback if adopted, or the answer. */
   readonly #asked: (Answer | ((answer: Answer) => void) | null | undefined)[]
@@ -38,7 +38,7 @@ export abstract class Opening<Answer extends object> implements HeadStart<Answer
     this.#asked = new Array<undefined>(primaries.length)
   }
 
-  abstract readonly batch: Batch
+  abstract readonly batch: RequestBatch
   abstract begin(fanOut: FanOut): void
   abstract onTime(isHedge: boolean): void
   /** Receives each answer, unless a full round has adopted its request. */
