@@ -7,7 +7,7 @@ import { HINT_SHARE_MAX } from './eviction.ts'
 import { largestShare, largestShareWithout, PARTITIONS, waitingItems } from './fleet.ts'
 import { HINT_BYTES_MAX, processBudget } from './machine.ts'
 import { costFor } from './measured.ts'
-import type { Plan, CapacityQuery } from './plan.ts'
+import type { CapacityPlan, CapacityQuery } from './plan.ts'
 import { ringMembersOf } from './safety.ts'
 
 /** A range in seconds, from an idle machine to one so busy that repair is always throttled to the limit. */
@@ -16,7 +16,7 @@ export interface Span {
   readonly busy: number
 }
 
-export interface Loss {
+export interface NodeLoss {
   /**
    * Time until the other nodes run out of space for hints, after which anti-entropy delivers the rest. Null if they
    * have space for all of the node's data.
@@ -51,7 +51,10 @@ const HINT_HEAD_BYTES = 100
  */
 export const REPAIR_RATES = { pageBytes: 262_144, pagesAtOnce: 3, restShare: 3, restSecondsMax: 0.3 }
 
-export function lossOfOne({ fleet, demand, load, limits, cache, diskValues }: Plan, query: CapacityQuery): Loss {
+export function lossOfOne(
+  { fleet, demand, load, limits, cache, diskValues }: CapacityPlan,
+  query: CapacityQuery,
+): NodeLoss {
   const { costModel, isDurable, safety } = query
   const { itemBytes } = demand
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)

@@ -40,10 +40,7 @@ const CORES_MAX = 0.7
 /** The other half of the bandwidth is reserved for bootstrapping nodes. */
 const NETWORK_SHARE_MAX = 0.5
 
-/**
- * The value to pass as `--memory-bytes-max`. The default is 4 GiB whatever the machine has; in a container it is 75 %
- * of the container's limit, at most 4 GiB.
- */
+/** The value to pass as `--memory-bytes-max`, whose default is at most 4 GiB however much the machine has. */
 export function processBudget(machine: Machine): number {
   return machine.memoryBytes - Math.min(SYSTEM.bytes, machine.memoryBytes * SYSTEM.shareMax)
 }

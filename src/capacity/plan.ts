@@ -23,7 +23,7 @@ export interface CapacityQuery extends FleetParams {
 
 export type Resource = keyof NodeLoad
 
-export interface Plan {
+export interface CapacityPlan {
   readonly fleet: Fleet
   /** Peak demand after `months`. The load is for the worst of the tolerated failures. */
   readonly demand: Demand
@@ -48,7 +48,9 @@ export interface Plan {
  * `no-copies`: no replication factor keeps a quorum through the failures with this many zones. `no-nodes`: even
  * `NODES_MAX` nodes are too few.
  */
-export type Answer = { readonly type: 'plan'; readonly plan: Plan } | { readonly type: 'no-copies' | 'no-nodes' }
+export type Answer =
+  | { readonly type: 'plan'; readonly plan: CapacityPlan }
+  | { readonly type: 'no-copies' | 'no-nodes' }
 
 export const RESOURCES: readonly Resource[] = [
   'memoryBytes',
@@ -100,7 +102,7 @@ export function planFor(query: CapacityQuery): Answer {
   return planOf(enough)
 }
 
-function checked(query: CapacityQuery, fleet: Fleet): Plan {
+function checked(query: CapacityQuery, fleet: Fleet): CapacityPlan {
   const demand = demandIn(query.useCase, query.months)
   const { eviction, hotKey, safety, costModel } = query
   const limits = limitsFor(query)

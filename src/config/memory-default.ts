@@ -1,10 +1,10 @@
-// Decides the default memory budget from the limit of the container, or control group, that the process runs in.
+// Decides the default memory budget from the memory of the machine or container that the process runs in.
 
 import { formatBytes } from './units.ts'
 
 export interface MemoryLimit {
-  /** As `process.constrainedMemory()` reports it: 0, or an enormous number, means that there is no limit. */
   readonly bytes: number
+  readonly owner: 'machine' | 'container'
   /** How many nodes run under this limit. */
   readonly nodes: number
 }
@@ -22,12 +22,11 @@ export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB
 const PERCENT_OF_LIMIT = 75
 
 export function defaultMemoryBudget(limit: MemoryLimit | undefined): MemoryDefault {
-  const share =
-    limit === undefined || limit.bytes <= 0 ? Infinity : (limit.bytes * PERCENT_OF_LIMIT) / 100 / limit.nodes
+  const share = limit === undefined ? Infinity : (limit.bytes * PERCENT_OF_LIMIT) / 100 / limit.nodes
   if (limit === undefined || share >= MEMORY_BYTES_DEFAULT) return { bytes: MEMORY_BYTES_DEFAULT, reason: null }
   const divided = limit.nodes > 1 ? `, divided among ${limit.nodes} nodes` : ''
   return {
     bytes: Math.max(1, Math.floor(share / MIB)) * MIB,
-    reason: `${PERCENT_OF_LIMIT}% of the container's ${formatBytes(limit.bytes)}${divided}`,
+    reason: `${PERCENT_OF_LIMIT}% of the ${limit.owner}'s ${formatBytes(limit.bytes)}${divided}`,
   }
 }

@@ -239,6 +239,15 @@ export const SettingsSchema = Type.Object({
   failureTimeoutMs: duration('silence after which a peer counts as unreachable', 2000, 50, 600_000),
   clockBoundMs: duration('largest difference between clocks that is tolerated', 500, 1, 600_000),
   antiEntropyIntervalMs: duration('interval of anti-entropy syncs with other replicas', 10_000, 50, 86_400_000),
+  feedEpoch: Type.Integer({
+    kind: 'integer',
+    minimum: 0,
+    maximum: Number.MAX_SAFE_INTEGER,
+    default: 0,
+    description:
+      'a new number expires all cursors of change feeds, as is needed after restoring snapshots; the same on all nodes',
+    expected: 'a whole number from 0',
+  }),
   drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
   logLevel: choice(`lowest level that is logged: ${LOG_LEVELS.join(', ')}`, LOG_LEVELS, 'info'),
   logFormat: choice(

@@ -38,9 +38,14 @@ export type MembersOutcome =
   | { readonly type: 'bad-change'; readonly name: string }
   /**
    * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
-   * primaries.
+   * primaries, counting the other members in `away`.
    */
-  | { readonly type: 'quorum-at-risk'; readonly partitions: number; readonly stays: string | null }
+  | {
+      readonly type: 'quorum-at-risk'
+      readonly partitions: number
+      readonly stays: string | null
+      readonly away: readonly string[]
+    }
   | NotServing
 
 export type { BucketState, ChangesOptions, ChangesOutcome, ScriptRequest, WatchListener }
@@ -58,7 +63,12 @@ type NotAgreed = Extract<BucketOutcome, { readonly type: 'members-unreachable' |
 
 /** `more` is true if unconfigured buckets were left out because there are too many. */
 export type AllBuckets =
-  | { readonly type: 'ok'; readonly buckets: readonly ListedBucket[]; readonly more: boolean }
+  | {
+      readonly type: 'ok'
+      readonly buckets: readonly ListedBucket[]
+      readonly more: boolean
+      readonly partial?: boolean
+    }
   | NotAgreed
 
 export type RevisionFloorOutcome = { readonly type: 'ok'; readonly floor: number } | NotAgreed
@@ -109,7 +119,7 @@ export interface NodeApi {
   readiness(): Readiness
   listBuckets(): readonly ListedBucket[]
   /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
-  listAllBuckets(): Promise<AllBuckets>
+  listAllBuckets(salvage?: boolean): Promise<AllBuckets>
   getBucket(bucket: string): BucketState
   /** 0 at first, and higher after every clear or deletion of the bucket. */
   generationOf(bucket: string): number

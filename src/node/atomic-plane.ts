@@ -1,6 +1,6 @@
 // Builds the parts of the data plane that serve atomic buckets, and registers their peer requests.
 
-import { Acceptor, type Refused } from '../atomic/acceptor.ts'
+import { Acceptor } from '../atomic/acceptor.ts'
 import { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
 import { Ballots } from '../atomic/ballots.ts'
 import { GenerationFloors } from '../atomic/generation-floors.ts'
@@ -13,6 +13,7 @@ import { parseStoredName, storedNameOf } from '../core/bucket-generation.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Refusal } from '../protocol/messages.ts'
 import type { ReplicaService } from '../replica/replica-service.ts'
+import type { Refused } from '../replica/replica.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { StorageLayer } from './storage-layer.ts'

@@ -2,8 +2,9 @@
 // shutdown.
 //
 // Invariants: a periodic task never overlaps with itself, no task outlives `stop`, and errors are logged instead of
-// thrown.
+// thrown. An error that is a bug is also reported as one.
 
+import { reportIfBug } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { Logger } from '../telemetry/log.ts'
@@ -45,6 +46,7 @@ export class Background {
   readonly own = (work: Promise<void>): void => {
     const end = this.begin()
     work.then(end, (error: unknown) => {
+      reportIfBug(error)
       this.#logger.error({ error: String(error) }, 'background work failed')
       end()
     })
@@ -78,6 +80,7 @@ export class Background {
       try {
         await work(signal)
       } catch (error) {
+        reportIfBug(error)
         this.#logger.warn({ work: name, error: String(error) }, 'background work was interrupted')
       }
     }

@@ -2,7 +2,7 @@
 // asked for the buckets of its records and hints.
 //
 // Invariant: a listing succeeds only if, in every partition, the members that answered intersect every write quorum of
-// an unconfigured bucket.
+// an unconfigured bucket. A salvage listing makes no such promise.
 
 import { bucketNameOf, parseStoredName } from '../core/bucket-generation.ts'
 import { compareText } from '../core/membership/identity.ts'
@@ -31,7 +31,7 @@ export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDe
   return { type: 'buckets', names, bootstrapping: bootstrap.isOfStorage }
 }
 
-export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number): Promise<AllBuckets> {
+export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, salvage: boolean): Promise<AllBuckets> {
   const { links, featureLevels, membership, buckets, clusterView } = deps
   const { self, ring } = clusterView()
   const older = featureLevels.membersBelow(1).filter((member) => member === self || links.reachable(member))
@@ -46,9 +46,11 @@ export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number):
 
   const missing = members.filter((_, i) => replies[i]?.bootstrapping !== false)
   const { n, w } = bucketDefaults(membership)
+  let partial = false
   for (let partition = 0; missing.length > 0 && partition < ring.partitions; partition++) {
     const { readers } = ring.quorumsOf(partitionId(partition, n))
-    if (readers.filter((member) => missing.includes(member)).length >= effectiveQuorum(w, readers.length))
+    if (salvage) partial ||= readers.every((member) => missing.includes(member))
+    else if (readers.filter((member) => missing.includes(member)).length >= effectiveQuorum(w, readers.length))
       return { type: 'members-unreachable', members: missing }
   }
 
@@ -60,6 +62,7 @@ export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number):
     type: 'ok',
     buckets: names.map((name) => ({ name, ...buckets.stateOf(name) })),
     more: held.size > UNCONFIGURED_LISTED_MAX,
+    ...(salvage && { partial }),
   }
 }
 

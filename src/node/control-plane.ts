@@ -8,6 +8,7 @@ import { PushPullSync } from '../cluster/push-pull-sync.ts'
 import { DiskWatermarks } from '../cluster/disk-watermarks.ts'
 import { FEATURE_LEVEL, FeatureLevels } from '../cluster/feature-levels.ts'
 import { Gossip } from '../cluster/gossip.ts'
+import { Intents } from '../cluster/intents.ts'
 import { attachToLinks } from '../cluster/link-hooks.ts'
 import { LostCluster } from '../cluster/lost-cluster.ts'
 import { Membership } from '../cluster/membership.ts'
@@ -106,11 +107,13 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     isOutdated: (hello) => diskWatermarks.isOutdated(hello),
     isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
     onFatal,
-    onFirstEntry: () => lostCluster.noteEntry(),
-    onForeignTable: (peer, theirs) => lostCluster.consider(peer, theirs),
+    onFirstEntry: () => lostCluster.noteFirstMembership(),
+    onForeignTable: (peer, theirs) => lostCluster.stopIfFragmentOf(peer, theirs),
     onNewStorage: () => bootstrap.begin(rebuildIdOf(identity)),
     resetIdentity: async () => void (await newIdentity(storage, random)),
   })
+  const levelOf = (member: string): number => featureLevels.of(member)
+  const intents = new Intents({ self, clock, peers: links, members, levelOf, budgetMs: failureTimeoutMs })
   const defaults = (): BucketSettings => bucketDefaults(membership)
   const buckets = new BucketRegistry({
     storage,
@@ -119,6 +122,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     members,
     self,
     defaults,
+    intents,
     budgetMs,
     membersBelow: featureLevels.membersBelow,
     reservedMode: options.reservedMode,
@@ -147,6 +151,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     featureLevels,
     lostCluster,
     membership,
+    intents,
     buckets,
     pushPull,
     gossip,
@@ -158,7 +163,10 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   })
   buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket was deleted or cleared'))
   reachability.onNews(() => gossip.spreadRumors())
-  registerClusterHandlers(requests, built, () => bootstrap.isOfStorage)
+  registerClusterHandlers(requests, built, {
+    isRebuilding: () => bootstrap.isOfStorage,
+    isResyncing: () => below.resync.isActive,
+  })
   const hello = {
     name: self,
     storage: identity,

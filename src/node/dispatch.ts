@@ -5,11 +5,12 @@ import type { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
 import type { HotKeys } from '../cache/hot-keys.ts'
 import type { Leases } from '../cache/leases.ts'
 import type { BucketRegistry } from '../cluster/bucket-registry.ts'
-import { Batch, type BatchDeps } from '../coordinator/batch.ts'
+import { RequestBatch, type RequestBatchDeps } from '../coordinator/batch.ts'
 import { type Call, type Method, optionsAt, type OutcomeOf, type Run, singlesOf, sizeOf } from '../coordinator/calls.ts'
+import { emptyReceipt } from '../coordinator/plan.ts'
 import { answer, type Item } from '../core/receiver.ts'
 import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
-import type { Opener } from '../coordinator/opening.ts'
+import type { FastPath } from '../coordinator/fast-path.ts'
 import type { Failure, Operations } from '../coordinator/operations.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -18,12 +19,12 @@ import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
 
 /**
- * Serves the keys of the buckets of one mode. An opener is its fast path for a batch; operations that have none, or
- * that it declines, run one by one.
+ * Serves the keys of the buckets of one mode. Operations that have no fast path, or that it declines, run
+ * one by one.
  */
 export interface Engine extends Pick<Operations, 'get' | 'put' | 'delete' | 'touch' | 'increment'> {
-  openReads?(call: Call<'get'>, batch: Batch): Opener<Item> | null
-  openWrites?(call: Call<'put'>, batch: Batch): Opener<Item> | null
+  readFastPath?(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null
+  writeFastPath?(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null
 }
 
 export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
@@ -32,7 +33,7 @@ export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
   readonly 'data-types': DataTypeCoordinator
 }
 
-export interface DispatchDeps extends BatchDeps {
+export interface DispatchDeps extends RequestBatchDeps {
   readonly buckets: BucketRegistry
   readonly engines: Engines
   readonly hotKeys: HotKeys
@@ -45,7 +46,7 @@ type AnyCall = { [M in Method]: Call<M> }[Method]
 export function dispatcher(deps: DispatchDeps): Run {
   return (calls) => {
     const { conflict } = deps.buckets.settingsOf(calls[0]?.options.bucket ?? '').settings
-    const batch = new Batch(deps)
+    const batch = new RequestBatch(deps)
     for (const call of calls) {
       const { bucket, expectConflict: expected = conflict } = call.options
       if (expected === conflict) start(deps, call as AnyCall, conflict, batch, calls.length + sizeOf(call) === 2)
@@ -54,21 +55,22 @@ export function dispatcher(deps: DispatchDeps): Run {
   }
 }
 
-function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch: Batch, isAlone: boolean): void {
+function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch: RequestBatch, isAlone: boolean): void {
   const { engines, hotKeys, leases } = deps
   const engine: Engine = engines[MERGE_POLICIES[conflict].servedBy]
   const { startedAt } = batch
   switch (call.method) {
     case 'get': {
+      if (call.options.salvage) return each(call, () => engine.get(call.options))
       // Drop the context. No answer of an atomic bucket includes one, so a coalesced read would be repeated until the
       // deadline.
       const options =
         call.options.context && conflict === 'atomic' ? { ...call.options, context: EMPTY_CONTEXT } : call.options
-      let opener: Opener<Item> | null | undefined
+      let fastPath: FastPath<Item> | null | undefined
       return each(call, (item, at) => {
         const shared = hotKeys.share(options, item.key, isAlone, startedAt)
-        if (shared === null && opener === undefined) opener = engine.openReads?.(call, batch) ?? null
-        return shared ?? (opener?.open(item, at) ? null : engine.get(optionsAt(call, at)))
+        if (shared === null && fastPath === undefined) fastPath = engine.readFastPath?.(call, batch) ?? null
+        return shared ?? (fastPath?.tryStart(item, at) ? null : engine.get(optionsAt(call, at)))
       })
     }
     case 'put': {
@@ -78,10 +80,10 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
       // Only the `versions` engine checks leases. It gets every lease write, because the token may predate the bucket's
       // mode.
       if (lease) return each(writing, () => leases.ending(options, lease, engines.versions.put(options)))
-      let opener: Opener<Item> | null | undefined
+      let fastPath: FastPath<Item> | null | undefined
       return each(writing, (item, at) => {
-        if (opener === undefined) opener = engine.openWrites?.(writing, batch) ?? null
-        return opener?.open(item, at) ? null : engine.put(optionsAt(call, at))
+        if (fastPath === undefined) fastPath = engine.writeFastPath?.(writing, batch) ?? null
+        return fastPath?.tryStart(item, at) ? null : engine.put(optionsAt(call, at))
       })
     }
     case 'delete': {
@@ -128,7 +130,6 @@ function each<M extends Method>(
 function wrongMode(buckets: BucketRegistry, view: ClusterView | null, bucket: string, expected: ConflictMode): Failure {
   const { settings, configured } = buckets.stateOf(bucketNameOf(bucket))
   const n = Math.min(settings.n, view?.ring.members.length ?? 0)
-  const counts = { n, required: 0, replied: 0, hinted: 0, durable: 0 }
-  const receipt = { ...counts, guarantee: 'eventual', node: view?.self ?? '', ring: view?.ring.version ?? 0 } as const
+  const receipt = emptyReceipt(n, view?.self ?? '', view?.ring.version ?? 0)
   return { type: 'wrong-bucket-mode', expected, conflict: settings.conflict, configured, receipt }
 }

@@ -5,7 +5,8 @@
 // node reads its own vital signs and those of one other member at each check. That costs one request per check, however
 // large the cluster is.
 
-import { type BucketEntry, FREE_SETTINGS } from '../core/membership/bucket-settings.ts'
+import type { BucketEntry } from '../core/membership/bucket-entries.ts'
+import { FREE_SETTINGS } from '../core/membership/bucket-settings.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { ClusterEvent, ClusterStatus, Vitals } from '../schemas/status.ts'
 import type { Components } from './components.ts'

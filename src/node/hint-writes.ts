@@ -10,12 +10,11 @@ import { bucketNameOf } from '../core/bucket-generation.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { NOT_FINALIZED } from '../core/membership/cluster-view.ts'
-import { replicationOf } from '../core/ring/partition.ts'
-import { QuorateError } from '../errors.ts'
+import { type KeyName, replicationOf } from '../core/ring/partition.ts'
 import type { Clock } from '../ports/clock.ts'
 import { deliverToPrimaries } from '../repair/partition-handoff.ts'
-import type { KeyName } from '../replica/replica.ts'
 import type { Hint } from '../storage/hint-store.ts'
+import { tryToStore } from '../storage/storage.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -32,13 +31,8 @@ export function keepHint(
 ): void {
   const { settings, isDeleted } = clusterView().settingsOf(name.bucket)
   if (isDeleted) return
-  if (!replica.evictor.hasRoomForHint(name, keyState)) return
-  try {
-    storage.hints.add(target, name, policyOf(settings).rule, keyState, replica.hintBytesMax)
-  } catch (error) {
-    // A storage failure stops the node through its own listener, and no caller waits for this hint.
-    if (!(error instanceof QuorateError)) throw error
-  }
+  if (replica.whyNoHint(name, keyState) !== null) return
+  tryToStore(() => storage.hints.add(target, name, policyOf(settings).rule, keyState, replica.hintBytesMax))
 }
 
 /** See `HintTrimmingDeps.read`. */

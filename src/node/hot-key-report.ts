@@ -2,8 +2,8 @@
 // sum over the members. A member that is unreachable or too old to count is named instead of failing the report.
 
 import { KEYS_PER_MEMBER_MAX } from '../cache/hot-keys.ts'
-import { idOf } from '../cache/shared-answer.ts'
 import { compareText } from '../core/membership/identity.ts'
+import { idOf } from '../core/ring/partition.ts'
 import type { KeyRate } from '../protocol/messages.ts'
 import type { HotKeyReport } from '../schemas/status.ts'
 import type { Components } from './components.ts'

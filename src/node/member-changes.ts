@@ -13,18 +13,21 @@ import { Ring } from '../core/ring/ring.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { MemberPlan } from '../schemas/status.ts'
 
+/** A member is `away` if it does not answer or is rebuilding a lost storage, but not if it only receives partitions. */
+export type MemberCondition = 'complete' | 'resyncing' | 'away' | 'removed'
+
 /** Sums the plans for all replication factors in use, yielding to the event loop between them. */
 export async function planOf(
   table: MemberTable,
   changes: readonly Change[],
-  buckets: readonly Pick<BucketSettings, 'n' | 'w'>[],
-  reachable: (member: string) => boolean,
+  buckets: readonly BucketSettings[],
+  conditions: ReadonlyMap<string, MemberCondition>,
   clock: Clock,
 ): Promise<MemberPlan> {
   const plans: MemberPlan[] = []
   for (const [n, alike] of [...Map.groupBy(buckets, (bucket) => bucket.n)].sort(([a], [b]) => a - b)) {
     if (plans.length > 0) await sleep(clock, 0)
-    plans.push(planOfFactor(table, changes, n, [...new Set(alike.map(({ w }) => w))], reachable))
+    plans.push(planOfFactor(table, changes, n, alike, conditions))
   }
   return plans.reduce(together)
 }
@@ -46,26 +49,36 @@ function together(a: MemberPlan, b: MemberPlan): MemberPlan {
   }
 }
 
-/** `levels` are the W settings of the buckets with this N. */
+/** `buckets` are those with this N. */
 function planOfFactor(
   table: MemberTable,
   changes: readonly Change[],
   n: number,
-  levels: readonly Level[],
-  reachable: (member: string) => boolean,
+  buckets: readonly BucketSettings[],
+  conditions: ReadonlyMap<string, MemberCondition>,
 ): MemberPlan {
   const { transitions, params } = table
-  const { layouts, next, step, changes: inProgress } = transitions
+  const { layouts, next, step } = transitions
+  const levels = [...new Set(buckets.map(({ w }) => w))]
   // Assume that the change in progress has completed by then.
   const history = step === 'committed' ? layouts : [...layouts, next]
   const before = new Ring(history, params.partitions)
   const after = new Ring([...history, layoutAfter(next, withReplacements(table, changes))], params.partitions)
-  // Include removals in progress: two removals in a row are as risky as two at once.
-  const gone = new Set([...inProgress, ...changes].flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
+  // Include pending removals: two removals in a row are as risky as two at once.
+  const gone = new Set([
+    ...transitions.removed,
+    ...changes.flatMap(({ type, name }) => (type === 'remove' ? [name] : [])),
+  ])
   // A joining node that has not received all its data can be removed without risk.
   const isNeeded = (primary: string): boolean =>
     step !== 'streaming' || transitions.mayPropose(primary) || transitions.hasAllData(primary)
-  const isAway = (primary: string): boolean => (gone.has(primary) ? isNeeded(primary) : !reachable(primary))
+  // A crash loses acknowledged writes only with `memory` durability, and a cache may lose any value.
+  const needsResync = buckets.some(({ durability, eviction }) => durability === 'memory' && !eviction)
+  const isAway = (primary: string): boolean => {
+    const condition = conditions.get(primary)
+    if (gone.has(primary) || condition === 'removed') return isNeeded(primary)
+    return condition === 'resyncing' ? needsResync : condition !== 'complete'
+  }
   const partitions = Array.from({ length: params.partitions }, (_, partition) => partitionId(partition, n))
   const moved = partitions.reduce((sum, partition) => {
     const primaries = before.primaries(partition)

@@ -1,14 +1,16 @@
-// Asks the members for status that only they know: their transfer progress and whether they are bootstrapping. A member
-// that does not answer in time is shown as this node last saw it.
+// Asks the members for status that only they know: their transfer progress, what they lack space for, and whether they
+// are bootstrapping. A member that does not answer in time is shown as this node last saw it.
 
 import { PROGRAM_LEVEL } from '../core/atomic/steps.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { partitionId } from '../core/ring/partition.ts'
+import { QuorateError, reportIfBug } from '../errors.ts'
 import type { PeerLinks } from '../link/links.ts'
 import type { ScriptRequest } from '../protocol/messages.ts'
 import type { ClusterStatus, KeyPlacement, Progress } from '../schemas/status.ts'
 import type { Components } from './components.ts'
 import { poll } from './poll.ts'
+import { STALLS_LEVEL } from './stalls.ts'
 
 export async function progressOf(
   { links, clusterView, repairScheduler }: Components,
@@ -18,6 +20,16 @@ export async function progressOf(
   if (member === clusterView().self) return repairScheduler.progress
   const reply = await poll(links, member, { type: 'progress' }, budgetMs)
   return reply && { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
+}
+
+/** What this node and the reachable members cannot finish for lack of space. */
+export async function pollStalls(
+  { links, featureLevels, membership, repairScheduler }: Components,
+  budgetMs: number,
+): Promise<string[]> {
+  const members = membership.peers.filter(({ name }) => links.reachable(name) && featureLevels.of(name) >= STALLS_LEVEL)
+  const replies = await Promise.all(members.map(({ name }) => poll(links, name, { type: 'stalls' }, budgetMs)))
+  return [...repairScheduler.stalls, ...replies.flatMap((reply) => reply?.warnings ?? [])]
 }
 
 /** Marks the reachable members that are bootstrapping with the public status `filling`. */
@@ -74,6 +86,10 @@ export function askAboutScript(
     ({ name }) => links.reachable(name) && featureLevels.of(name) >= PROGRAM_LEVEL,
   )
   const sourceAt = async (member: string): Promise<Uint8Array> =>
-    (await poll(links, member, request, budgetMs))?.source ?? Promise.reject(new Error('not there'))
-  return Promise.any(members.map(({ name }) => sourceAt(name))).catch(() => null)
+    (await poll(links, member, request, budgetMs))?.source ??
+    Promise.reject(new QuorateError('refused', 'no such script'))
+  return Promise.any(members.map(({ name }) => sourceAt(name))).catch(({ errors }: AggregateError) => {
+    errors.forEach(reportIfBug)
+    return null
+  })
 }

@@ -4,7 +4,6 @@
 
 import { FLOOR_LEVEL } from '../atomic/generation-floors.ts'
 import type { BucketPrecondition } from '../cluster/bucket-catalog.ts'
-import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
 import {
   type BucketSettings,
@@ -12,7 +11,7 @@ import {
   changesNothing,
   level2SettingIn,
 } from '../core/membership/bucket-settings.ts'
-import { type Change, isChange } from '../core/membership/changes.ts'
+import type { Change } from '../core/membership/changes.ts'
 import { QuorateError } from '../errors.ts'
 import { TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { afterMicrotasks } from '../link/outbox.ts'
@@ -46,22 +45,22 @@ import type {
   WatchListener,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
+import { guardedChange } from './change-guard.ts'
 import { EventLog } from './event-log.ts'
 import { hotKeyReport } from './hot-key-report.ts'
 import { estimateKeys } from './key-estimate.ts'
 import { NodeLifecycle } from './lifecycle.ts'
-import { planOf, unknownIn, memberThatMustStay } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
 import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, keyPlacement, ringStatus } from './status.ts'
-import { askAboutScript, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
+import { askAboutScript, pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
 import type { ScriptRequest } from '../protocol/messages.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
-import { hintStatus } from './vitals.ts'
+import { hintStatus } from './hint-status.ts'
 
 /** How long an operator's request waits for this node to become eligible to propose a membership change. */
 const PROPOSE_WITHIN_MS = 5000
@@ -139,10 +138,10 @@ export class QuorateNode implements NodeApi {
     return [...buckets.configured.keys()].sort().map((name) => ({ name, ...buckets.stateOf(name) }))
   }
 
-  async listAllBuckets(): Promise<AllBuckets> {
+  async listAllBuckets(salvage: boolean = false): Promise<AllBuckets> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
-    return listAllBuckets(this.#opened(), this.#options.timings.repairBudgetMs)
+    return listAllBuckets(this.#opened(), this.#options.timings.repairBudgetMs, salvage)
   }
 
   getBucket(bucket: string): BucketState {
@@ -208,24 +207,10 @@ export class QuorateNode implements NodeApi {
     if (isMade && this.lifecycle.whyNotServing() === null && !(await this.#waitUntilMayPropose()))
       return { type: 'not-serving', detail: 'this node holds no data yet: ask a member that does' }
     const why = this.lifecycle.whyNotServing()
-    const { membership, reachability, buckets } = this.#opened()
-    const { table } = membership
+    const { table } = this.#opened().membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
-    const name = unknownIn(table, changes)
-    if (name !== null) return { type: 'unknown-member', name }
-    const odd = changes.find((change) => !isChange(change))
-    if (odd) return { type: 'bad-change', name: odd.name }
-    const isReachable = (member: string): boolean => ['here', 'others'].includes(reachability.from(member))
-    const inUse = [...buckets.configured.values()].map(({ settings }) => settings)
-    const plan = await planOf(table, changes, [bucketDefaults(membership), ...inUse], isReachable, this.#options.clock)
-    if (!isMade) return { type: 'ok', plan }
-    // The member table changed while the plan was being computed, so plan again.
-    if (membership.table?.digest !== table.digest) return this.changeMembers(changes, isMade)
-    const isForced = changes.every((change) => change.type !== 'remove' || change.isForced)
-    const [partitions, stays] = [plan.quorumsAtRisk, memberThatMustStay(table, changes)]
-    if (stays !== null || (partitions > 0 && !isForced)) return { type: 'quorum-at-risk', partitions, stays }
-    for (const change of changes) await membership.propose(change)
-    return { type: 'ok', plan }
+    const outcome = await guardedChange(this.#opened(), this.#options, table, changes, isMade)
+    return outcome ?? this.changeMembers(changes, isMade)
   }
 
   /**
@@ -280,15 +265,22 @@ export class QuorateNode implements NodeApi {
     const components = this.#joined()
     const { repairBudgetMs } = this.#options.timings
     const names = components.membership.table?.names ?? []
+    const stalls = pollStalls(components, repairBudgetMs)
     const nodes = await Promise.all(
       names.map(async (node) => ({ node, progress: await progressOf(components, node, repairBudgetMs) })),
     )
     const { change, replacements } = this.cluster()
-    return { change, replacements, nodes }
+    return { change, replacements, nodes, warnings: await stalls }
   }
 
-  pollCluster(): Promise<ClusterStatus> {
-    return withBootstrapping(this.#opened().links, this.cluster(), this.#options.timings.heartbeatMs)
+  async pollCluster(): Promise<ClusterStatus> {
+    const components = this.#opened()
+    const { heartbeatMs } = this.#options.timings
+    const [status, stalls] = await Promise.all([
+      withBootstrapping(components.links, this.cluster(), heartbeatMs),
+      pollStalls(components, heartbeatMs),
+    ])
+    return { ...status, warnings: [...status.warnings, ...stalls] }
   }
 
   pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {

@@ -43,6 +43,8 @@ export interface NodeOptions {
   readonly zone: string | null
   readonly weight: number
   readonly dev: boolean
+  /** Feed cursors that were issued under another epoch have expired. Absent: 0. */
+  readonly feedEpoch?: number
   /** A bucket whose mode this node reserves until the bucket is configured. */
   readonly reservedMode?: ReservedMode | undefined
   /**
@@ -88,6 +90,8 @@ export const DEFAULT_LIMITS = {
   bytesMax: 4 * 2 ** 30,
   /** The size limit of the data directory. Null means the space of the file system. */
   diskBytesMax: null as number | null,
+  /** How many of the node's processes share the file system. */
+  diskSharers: 1,
   segmentBytesMax: 64 << 20,
   checkpointBytesMin: 16 << 20,
   /** Overwritten data up to this size may always stay in memory, because compacting less is not worth the cost. */
@@ -102,6 +106,8 @@ export const DEFAULT_LIMITS = {
   syncBytesMax: 256 << 10,
   /** How many actors a partition clock may hold, beyond a few per member, before old ones are retired. */
   endedActorsMax: 16,
+  /** A longer feed cursor is stored, and the event id names it. */
+  eventIdCharsMax: 1900,
   ...DEFAULT_VALUE_LIMITS,
 }
 export type NodeLimits = Readonly<typeof DEFAULT_LIMITS>
@@ -112,6 +118,8 @@ export const DEFAULT_TIMINGS = {
   clockBoundMs: 500,
   antiEntropyIntervalMs: 10_000,
   purgeIntervalMs: 10_000,
+  /** The longest time that a tombstone waits for hints that members may still hold. */
+  tombstoneHoldMsMax: 3_600_000,
   hintIntervalMs: 1000,
   /** How long to wait for a replica before asking another one too. */
   hedgeMs: 250,

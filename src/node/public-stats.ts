@@ -56,6 +56,7 @@ function valuesJson(components: Components): Json {
     onDisk: stats.values,
     ...pick(stats, 'liveBytes', 'deadBytes', 'files', 'unreadable', 'reads'),
     ...pick(stats, 'spilledBytes', 'compactedBytes', 'scrubbedBytes', 'corrupt', 'repaired'),
+    ...pick(stats, 'damagedFiles', 'scrubsRequested', 'scrubsFinished'),
   }
 }
 

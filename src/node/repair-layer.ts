@@ -8,6 +8,7 @@ import { TombstoneGc } from '../repair/tombstone-gc.ts'
 import { UseSharing } from '../repair/use-sharing.ts'
 import { SyncService } from '../repair/sync-service.ts'
 import { HintDelivery } from '../repair/hint-delivery.ts'
+import { HintHorizon } from '../repair/hint-horizon.ts'
 import { HintTrimming } from '../repair/hint-trimming.ts'
 import { PartitionHandoff } from '../repair/partition-handoff.ts'
 import { registerRepairHandlers } from '../repair/peer-handlers.ts'
@@ -18,6 +19,7 @@ import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
+import { hintReportOf } from './hint-status.ts'
 import { readForHint, sendHint } from './hint-writes.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
@@ -91,8 +93,16 @@ export function buildRepairLayer(
     markBeforeMs: () => (mayMark() ? lifecycle.steadyTime.now() - 2 * timings.clockBoundMs : -Infinity),
     read: (member, hint, digest) => readForHint(below.hintWrites, member, hint, { digest, budgetMs }),
   })
+  const hintHorizon = new HintHorizon({
+    nowMs: () => lifecycle.steadyTime.now(),
+    members: () => membership.table?.names ?? [],
+    buckets: () => below.buckets.configured.values().map(({ settings }) => settings),
+    ask: (member) => hintReportOf(below, options, member),
+    holdMsMax: timings.tombstoneHoldMsMax,
+  })
   const tombstoneGc = new TombstoneGc({
     ...repair,
+    hintHorizon,
     mayMark,
     clockBoundMs: timings.clockBoundMs,
     isClockOff: () => lifecycle.clockWatch.isOff,
@@ -140,5 +150,6 @@ export function buildRepairLayer(
     ballotFor: (member) => (below.featureLevels.of(member) >= 1 ? below.atomic.ballots.promises.highest : 0),
     progress: () => repairScheduler.progress,
   })
+  below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))
   return { repairScheduler }
 }

@@ -7,6 +7,7 @@
 import { MalformedBytes } from '../core/bytes.ts'
 import { QuorateError } from '../errors.ts'
 import type { Traffic } from '../link/counters.ts'
+import { LogRateLimiter } from '../link/log-rate-limiter.ts'
 import { sleep } from '../ports/clock.ts'
 import type { AntiEntropy } from '../repair/anti-entropy.ts'
 import type { ActorRetirement } from '../repair/actor-retirement.ts'
@@ -22,6 +23,7 @@ import type { Background } from './background.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { NodeOptions } from './options.ts'
+import { stallsOf } from './stalls.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface RepairSchedulerDeps extends StorageLayer, ControlPlane, DataPlane {
@@ -86,6 +88,7 @@ export class RepairScheduler {
   /** A bucket has been deleted since the last complete sweep began. */
   #isSweepDue = false
   #isSweeping = false
+  readonly #logLimiter = new LogRateLimiter(() => this.#deps.options.clock.monotonic())
 
   constructor(deps: RepairSchedulerDeps) {
     this.#deps = deps
@@ -113,6 +116,7 @@ export class RepairScheduler {
     this.#sweepIfDue()
     background.every('partition handoff', timings.heartbeatMs, (signal) => {
       this.#beginReclaiming()
+      for (const stall of this.stalls) if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
       return partitionHandoff.pass(signal)
     })
     if (repairOptions.antiEntropy) {
@@ -289,16 +293,20 @@ export class RepairScheduler {
     for (let more = true; more && (here || links.reachable(target));) more = await handoff.deliver(target)
   }
 
+  get stalls(): string[] {
+    return stallsOf(this.#deps)
+  }
+
   get progress(): Progress {
     const { bootstrap, rebuildTracker, partitionHandoff } = this.#deps
-    const { partitions, keys, bytes } = rebuildTracker.progress
+    const { arrived, keys, bytes } = rebuildTracker.progress
     // The count is unknown until the first round, so report at least one while bootstrapping.
-    const open = bootstrap.isActive ? Math.max(1, rebuildTracker.openPartitions) : 0
-    return { open, done: partitions, keys, bytes, leaving: partitionHandoff.left }
+    const open = bootstrap.isActive ? Math.max(1, rebuildTracker.awaitedPartitions) : 0
+    return { open, done: arrived.size, keys, bytes, leaving: partitionHandoff.left }
   }
 
   status(): RepairStatus {
-    const { links, options, tombstoneGc, clusterView } = this.#deps
+    const { links, options, tombstoneGc, clusterView, bootstrap, rebuildTracker } = this.#deps
     const now = options.clock.monotonic()
     const { ring, self } = clusterView()
     const oldestAt = ring.members
@@ -308,7 +316,7 @@ export class RepairScheduler {
     return {
       running: this.#round !== null,
       rounds: this.#rounds,
-      filling: this.progress.open,
+      filling: bootstrap.isActive ? Math.max(1, this.progress.open, rebuildTracker.openPartitions) : 0,
       resyncingWith: this.#deps.resync.awaited,
       comparisons: this.#comparisons,
       keysRepaired: this.#keysRepaired,

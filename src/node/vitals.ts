@@ -1,10 +1,12 @@
-// Builds the report that this node gives about itself: its vital signs, and the hints that it holds.
+// Builds the report that this node gives about itself: its vital signs.
 
+import { nodeNameOf } from '../core/ring/hosts.ts'
 import { REASON_CHARS_MAX, type VitalsReply } from '../protocol/vitals-messages.ts'
-import type { HintStatus, Vitals } from '../schemas/status.ts'
+import type { Vitals } from '../schemas/status.ts'
 import type { DiskMetrics } from '../storage/disk-budget.ts'
 import { TrafficMeter } from '../telemetry/traffic.ts'
 import type { ControlPlane } from './control-plane.ts'
+import { hintStatus } from './hint-status.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import { movableBytesOf } from './movable-bytes.ts'
 import type { NodeOptions } from './options.ts'
@@ -23,6 +25,8 @@ export function ownVitals(
   const repair = repairScheduler.status()
   const failed = repair.peers.find(({ node, error }) => error !== null && links.reachable(node))
   const { targets } = hintStatus({ storage, links }, options)
+  const others = (membership.table?.names ?? []).filter((member) => member !== name)
+  const processes = 1 + others.filter((member) => nodeNameOf(member) === nodeNameOf(name)).length
   const vitals: Vitals = {
     atMs: Math.round(clock.monotonic()),
     notReady: bounded(lifecycle.whyNotServing()),
@@ -30,8 +34,8 @@ export function ownVitals(
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },
     evictableBytes: [...replica.evictor.buckets].reduce((sum, { bytes }) => sum + bytes, movableBytesOf(parts)),
-    disk: disk && { usedBytes: disk.usedBytes, bytesMax: diskBytesMax(disk) },
-    unreachable: (membership.table?.names ?? []).filter((member) => member !== name && !links.reachable(member)),
+    disk: disk && { usedBytes: disk.usedBytes, bytesMax: diskBytesMax(disk, processes) },
+    unreachable: others.filter((member) => !links.reachable(member)),
     hints: targets.map(({ node, hints, bytes, oldestMs }) => ({ node, hints, bytes, oldestMs })),
     repair: {
       running: repair.running,
@@ -45,29 +49,14 @@ export function ownVitals(
   return { type: 'vitals', vitals, progress: repairScheduler.progress }
 }
 
-export function hintStatus(
-  { storage, links }: Pick<StorageLayer & ControlPlane, 'storage' | 'links'>,
-  { clock, limits }: NodeOptions,
-): HintStatus {
-  const stats = storage.hints.stats()
-  return {
-    hints: stats.count,
-    bytes: stats.bytes,
-    bytesMax: Math.floor(Math.min(limits.hintBytesMax, storage.hints.cap())),
-    targets: stats.perTarget.map(({ target, count, bytes, oldestMs }) => ({
-      node: target,
-      hints: count,
-      bytes,
-      // The store's `oldestMs` is a point in time; the API reports an age.
-      oldestMs: Math.max(0, Math.round(clock.now() - oldestMs)),
-      reachable: links.reachable(target),
-    })),
-  }
-}
-
-/** The size to which the data directory can grow: its budget, or what the file system leaves, whichever is less. */
-function diskBytesMax({ bytesMax, usedBytes, freeBytes, totalBytes }: DiskMetrics): number {
-  const limits = [bytesMax, totalBytes === 0 ? 0 : usedBytes + freeBytes].filter((limit) => limit > 0)
+/**
+ * The size to which the data directory can grow: its budget, or what the file system leaves, whichever is less. The
+ * processes of one node share the free space.
+ */
+export function diskBytesMax({ bytesMax, usedBytes, freeBytes, totalBytes }: DiskMetrics, processes: number): number {
+  const limits = [bytesMax, totalBytes === 0 ? 0 : usedBytes + Math.floor(freeBytes / processes)].filter(
+    (limit) => limit > 0,
+  )
   return limits.length === 0 ? 0 : Math.min(...limits)
 }
 

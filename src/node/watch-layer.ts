@@ -4,11 +4,14 @@ import { setMaxListeners } from 'node:events'
 import type { Coordinator } from '../coordinator/calls.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
-import { QuorateError } from '../errors.ts'
+import { EVENT_ID_LEVEL } from '../protocol/watch-messages.ts'
 import { changesHere } from '../replica/changes.ts'
 import type { ListDeps } from '../replica/list.ts'
 import { PurgeFloors } from '../replica/purge-floors.ts'
 import { RecentChanges } from '../replica/recent-changes.ts'
+import { tryToStore } from '../storage/storage.ts'
+import { CursorStore } from '../watch/cursor-store.ts'
+import { EventIds } from '../watch/event-ids.ts'
 import { changes, type ChangesOptions, type ChangesOutcome, type FeedDeps } from '../watch/feed.ts'
 import { Interests } from '../watch/interests.ts'
 import { Subscriptions } from '../watch/subscriptions.ts'
@@ -31,7 +34,7 @@ interface Below extends StorageLayer, ControlPlane {
 }
 
 export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState, below: Below): WatchLayer {
-  const { clock, name: self } = options
+  const { clock, name: self, limits } = options
   const { storage, buckets, requests, replicas, replica, indexes, listDeps } = below
   const { keyIndexes } = listDeps
   const { signal } = lifecycle.background
@@ -51,6 +54,13 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     ...{ ...shared, self },
     synced: () => storage.synced(storage.lastLsn),
     nudgeSelf: (subjects) => subscriptions.nudge(subjects),
+  })
+  const cursors = new CursorStore({
+    ...shared,
+    storage,
+    clusterView: below.clusterViewCache.current,
+    steadyNow: () => lifecycle.steadyTime.now(),
+    nodeBytesMax: Math.min(limits.bytesMax, limits.diskBytesMax ?? Infinity),
   })
   const floors = new PurgeFloors(storage, (bucket) => buckets.settingsOf(bucket))
   const recent = new RecentChanges(storage, indexes.partitions)
@@ -74,22 +84,24 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     const withFeed = new Set(all.filter(([, { changesSeconds }]) => changesSeconds > 0).map(([stored]) => stored))
     keyIndexes.follow(new Map(all.filter(([, { ordered }]) => ordered)))
     recent.follow(withFeed)
-    try {
-      floors.follow(withFeed)
-    } catch (error) {
-      // A failed storage stops the node through its own listener.
-      if (!(error instanceof QuorateError)) throw error
-    }
+    tryToStore(() => floors.follow(withFeed))
   }
   let followed = buckets.configured
   follow()
   buckets.onChange((bucket) => {
-    if (followed !== (followed = buckets.configured)) follow()
+    const hasNewSettings = followed !== buckets.configured
+    followed = buckets.configured
+    if (hasNewSettings) follow()
     subscriptions.renew(bucket)
   })
-  below.membershipChanges.subscribe(() => subscriptions.renew())
-  below.links.onChange((_member, reachable) => {
-    if (reachable) subscriptions.renew()
+  const onMembers = (): void => {
+    subscriptions.renew()
+    void cursors.repair()
+  }
+  below.membershipChanges.subscribe(onMembers)
+  below.links.onChange((member, reachable) => {
+    if (reachable) onMembers()
+    else subscriptions.lost(member)
   })
 
   requests.register('watch', (from, request) => interests.register(from.name, request))
@@ -97,6 +109,7 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     subscriptions.nudge(subjects)
     return { type: 'nudge' }
   })
+  requests.register('cursor', (_from, request) => cursors.answer(request))
   requests.registerGuarded('changes', async (_from, request, budgetMs) => {
     const reply = await here(request, budgetMs)
     return reply.type === 'refused' ? requests.refuse(reply.reason) : reply
@@ -109,6 +122,9 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
       clusterView: below.clusterView,
       notServing: lifecycle.whyNotServing,
     },
+    eventIds: new EventIds(clock, cursors),
+    eventIdCharsMax: () => (below.featureLevels.cluster >= EVENT_ID_LEVEL ? limits.eventIdCharsMax : Infinity),
+    epoch: options.feedEpoch ?? 0,
     clusterId: () => below.membership.table?.clusterId ?? '',
     largestValueBytes: () => storage.memtable.largestValueBytes,
   }

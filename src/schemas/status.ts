@@ -64,8 +64,10 @@ export const ClusterJson = Type.Object({
 })
 
 export const ProgressJson = Type.Object({
-  open: integer('Incoming partitions that are not complete yet.'),
-  done: integer('Partitions completed since the last membership change began.'),
+  open: integer(
+    'Incoming partitions that have not arrived yet. At least 1 until the node has synced with every replica.',
+  ),
+  done: integer('Partitions that have arrived since the last membership change began.'),
   keys: integer('Keys received with those partitions.'),
   bytes: count(),
   leaving: integer('Partitions that are being removed from the node.'),
@@ -77,6 +79,7 @@ export const TransfersJson = Type.Object({
     node: text(),
     progress: orNull(ProgressJson, 'Null if the node did not respond.'),
   }),
+  warnings: texts('What members cannot finish for lack of space, and what to do.'),
 })
 
 export const MemberPlanJson = Type.Object({
@@ -86,7 +89,9 @@ export const MemberPlanJson = Type.Object({
   quorumsAtRisk: integer(
     'Partitions that are missing a majority of their primary replicas, or enough of them that an acknowledged write may exist only on the missing ones.',
   ),
-  away: texts('The members that those partitions are missing: unreachable, or about to be removed.'),
+  away: texts(
+    'The members that those partitions are missing: unreachable, rebuilding, resyncing, or about to be removed.',
+  ),
   needsForce: flag('Whether the change is refused with `quorum-at-risk` unless `force` is set.'),
   members: rows({ name: text(), before: count(), after: count() }),
 })

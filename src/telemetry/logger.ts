@@ -13,6 +13,13 @@ export interface LoggerOptions {
 
 const MASKED = ['secret', '*.secret', 'context', '*.context', 'headers.authorization', 'headers["quorate-context"]']
 
+/** JSON allows these in a string, but log collectors end lines at some of them, and terminals obey the others. */
+const UNSAFE = /[\x7f-\x9f\p{Bidi_Control}\p{Zl}\p{Zp}]/gu
+
+function escapeLine(line: string): string {
+  return line.replace(UNSAFE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
 export function createLogger(options: LoggerOptions): Logger {
   return pino(
     {
@@ -20,6 +27,7 @@ export function createLogger(options: LoggerOptions): Logger {
       base: { node: options.node },
       timestamp: stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
+      hooks: { streamWrite: escapeLine },
       redact: { paths: MASKED, censor: '***' },
     },
     options.destination,

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { type Loss, lossOfOne } from '../../src/capacity/loss.ts'
+import { type NodeLoss, lossOfOne } from '../../src/capacity/loss.ts'
 import type { CostModel } from '../../src/capacity/measured.ts'
 import { planFor, type CapacityQuery } from '../../src/capacity/plan.ts'
 import { COST_MODEL, QUESTION } from './example.ts'
 
 /** Three nodes hold ten million items of 900 bytes each. */
-function lossWith(costModel: Partial<CostModel>, writesPerSecond = 0, more: Partial<CapacityQuery> = {}): Loss {
+function lossWith(costModel: Partial<CostModel>, writesPerSecond = 0, more: Partial<CapacityQuery> = {}): NodeLoss {
   const useCase = { ...QUESTION.useCase, writesPerSecond }
   const query = { ...QUESTION, useCase, nodes: 3, costModel: { ...COST_MODEL, ...costModel }, ...more }
   const answer = planFor(query)

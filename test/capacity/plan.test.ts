@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { MEASURED } from '../../src/capacity/measured.ts'
-import { type Plan, planFor, type CapacityQuery, type Resource } from '../../src/capacity/plan.ts'
+import { type CapacityPlan, planFor, type CapacityQuery, type Resource } from '../../src/capacity/plan.ts'
 import { COST_MODEL, GIB, QUESTION } from './example.ts'
 
-function planOf(query: CapacityQuery): Plan {
+function planOf(query: CapacityQuery): CapacityPlan {
   const answer = planFor(query)
   if (answer.type !== 'plan') throw new Error(answer.type)
   return answer.plan

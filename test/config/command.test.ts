@@ -1,14 +1,16 @@
 // `quorate config` with real files: the spellings that it accepts, and what its messages show and hide.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
 import fc from 'fast-check'
-import { afterAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { processIo } from '../../src/cli/command-io.ts'
 import { addSettingFlags, configurationOf } from '../../src/cli/setting-flags.ts'
 import { runCli } from '../cli/fake-node.ts'
+
+vi.mock('node:os', async (original) => ({ ...(await original<object>()), totalmem: vi.fn(() => 2 ** 40) }))
 
 type Env = Record<string, string>
 
@@ -270,6 +272,14 @@ describe('the default memory budget', () => {
   ])('under a limit of %d bytes for %d nodes is %d', async (limit, nodes, memoryBytesMax) => {
     vi.spyOn(process, 'constrainedMemory').mockReturnValue(limit)
     expect(await values(['--memory-shared-by', String(nodes)])).toMatchObject({ memoryBytesMax })
+  })
+
+  it.each([0, 2 ** 64, 8 * GIB])('fits a small machine whose control group allows %d bytes', async (limit) => {
+    vi.spyOn(process, 'constrainedMemory').mockReturnValue(limit)
+    vi.mocked(totalmem).mockReturnValue(2 * GIB)
+    onTestFinished(() => void vi.mocked(totalmem).mockReset())
+    expect(await values(['--memory-shared-by', '3'])).toMatchObject({ memoryBytesMax: 512 * MIB })
+    expect((await runCli(['config'])).stdout).toContain("default (75% of the machine's 2 GiB)")
   })
 
   it('is explained by config and help, and yields to a setting', async () => {

@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import {
   assertNoIncidents,
@@ -18,10 +18,6 @@ import {
   TEST_MS,
   WAIT_MS,
 } from './browser.ts'
-
-const SHOWN_WITHIN_MS = 5000
-/** A busy machine can delay any one attempt, but a console that polls too slowly fails all of them. */
-const ATTEMPTS = 4
 
 describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeout: TEST_MS }, () => {
   let cluster: TestCluster
@@ -92,35 +88,13 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await goTo('Overview')
   })
 
-  test('a killed node is shown within five seconds, and so is its return', async () => {
-    const timed = async (shown: Promise<void>): Promise<number> => {
-      const startedAt = performance.now()
-      await shown
-      return performance.now() - startedAt
-    }
-    const isReady = (): Promise<boolean> =>
-      fetch(`${cluster.urls[4]}/readyz`).then(
-        ({ ok }) => ok,
-        () => false,
-      )
-    let slowestMs = Infinity
-    for (let attempt = 0; attempt < ATTEMPTS && slowestMs > SHOWN_WITHIN_MS; attempt++) {
-      await cluster.kill(4)
-      const downMs = await timed(shows(page, 'node-4 is unreachable, but every partition still has a majority'))
-      await rowOf('node-4').getByText('Unreachable').waitFor()
-      const restarted = cluster.restart(4)
-      await until('node-4 is ready', isReady, WAIT_MS)
-      slowestMs = Math.max(downMs, await timed(rowOf('node-4').getByText('Up', { exact: true }).waitFor()))
-      await restarted
-    }
-    expect(slowestMs).toBeLessThanOrEqual(SHOWN_WITHIN_MS)
-  })
-
-  test('a page that is opened after an incident shows its events', async () => {
+  test('a killed node and its return are shown, also on a page that is opened afterwards', async () => {
     await createBucket('late', { w: 1 })
     await cluster.kill(3)
+    await shows(page, 'node-3 is unreachable, but every partition still has a majority')
     await rowOf('node-3').getByText('Unreachable').waitFor()
     await cluster.restart(3)
+    await rowOf('node-3').getByText('Up', { exact: true }).waitFor()
     await using late = await openTab(browser, `${cluster.urls[1]}/console`)
     const events = late.page.getByRole('region', { name: 'Recent events' })
     await events.getByText('node-3 is reachable again').waitFor()

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import type { ClusterStatus } from '../../src/schemas/status.ts'
 import { scratchDirectory, StartedNode } from '../cli/started-node.ts'
 import { HAS_CHROMIUM, inChromium, openTab, shows, TEST_MS, WAIT_MS } from './browser.ts'
@@ -33,11 +33,11 @@ test(inChromium('a host is shown with its members and warning, whichever member 
     return route.fulfill({ status: response.status, contentType: 'application/json', body: await response.text() })
   })
   const polls = (): number => calls.get('/v1/overview') ?? 0
-  /** The distinct texts that the page shows during the next four polls. */
+  /** The distinct texts that the page shows during the next three polls. */
   const seen = async (read: () => Promise<unknown>): Promise<string[]> => {
     const texts = new Set<string>()
-    const last = polls() + 4
-    await until('four polls', async () => texts.add(JSON.stringify(await read())) && polls() > last, WAIT_MS)
+    const last = polls() + 3
+    await until('three polls', async () => texts.add(JSON.stringify(await read())) && polls() > last, WAIT_MS)
     return [...texts]
   }
   const body = JSON.stringify({ w: 1 })

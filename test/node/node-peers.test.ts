@@ -35,7 +35,7 @@ test('the software version of each member is known once it has connected', async
   expect(versions(a)).toEqual(all)
   cluster.crash(a, 'reset', false)
   cluster.start(a)
-  await cluster.time.runUntilCondition(() => a.serving, 10_000)
+  expect(await cluster.time.runUntilCondition(() => a.serving, 10_000)).toBe(true)
   expect(versions(a)).toEqual({ ...all, 'node-2': null })
 })
 

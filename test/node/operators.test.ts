@@ -58,7 +58,7 @@ test('oldestComparisonMs counts a member that was never synced from when this no
     { name: c.name, reachable: false },
   ])
   cluster.start(c)
-  await cluster.time.runUntilCondition(() => c.serving, 10_000)
+  expect(await cluster.time.runUntilCondition(() => c.serving, 10_000)).toBe(true)
   await cluster.time.runFor(10_000)
   expect(nodeOf(a).repairStatus().oldestComparisonMs).toBeLessThan(5000)
 })
@@ -90,10 +90,12 @@ test('failed rounds are counted, logged once, and cleared by a successful round'
   expect((await cluster.time.runToCompletion(node.repairNow())).failed).toEqual([`${b.name}: it says nonsense`])
   why = 'something else'
   const { roundFailures } = node.repairStatus()
-  await cluster.time.runUntilCondition(() => node.repairStatus().roundFailures >= roundFailures + 2, 60_000)
+  expect(
+    await cluster.time.runUntilCondition(() => node.repairStatus().roundFailures >= roundFailures + 2, 60_000),
+  ).toBe(true)
   expect(reported()).toHaveLength(2)
   // Let the running round end first: it has already failed, and `repairNow` would join it.
-  await cluster.time.runUntilCondition(() => !node.repairStatus().running, 60_000)
+  expect(await cluster.time.runUntilCondition(() => !node.repairStatus().running, 60_000)).toBe(true)
   why = null
   expect((await cluster.time.runToCompletion(node.repairNow())).failed).toEqual([])
   expect(node.repairStatus().lastError).toBeNull()

@@ -1,14 +1,10 @@
 // Parses the Quorate-Receipt and Quorate-Explain headers. Their strings are member names, versions and fixed words, none
 // of which contains a quote, comma or semicolon.
 
-export interface Receipt {
-  readonly n: number
-  readonly required: number
-  readonly replied: number
-  readonly hinted: number
-  readonly durable: number
+import type { Receipt as FullReceipt } from '../../client/types.ts'
+
+export interface Receipt extends Pick<FullReceipt, 'n' | 'required' | 'replied' | 'hinted' | 'durable' | 'node'> {
   readonly guarantee: string
-  readonly node: string
   readonly isCached: boolean
 }
 
