@@ -6,7 +6,7 @@
 // write that was acknowledged before it asked.
 
 import type { Failure, Found, GetOptions, GetOutcome, NotFound } from '../coordinator/operations.ts'
-import { failWith, type Loss } from '../coordinator/replica-answers.ts'
+import { type Loss, lossOf } from '../coordinator/replica-answers.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import { parseStoredName } from '../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -26,7 +26,7 @@ import { advance, type FeedCursor, type Progress } from './feed-cursor.ts'
 
 export interface FeedPageDeps {
   readonly clock: Clock
-  readonly replicas: Pick<Replicas, 'call' | 'reachable'>
+  readonly replicas: Pick<Replicas, 'request' | 'reachable'>
   readonly levelOf: (member: string) => number
   readonly changesHere: (request: ChangesRequest, budgetMs: number) => Promise<ChangesReply | Loss>
   readonly get: (options: GetOptions) => Promise<GetOutcome>
@@ -41,6 +41,7 @@ export interface PageQuestion {
   /** A limit of 0 moves the cursor to the present without returning changes. */
   readonly limit: number
   readonly timeoutMs: number
+  readonly skipsLost: boolean
   /** In the same order as the cursor's partitions. */
   readonly partitions: readonly PartitionId[]
 }
@@ -58,6 +59,8 @@ const GROUP = { keysMax: 256, bytesMax: 16 << 20 }
 
 export class FeedPage {
   readonly changes: Map<string, Found | NotFound> = new Map()
+  /** With `skipsLost`: the changed keys that the cursor has passed although their value is lost. */
+  readonly lost: Set<string> = new Set()
   /** Whether the cursor is still behind. */
   more = false
   isExpired = false
@@ -90,7 +93,7 @@ export class FeedPage {
 
   get #isFull(): boolean {
     const { limit } = this.#question
-    return limit > 0 && (this.changes.size >= limit || this.#bytes >= PAGE_BYTES_MAX)
+    return limit > 0 && (this.changes.size + this.lost.size >= limit || this.#bytes >= PAGE_BYTES_MAX)
   }
 
   async fill(): Promise<void> {
@@ -174,10 +177,8 @@ export class FeedPage {
       limit: limit - this.changes.size,
       ...configVersion,
     } as const
-    return new Promise((done) => {
-      if (member === view.self) void this.#deps.changesHere(request, timeoutMs / 2).then(done, failWith(done))
-      else this.#deps.replicas.call(member, request, { budgetMs: timeoutMs / 2 }, done)
-    })
+    if (member === view.self) return this.#deps.changesHere(request, timeoutMs / 2).catch(lossOf)
+    return this.#deps.replicas.request(member, request, { budgetMs: timeoutMs / 2 })
   }
 
   #noteNoQuorum({ partition, asked }: Place): Place[] {
@@ -220,7 +221,8 @@ export class FeedPage {
         const outcome = outcomes[at]
         if (!outcome) stalled.add(place)
         if (!outcome || stalled.has(place) || this.#isFull) continue
-        this.changes.set(key.key, outcome)
+        if (outcome.type === 'value-lost') this.lost.add(key.key)
+        else this.changes.set(key.key, outcome)
         if (outcome.type === 'found')
           for (const { content } of outcome.versions) this.#bytes += content?.bytes.length ?? 0
         emitted.set(place, (emitted.get(place) ?? 0) + 1)
@@ -248,7 +250,12 @@ export class FeedPage {
   }
 
   /** Reads a changed key. Returns null if no strict read includes the change yet. */
-  async #read({ key, dots, revision, isLive }: ChangedKey): Promise<Found | NotFound | null> {
+  async #read({
+    key,
+    dots,
+    revision,
+    isLive,
+  }: ChangedKey): Promise<Found | NotFound | { readonly type: 'value-lost' } | null> {
     const { stored, timeoutMs } = this.#question
     const { bucket, generation } = parseStoredName(stored)
     const options = { bucket, key, r: this.#readQuorum, sloppy: false, timeoutMs, isFresh: true }
@@ -256,6 +263,7 @@ export class FeedPage {
     for (const context of [undefined, { ...EMPTY_CONTEXT, seen, generation }]) {
       const outcome = await this.#deps.get(context ? { ...options, context } : options)
       if (outcome.type === 'context-not-reached') return null
+      if (outcome.type === 'value-lost' && this.#question.skipsLost) return outcome
       if (outcome.type !== 'found' && outcome.type !== 'not-found') {
         this.failure = { ...outcome, key }
         return null

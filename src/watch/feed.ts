@@ -5,6 +5,7 @@ import type { Failure, Found, NotFound } from '../coordinator/operations.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { sleep } from '../ports/clock.ts'
+import type { EventIds } from './event-ids.ts'
 import { decodeCursor, encodeCursor, type FeedCursor, type FeedIdentity, newCursor } from './feed-cursor.ts'
 import { FeedPage, type FeedPageDeps } from './feed-page.ts'
 import type { Subscriptions } from './subscriptions.ts'
@@ -13,6 +14,8 @@ export interface ChangesOptions {
   readonly bucket: string
   /** Null starts with all existing keys, and `now` skips them. */
   readonly cursor: string | null
+  /** Asks for an event id. It is the id of the stream's previous page, or null for its first. */
+  readonly lastEventId?: string | null | undefined
   readonly prefix: string
   /** Selects the partitions whose number modulo `count` is `index`. */
   readonly shard: { readonly index: number; readonly count: number } | null
@@ -21,6 +24,8 @@ export interface ChangesOptions {
   readonly waitMs: number
   /** The timeout for each request to the replicas. */
   readonly timeoutMs: number
+  /** A key whose value is lost is named in `lost`, instead of holding up its partition. */
+  readonly skipsLost?: boolean | undefined
   /** Ends the wait. */
   readonly signal?: AbortSignal | undefined
 }
@@ -28,7 +33,10 @@ export interface ChangesOptions {
 export interface Changes {
   readonly type: 'changes'
   readonly changes: readonly { readonly key: string; readonly outcome: Found | NotFound }[]
+  readonly lost?: readonly string[]
   readonly cursor: string
+  /** Present if an event id was asked for and the cursor is too long for one. It may stand for an earlier cursor. */
+  readonly eventId?: string
   /** False if the consumer has every strict write that was acknowledged before it asked. */
   readonly more: boolean
 }
@@ -48,6 +56,11 @@ export interface FeedDeps extends FeedPageDeps {
   readonly notServing: () => string | null
   readonly storedNameOf: (bucket: string) => string
   readonly subscriptions: Subscriptions
+  readonly eventIds: EventIds
+  /** A cursor up to this length is its own event id. */
+  readonly eventIdCharsMax: () => number
+  /** Cursors of another epoch have expired. */
+  readonly epoch: number
 }
 
 /** A waiting consumer polls at least this often, and four times per `changesSeconds`, to keep its cursor valid. */
@@ -69,7 +82,7 @@ export async function changes(deps: FeedDeps, options: ChangesOptions): Promise<
 
 async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stored: string): Promise<ChangesOutcome> {
   const { clock, subscriptions } = deps
-  const { bucket, prefix, waitMs, timeoutMs, signal } = options
+  const { bucket, prefix, waitMs, timeoutMs, signal, skipsLost = false } = options
   const why = deps.notServing()
   if (why !== null) return { type: 'not-serving', detail: why }
   const { index, count } = options.shard ?? { index: 0, count: 1 }
@@ -80,12 +93,23 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
   )
   const identity: FeedIdentity = {
     question: [bucket, prefix, `${index}/${count}`],
-    source: [deps.clusterId(), stored],
+    source: [deps.clusterId(), stored, ...(deps.epoch === 0 ? [] : [String(deps.epoch)])],
     partitions: partitions.length,
   }
   let isSkipping = options.cursor === 'now'
-  let cursor = options.cursor === null || isSkipping ? newCursor(identity) : decodeCursor(options.cursor, identity)
-  if (typeof cursor === 'string') return { type: cursor }
+  const start = await startOf(deps, options, identity, settingsOf(stored).settings.changesSeconds)
+  if ('type' in start) return start
+  let cursor = start
+  const finish = async (page: FeedPage, changesSeconds: number): Promise<Changes> => {
+    const { lastEventId } = options
+    const result = resultOf(page, cursor, identity)
+    if (lastEventId === undefined || result.cursor.length <= deps.eventIdCharsMax()) return result
+    const last = decodeCursor(lastEventId ?? options.cursor ?? '', identity)
+    const scope = `${n} ${index}/${count}`
+    const position = { cursor, isCaughtUp: !page.more, isFirstPage: lastEventId === null, scope, changesSeconds }
+    const id = await deps.eventIds.next(typeof last !== 'string' && 'own' in last ? last : null, position)
+    return { ...result, eventId: encodeCursor(id, identity) }
+  }
   const startedAt = clock.monotonic()
   let woken = new AbortController()
   const wake = (): void => woken.abort()
@@ -100,17 +124,21 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
       if (changesSeconds === 0) return { type: 'no-feed' }
       woken = new AbortController()
       const limit: number = isSkipping ? 0 : options.limit
-      const page: FeedPage = new FeedPage(deps, { view, stored, prefix, limit, timeoutMs, partitions }, cursor)
+      const page: FeedPage = new FeedPage(
+        deps,
+        { view, stored, prefix, limit, timeoutMs, skipsLost, partitions },
+        cursor,
+      )
       await page.fill()
       if (page.isExpired || deps.storedNameOf(bucket) !== stored) return { type: 'cursor-expired' }
       const waitedMs = clock.monotonic() - startedAt
       const isEnded = signal?.aborted === true || deps.notServing() !== null
       const isStuck = page.more && (page.failure !== null || isSkipping || page.isStalled)
       const isOver = isEnded || waitedMs >= (isStuck ? STUCK_MS : waitMs)
-      if (page.changes.size > 0) return resultOf(page, cursor, identity)
+      if (page.changes.size + page.lost.size > 0) return await finish(page, changesSeconds)
       if (isOver && isStuck && (page.failure !== null || isSkipping))
         return page.failure ?? { type: 'not-serving', detail: 'the replicas did not report their clocks in time' }
-      if (isOver) return resultOf(page, cursor, identity)
+      if (isOver) return await finish(page, changesSeconds)
       if (isSkipping && page.more) cursor = newCursor(identity)
       else isSkipping = false
       if (isStuck || wasNudged) await sleep(clock, PAUSE_MS, signal)
@@ -125,7 +153,30 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
   }
 }
 
-function resultOf({ changes: all, more }: FeedPage, cursor: FeedCursor, identity: FeedIdentity): Changes {
+async function startOf(
+  { eventIds }: FeedDeps,
+  { cursor: text, timeoutMs }: ChangesOptions,
+  identity: FeedIdentity,
+  changesSeconds: number,
+): Promise<FeedCursor | Exclude<ChangesOutcome, Changes>> {
+  const given = text === null || text === 'now' ? newCursor(identity) : decodeCursor(text, identity)
+  if (typeof given === 'string') return { type: given }
+  if (!('own' in given)) return given
+  if (changesSeconds === 0) return { type: 'no-feed' }
+  const { partitions } = identity
+  const cursor = await eventIds.resolve(given, { partitions, changesSeconds, budgetMs: timeoutMs / 2 })
+  if (cursor === 'unreachable')
+    return { type: 'not-serving', detail: 'the members that may hold the cursor of this event id did not answer' }
+  return cursor === 'cursor-expired' ? { type: cursor } : cursor
+}
+
+function resultOf({ changes: all, lost, more }: FeedPage, cursor: FeedCursor, identity: FeedIdentity): Changes {
   const items = [...all].map(([key, outcome]) => ({ key, outcome }))
-  return { type: 'changes', changes: items, cursor: encodeCursor(cursor, identity), more }
+  return {
+    type: 'changes',
+    changes: items,
+    ...(lost.size > 0 && { lost: [...lost] }),
+    cursor: encodeCursor(cursor, identity),
+    more,
+  }
 }

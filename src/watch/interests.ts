@@ -6,6 +6,7 @@
 
 import type { Replicas } from '../coordinator/replicas.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
+import { reportIfBug } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Subject, WatchReply, WatchRequest } from '../protocol/watch-messages.ts'
 
@@ -13,7 +14,7 @@ export interface InterestsDeps {
   readonly self: string
   readonly clock: Clock
   readonly signal: AbortSignal
-  readonly replicas: Pick<Replicas, 'call'>
+  readonly replicas: Pick<Replicas, 'request'>
   readonly budgetMs: number
   /** Resolves once the changes so far are durable, so that the reads which follow need not wait. */
   readonly synced: () => Promise<void>
@@ -76,16 +77,13 @@ export class Interests {
     const { clock, signal, self, replicas, budgetMs, synced, nudgeSelf } = this.#deps
     this.#unsent.set(member, unsent)
     while (unsent.size > 0 && !signal.aborted) {
-      await synced().catch(() => {})
+      await synced().catch(reportIfBug)
       const taken = unsent.values().take(SUBJECTS_PER_MESSAGE).toArray()
       for (const interest of taken) unsent.delete(interest)
       const subjects = taken.filter(({ leases }) => (leases.get(member) ?? 0) > clock.monotonic())
       if (member === self) nudgeSelf(subjects)
       else if (subjects.length > 0) {
-        const request = { type: 'nudge', subjects } as const
-        const { type } = await new Promise<{ type: string }>((done) =>
-          replicas.call(member, request, { budgetMs }, done),
-        )
+        const { type } = await replicas.request(member, { type: 'nudge', subjects }, { budgetMs })
         if (type === 'nudge') continue
         for (const interest of subjects) unsent.add(interest)
         await sleep(clock, RETRY_MS, signal)

@@ -6,6 +6,7 @@
 
 import type { Replicas } from '../coordinator/replicas.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { idOf } from '../core/ring/partition.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import { type Subject, WATCH_LEVEL, type WatchReply, type WatchRequest } from '../protocol/watch-messages.ts'
 import { LEASE_MS, SUBJECTS_PER_MESSAGE } from './interests.ts'
@@ -14,7 +15,7 @@ export interface SubscriptionsDeps {
   readonly clock: Clock
   readonly signal: AbortSignal
   readonly clusterView: () => ClusterView | null
-  readonly replicas: Pick<Replicas, 'call' | 'reachable'>
+  readonly replicas: Pick<Replicas, 'request' | 'reachable'>
   readonly budgetMs: number
   readonly levelOf: (member: string) => number
   /** The bucket's stored name in its current generation. */
@@ -62,6 +63,11 @@ export class Subscriptions {
     if (bucket !== undefined) this.nudge(due)
   }
 
+  /** Call when a member has become unreachable. Its nudges no longer arrive, and only a read shows if a quorum is left. */
+  lost(member: string): void {
+    this.nudge(this.#all.values().filter((subject) => this.#replicasOf(subject).includes(member)))
+  }
+
   async #keepRenewing(): Promise<void> {
     const { clock, signal } = this.#deps
     while (this.#all.size > 0 && !signal.aborted) {
@@ -71,15 +77,16 @@ export class Subscriptions {
     }
   }
 
-  #register(subscription: Subscription): void {
-    const { clusterView, storedNameOf } = this.#deps
-    const view = clusterView()
-    if (view === null) return
+  #replicasOf({ bucket, key }: Subject): readonly string[] {
+    const view = this.#deps.clusterView()
+    if (view === null) return []
     const { ring, settingsOf } = view
-    const [stored, key] = [storedNameOf(subscription.bucket), subscription.key]
-    const members =
-      key === '' ? ring.members : ring.primaries(ring.partitionIdOf(stored, key, settingsOf(stored).settings.n))
-    for (const member of members) {
+    const stored = this.#deps.storedNameOf(bucket)
+    return key === '' ? ring.members : ring.primaries(ring.partitionIdOf(stored, key, settingsOf(stored).settings.n))
+  }
+
+  #register(subscription: Subscription): void {
+    for (const member of this.#replicasOf(subscription)) {
       const unsent = this.#unsent.get(member)
       if (unsent) unsent.add(subscription)
       else void this.#send(member, new Set([subscription]))
@@ -107,12 +114,7 @@ export class Subscriptions {
     const { clusterView, replicas, budgetMs, levelOf, registerHere } = this.#deps
     if (member === clusterView()?.self) return registerHere(request).areNew
     if (levelOf(member) < WATCH_LEVEL) return null
-    return await new Promise((resolve) => {
-      replicas.call(member, request, { budgetMs }, (reply) => resolve(reply.type === 'watch' ? reply.areNew : null))
-    })
+    const reply = await replicas.request(member, request, { budgetMs })
+    return reply.type === 'watch' ? reply.areNew : null
   }
-}
-
-export function idOf({ bucket, key }: Subject): string {
-  return `${bucket.length}:${bucket}${key}`
 }

@@ -4,9 +4,10 @@
 // of reads that began after it was added.
 
 import type { GetOptions, GetOutcome } from '../coordinator/operations.ts'
+import { idOf } from '../core/ring/partition.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Subject } from '../protocol/watch-messages.ts'
-import { idOf, type Subscriptions } from './subscriptions.ts'
+import type { Subscriptions } from './subscriptions.ts'
 
 export interface WatchesDeps {
   readonly clock: Clock
