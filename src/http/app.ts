@@ -7,7 +7,7 @@ import swagger from '@fastify/swagger'
 import { fastify, type FastifyBaseLogger, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
-import { Admission } from '../service/admission.ts'
+import { Admission, OVERLOADED } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import { traceOf } from '../telemetry/trace-context.ts'
@@ -21,9 +21,10 @@ import { BodyBudget } from './body-budget.ts'
 import { addBodyExamples } from './body-examples.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { endUnread, keepsAlive } from './connections.ts'
+import { Decoder } from './decoder.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
-import { EventStreams } from './event-stream.ts'
-import { problemOfError } from './failures.ts'
+import { EventStreams, isTemporary, sendRetry, wantsEvents } from './event-stream.ts'
+import { problemOfError, refusalOfRejected } from './failures.ts'
 import { callerOf, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './key-target.ts'
@@ -36,7 +37,7 @@ import { isBrowserAtRoot, pageRoutes, redirect } from './pages/routes.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
-import { refusalOfHead } from './request-head.ts'
+import { refusalOfCluster, refusalOfHead } from './request-head.ts'
 import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
 import { CHANGES_PATH, CHANGES_ROUTE, changesRoutes } from './routes/changes.ts'
@@ -104,7 +105,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const metrics = createMetrics(node, watch.metrics, () => admission.stats(), options.ownCertificate, traffic.redis)
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
+  const decoder = new Decoder(limits.decodedBytesMax)
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
+  // Each kind of body has its own budget, so that uploads and long polls cannot lock out administration.
+  const takeJson = (scope: FastifyInstance, bytesMax: number): void =>
+    takeJsonBody(scope, bytesMax, new BodyBudget(limits.jsonBytesMax, limits.smallBodyBytesMax), decoder)
   const responses = new BodyBudget(limits.responseBytesMax, limits.smallBodyBytesMax)
   const streams = new EventStreams(limits, responses)
   const countWatchResponse = metrics.watchers(() => ({
@@ -143,6 +148,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     return answerProblem(request, reply, problem)
   }
   const answerProblem = (request: FastifyRequest, reply: FastifyReply, problem: Problem): FastifyReply => {
+    if (isTemporary(problem) && resumesStream(request)) return sendRetry(reply, problem)
     const { url } = request
     if (isKeyTarget(url)) {
       const names = namesOfTarget(url)
@@ -274,6 +280,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   })
   const sendOverloaded = overloadResponder(node)
   const shed = (request: FastifyRequest, reply: FastifyReply): void => {
+    if (resumesStream(request)) return void answerError(refusalOfRejected(OVERLOADED), request, reply)
     sendOverloaded(reply, isKeyTarget(request.url))
     countOverloaded()
     record(request, request.routeOptions.url ?? '', PROBLEMS.overloaded.status)
@@ -281,7 +288,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.addHook('onRequest', (request, reply, done) => {
     request.routedAtMs = performance.now()
     if (isBrowserAtRoot(request.raw) && refusalOf(request.raw) === null) return void redirect(reply, 'console')
-    const refusal = refusalOnArrival(request.raw) ?? refusalOfAccess(access, request) ?? refusalOf(request.raw)
+    const refusal =
+      refusalOnArrival(request.raw) ??
+      refusalOfAccess(access, request) ??
+      refusalOf(request.raw) ??
+      refusalOfCluster(node, request.raw)
     if (refusal !== null) return done(refusal)
     const caller = callerOf(request.raw)
     if (isForService(request)) {
@@ -322,7 +333,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   await app.register((scope, _options, done) => {
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
-    keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent, shed })
+    keyRoutes(scope, { node, service, bodies, decoder, valueBytesMax: limits.valueBytesMax, onSent, shed })
     done()
   })
   await app.register((scope, _options, done) => {
@@ -331,11 +342,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       countOperation(operation, status)
       traffic.countBatchResult(status)
     }
-    batchRoute(scope, { node, service, bodies, responses, scheduler, problemOf, onResult })
+    batchRoute(scope, { node, service, limits, bodies, decoder, responses, scheduler, problemOf, onResult })
     done()
   })
   await app.register((scope, _options, done) => {
-    takeJsonBody(scope, CHANGES_BODY_BYTES_MAX)
+    takeJson(scope, CHANGES_BODY_BYTES_MAX)
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, request.routeOptions.url ?? '', status)
     watchRoute(scope, { node, service, streams, onSent })
@@ -343,7 +354,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   await app.register((scope, _options, done) => {
-    takeJsonBody(scope, limits.valueBytesMax)
+    takeJson(scope, limits.valueBytesMax)
     if (access.isEnabled)
       scope.addHook('preHandler', (request, _reply, next) => next(refusalAfterBody(access, request) ?? undefined))
     listingRoute(scope, { service, responses, scheduler })
@@ -378,6 +389,12 @@ const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
 function isForService(request: FastifyRequest): boolean {
   const { url } = request
   return (url.startsWith('/v1/kv/') || url.startsWith(CHANGES_PATH) || pathOf(url) === BATCH_ROUTE) && !request.is404
+}
+
+function resumesStream(request: FastifyRequest): boolean {
+  if (!request.headers['last-event-id'] || !wantsEvents(request)) return false
+  const { url } = request.routeOptions
+  return url === WATCH_ROUTE || url === CHANGES_ROUTE
 }
 
 function trafficKindOf(method: string, route: string): TrafficKind | null {

@@ -11,7 +11,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Admission } from '../service/admission.ts'
-import type { Reader } from '../service/read-queue.ts'
+import type { QueuedReader } from '../service/read-queue.ts'
 import type { IncomingRequest } from './incoming-request.ts'
 import { stopReading } from './node-internals.ts'
 
@@ -27,8 +27,8 @@ export function connectionOf(socket: Socket): Connection | undefined {
   return connections.get(socket)
 }
 
-export class Connection implements Reader {
-  waited: Reader['waited'] = null
+export class Connection implements QueuedReader {
+  waited: QueuedReader['waited'] = null
   /** The responses that are not sent yet, oldest first. */
   readonly responses: ServerResponse[] = []
   /** The last request that was answered before its body had arrived. */

@@ -4,14 +4,14 @@
 //
 // Invariant: data is JSON on one line and an id is made by the node, so no key, value or metadata can forge an event.
 
-import assert from 'node:assert'
 import type { ServerResponse } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { invariant } from '../errors.ts'
 import { acceptWeight } from './accept.ts'
 import type { BodyBudget } from './body-budget.ts'
 import { NO_ROOM } from './failures.ts'
 import { type HttpLimits, STREAM_SLICE_BYTES } from './limits.ts'
-import { type Problem, problemBody } from './problems.ts'
+import { type Problem, problemBody, PROBLEMS } from './problems.ts'
 
 export const EVENT_STREAM_TYPE = 'text/event-stream'
 
@@ -24,13 +24,14 @@ const UNICODE_NEWLINES = /[\u0085\u2028\u2029]/g
 
 /** An event without `json` only updates the reader's last event id. */
 export function eventText(id: string | null, json: string | null): string {
-  assert(id === null || !/[\0\r\n]/.test(id), 'an event id is one line')
+  invariant(id === null || !/[\0\r\n]/.test(id), 'an event id is one line')
   const data = json?.replace(UNICODE_NEWLINES, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
   return `${id === null ? '' : `id: ${id}\n`}${data === undefined ? '' : `data: ${data}\n`}\n`
 }
 
 const HEADERS = {
-  'content-type': EVENT_STREAM_TYPE,
+  // Some readers decode text without a charset as Latin-1.
+  'content-type': `${EVENT_STREAM_TYPE}; charset=utf-8`,
   // Proxies that compress or buffer a response would hold its events back.
   'cache-control': 'no-store, no-transform',
   'x-accel-buffering': 'no',
@@ -40,6 +41,28 @@ const HEADERS = {
 const COMMENT = ':\n\n'
 /** How long the connection may take to accept the end of a stream. */
 const LAST_EVENT_MS = 250
+
+/** A reader is told to wait between this and twice as long, so that those of one node do not return at once. */
+const RETRY_MS = 1000
+
+function errorEvent(problem: Problem): string {
+  return `event: error\n${eventText(null, problemBody(problem).toString().trimEnd())}`
+}
+
+/** Whether the same request may succeed later. */
+export function isTemporary({ code }: Problem): boolean {
+  const { status } = PROBLEMS[code]
+  return status === 429 || status === 503
+}
+
+/** Answers with a stream that ends at once, because EventSource never reconnects after a status other than 200. */
+export function sendRetry(reply: FastifyReply, problem: Problem): FastifyReply {
+  const retryMs = Math.round(RETRY_MS * (1 + Math.random()))
+  return reply
+    .code(200)
+    .headers(HEADERS)
+    .send(`retry: ${retryMs}\n${errorEvent(problem)}`)
+}
 
 /** State shared by the streams of one server. */
 export class EventStreams {
@@ -98,7 +121,7 @@ export class EventStream {
 
   /** Resolves when the connection has taken the events, or the stream has ended. One call runs at a time. */
   async send(events: Buffer): Promise<void> {
-    assert(!this.#isSending, 'a stream sends one buffer at a time')
+    invariant(!this.#isSending, 'a stream sends one buffer at a time')
     if (!this.#isOpen) return
     if (!this.#streams.hold(events)) return this.end(NO_ROOM)
     this.#isSending = true
@@ -117,7 +140,7 @@ export class EventStream {
     const response = this.#response
     if (this.#isSending) response.destroy()
     else {
-      response.end(problem && `event: error\n${eventText(null, problemBody(problem).toString().trimEnd())}`)
+      response.end(problem && errorEvent(problem))
       setTimeout(() => response.writableFinished || response.destroy(), LAST_EVENT_MS).unref()
     }
     this.#stopWaiting?.()

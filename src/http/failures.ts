@@ -340,10 +340,11 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
         detail: `the change of ${quoted(outcome.name)} is not valid: a member needs a valid name, zone and weight, and cannot replace itself`,
       }
     case 'quorum-at-risk': {
-      const { partitions, stays } = outcome
+      const { partitions, stays, away } = outcome
+      const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
       const why =
         stays === null
-          ? `${partitions} partitions would lose their quorum of primary replicas`
+          ? `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes${away.length > 0 ? others : ''}`
           : `too few members would be left without ${stays}`
       return {
         code: 'quorum-at-risk',

@@ -8,7 +8,7 @@ import type { NodeApi } from '../node/api.ts'
 import type {
   DeletedResult,
   FoundResult,
-  KeyState,
+  WatchedState,
   LeaseResult,
   NotFoundResult,
   StoredResult,
@@ -21,9 +21,10 @@ import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } 
 import { problemOfFailure, problemOfMiss } from './failures.ts'
 import { type HttpKeyRequest, keyPath } from './key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
+import { OPTIONS } from './options.ts'
 import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
 import { explainOf, formatReceipt, type Receipted } from './receipt.ts'
-import { prefersRepresentation, readResolve } from './request-headers.ts'
+import { prefersRepresentation, readOption } from './request-headers.ts'
 import {
   addSandbox,
   addVersionHeaders,
@@ -75,7 +76,7 @@ export function watchResponse(node: NodeApi, request: HttpKeyRequest, result: Wa
 }
 
 /** The answer of a long poll whose wait is over. */
-export function unchangedResponse(node: NodeApi, request: HttpKeyRequest, state: KeyState): KeyResponse {
+export function unchangedResponse(node: NodeApi, request: HttpKeyRequest, state: WatchedState): KeyResponse {
   const headers = commonHeaders(node, request, state)
   if (state.type === 'found') headers.push('etag', `"${state.etag}"`)
   return { status: 304, headers, body: null }
@@ -86,7 +87,11 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
   const { context, etag, aliases } = found
   const versions = onlyLive(found.versions)
   const modifiedMs = lastModifiedMs(versions, node.nowMs())
-  if (sibling === undefined && versions.length !== 1 && readResolve(request.headers, request.query) === undefined) {
+  if (
+    sibling === undefined &&
+    versions.length !== 1 &&
+    readOption(OPTIONS.resolve, request.headers, request.query) === undefined
+  ) {
     addStateHeaders(headers, context, versions.length, etag, modifiedMs)
     return siblingsResponse(300, node, request, headers, context, versions)
   }

@@ -1,6 +1,7 @@
 // The limits of the HTTP front end and their defaults. Those that apply to every protocol are in service/limits.ts.
 
 import { CHANGES_CURSOR_CHARS_MAX, SERVICE_LIMITS } from '../service/limits.ts'
+import { HEAP_SHARE_BYTES } from '../telemetry/heap-share.ts'
 
 /** `valueBytesMax` also limits JSON bodies. */
 export const HTTP_LIMITS = {
@@ -30,6 +31,10 @@ export const HTTP_LIMITS = {
    * Further bytes for bodies of at most `SMALL_BODY_BYTES`, so that large, slow uploads cannot lock out small writes.
    */
   smallBodyBytesMax: 16 * 1024 * 1024,
+  /** The bodies of all requests for changes in flight, and separately those of administrative requests, in bytes. */
+  jsonBytesMax: 64 * 1024 * 1024,
+  /** The heap that the decoded batches and updates in progress take, in bytes. */
+  decodedBytesMax: HEAP_SHARE_BYTES,
   /** The values in all responses to batches, listings and feeds, and in events, that are not sent yet, in bytes. */
   responseBytesMax: 128 * 1024 * 1024,
   /**
@@ -59,6 +64,11 @@ export const STREAM_SLICE_BYTES: number = 64 * 1024
 export const CHANGES_BODY_BYTES_MAX: number = CHANGES_CURSOR_CHARS_MAX + 16 * 1024
 
 export const SMALL_BODY_BYTES: number = 64 * 1024
+
+/** After this much time on decoding bodies, a turn of the event loop starts on no further one. */
+export const DECODING_SLICE_MS = 20
+/** For JSON bodies other than batches and updates. The largest valid one cuts 10,000 links in dev mode. */
+export const JSON_BODY_LIMITS = { depth: 32, items: 40_000 } as const
 
 export const EXPLAIN_BYTES_MAX = 4096
 

@@ -55,6 +55,7 @@ export async function pageWithValues(
       timeoutMs: readMs,
       trace,
       expectConflict,
+      salvage: request.salvage,
       arrivedBeforeDrain: true,
     }
     let read = itemOf(bucket, key, await service.call('get', options))
@@ -66,6 +67,7 @@ export async function pageWithValues(
   const chains = page.keys.map((key, index) => [{ key, index }])
   await scheduler.run({ chains, run, bytesRead: () => bytesRead, windowInitial: WINDOW_INITIAL })
 
+  const { resyncing, partial } = page
   const keys: string[] = []
   const items: Buffer[] = []
   let bytes = 0
@@ -77,11 +79,11 @@ export async function pageWithValues(
       items.push(read)
       bytes += read.length
     } else if (index === 0 && read !== undefined && !Buffer.isBuffer(read)) {
-      const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursors?.[0] }
+      const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursors?.[0], partial }
       return { ...read, fields: { ...read.fields, ...position } }
-    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, resyncing: page.resyncing }, items)
+    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, resyncing, partial }, items)
   }
-  return encodePage({ keys, cursor: page.cursor, more: page.more, resyncing: page.resyncing }, items)
+  return encodePage({ keys, cursor: page.cursor, more: page.more, resyncing, partial }, items)
 }
 
 function itemOf(bucket: string, key: string, outcome: GetResult): Read {

@@ -3,23 +3,13 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { editDistance } from '../config/nearest.ts'
+import { HEADER_NAMES } from './options.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
-const REQUEST_HEADERS = [
-  'Quorate-R',
-  'Quorate-W',
-  'Quorate-Sloppy',
-  'Quorate-Timeout',
-  'Quorate-Deadline',
-  'Quorate-TTL',
-  'Quorate-Context',
-  'Quorate-Expect-Conflict',
-  'Quorate-Resolve',
-  'Quorate-Retry-Age',
-  'Quorate-Lease',
-  'Quorate-Lease-Token',
-]
+const REQUEST_HEADERS = HEADER_NAMES.filter((name) => /^quorate-(?!meta-)/.test(name)).map((name) =>
+  name.replace(/ttl|\b\w/g, (start) => start.toUpperCase()),
+)
 /** Accepted and ignored, so that a client may send a response's headers back with a changed value. */
 const RESPONSE_HEADERS = [
   'Quorate-Receipt',

@@ -3,9 +3,10 @@
 
 import type { IncomingMessage } from 'node:http'
 import { CONTENT_CODINGS, CONTENT_CODINGS_WANTED, normalContentEncoding } from '../service/content-codings.ts'
+import { notReady } from './failures.ts'
 import { decodePart, isKeyTarget, normalTarget } from './key-target.ts'
 import { refusalOfUnknownHeader, unknownHeader } from './misspellings.ts'
-import { Refusal } from './problems.ts'
+import { Refusal, refusalOf } from './problems.ts'
 import { quoted } from './wording.ts'
 
 // uri-host [ ":" port ] of RFC 9110, section 7.2; empty if the target has no authority. Node joins two Host lines with
@@ -56,6 +57,18 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   if (method === 'PUT' && headers['content-range'] !== undefined)
     return new Refusal('bad-header', 'Content-Range is not supported on PUT; send the whole value')
   return null
+}
+
+/** `Expect-Cluster` has no `Quorate-` prefix, so that older nodes ignore it instead of refusing the request. */
+export function refusalOfCluster(
+  node: { readonly clusterId: string | null },
+  { headers }: IncomingMessage,
+): Refusal | null {
+  const expected = headers['expect-cluster']
+  if (expected === undefined || expected === node.clusterId) return null
+  if (node.clusterId === null) return refusalOf(notReady('the cluster is not formed yet'))
+  const detail = `this node is not in the cluster ${quoted(expected)}, so it did nothing; check the address, and whether the cluster was created again`
+  return new Refusal('wrong-cluster', detail)
 }
 
 function unsupportedEncoding(coding: string, advice: string, accepted: string): Refusal {

@@ -1,7 +1,7 @@
 // TypeBox schemas of JSON bodies, queries and paths. They validate requests and make up the OpenAPI document. No
 // request body allows unknown properties.
 
-import { type Static, Type } from 'typebox'
+import { type Static, type TSchema, Type } from 'typebox'
 import {
   type BucketSettings,
   CHANGES_SECONDS_MAX,
@@ -22,8 +22,8 @@ import {
   SHARDS_MAX,
   TTL_SECONDS_MAX,
 } from '../service/limits.ts'
-import { OPTIONS } from './header-schemas.ts'
 import { PAGE_BYTES_MAX, WAIT_MS_MAX, WATCH_WAIT_MS } from './limits.ts'
+import { FIELD_SCHEMAS, schemasOf } from './options.ts'
 import { PROBLEMS } from './problems.ts'
 
 const LevelJson = Type.Union([
@@ -118,16 +118,19 @@ void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => change
 export const BucketsJson = Type.Object({
   buckets: rows({ name: text(), configured: flag(), settings: BucketJson }),
   more: optional(flag('With `all`: whether unconfigured buckets after the first 10,000 were left out.')),
+  partial: optional(flag('With `salvage`: whether some partition has no complete replica within reach.')),
 })
 
+const salvage = optional(
+  text('`true` needs no quorum, and returns what the reachable replicas hold, which may be stale or never committed.'),
+)
+
 export const BucketsQuery = Type.Object({
+  salvage,
   all: optional(text('`true` also lists the unconfigured buckets that hold keys on any member.')),
 })
 
 const bucketName = text(`1–${BUCKET_BYTES_MAX} bytes of UTF-8, percent-encoded; not "." or "..".`)
-const explain = optional(text('`1`, `true` or `?1` adds Quorate-Explain; `0`, `false` or `?0` does not.'))
-const { r, w, sloppy, timeout, ttl, resolve } = OPTIONS
-const keyQuery = { r, w, sloppy, timeout, explain }
 
 export const BucketPath = Type.Object({ bucket: bucketName })
 
@@ -136,17 +139,27 @@ export const KeyPath = Type.Object({
   key: text(`1–${KEY_BYTES_MAX} bytes of UTF-8, percent-encoded (a / is %2F); not "." or "..".`),
 })
 
-export const PutQuery = Type.Object({ ...keyQuery, ttl })
+export const UPDATE_FIELDS = {
+  add: optional(texts('In a `set` bucket: the elements to add.')),
+  set: optional(Type.Record(text(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' })),
+  remove: optional(texts('The elements or fields to remove.')),
+}
 
-export const BatchQuery = Type.Object({ ...keyQuery, ttl, resolve })
+const numberOrText = (description: string): TSchema => optional(Type.Union([number(), text()], { description }))
 
-export const DeleteQuery = Type.Object(keyQuery)
-
-export const GetQuery = Type.Object({
-  ...keyQuery,
-  sibling: optional(text('Selects one sibling by its version.')),
-  resolve,
-})
+/** The fields of all operations of a batch, besides `op`. One that does not apply to an operation has no effect on it. */
+export const OPERATION_FIELDS = {
+  bucket: text(`1–${BUCKET_BYTES_MAX} bytes of UTF-8, not percent-encoded.`),
+  key: text(`1–${KEY_BYTES_MAX} bytes of UTF-8, not percent-encoded.`),
+  ...FIELD_SCHEMAS,
+  text: optional(text('The value, stored as UTF-8. A put has exactly one of `text`, `base64` and `bytes`.')),
+  base64: optional(text('The value in base64.')),
+  bytes: optional(Type.String({ format: 'binary', description: 'MessagePack only: the value.' })),
+  contentType: optional(text('Default: `application/octet-stream`.')),
+  expiresAt: numberOrText('Instead of `ttl`: a future time, in RFC 3339 format or in milliseconds since 1970.'),
+  by: numberOrText('Of an increment: a signed 64-bit integer, as a string beyond 2^53. Default: 1.'),
+  ...UPDATE_FIELDS,
+}
 
 const waitOf = (byDefault: string): string =>
   `How long to wait for a change: seconds, or a number with a unit (\`30s\`); at most ${WAIT_MS_MAX / 1000} s. Default: ${byDefault}. A stream ignores it.`
@@ -154,7 +167,7 @@ const waitOf = (byDefault: string): string =>
 export const WatchQuery = Type.Object({
   after: optional(text('The ETag that the client has, or `none` for no value. Without it, the answer comes at once.')),
   wait: optional(text(waitOf(`${WATCH_WAIT_MS / 1000} s`))),
-  resolve,
+  ...schemasOf('watch', 'parameter'),
 })
 
 const prefix = optional(text(`Only keys that begin with this: at most ${KEY_BYTES_MAX} bytes of UTF-8.`))
@@ -172,10 +185,11 @@ const feedOptions = {
 }
 
 export const ChangesQuery = Type.Object({
+  skipLost: optional(text('`true` names the keys with a lost value in `lost` instead of failing. Not for streams.')),
   cursor: optional(text(FEED_CURSOR)),
   ...feedOptions,
   wait: optional(text(waitOf('0'))),
-  timeout,
+  ...schemasOf('changes', 'parameter'),
 })
 
 export const ChangesBody = only({
@@ -203,10 +217,9 @@ export const ListQuery = Type.Object({
       description: 'The cursor from the previous page. The bucket, prefix and order must be the same.',
     }),
   ),
-  r,
-  sloppy,
-  timeout,
+  ...schemasOf('list', 'parameter'),
   values: optional(text('`true`, `1` or `?1` adds `items`, the keys with their values.')),
+  salvage,
 })
 
 export const RingQuery = Type.Object({ n: optional(Type.Integer({ minimum: 1, maximum: 15 })) })
@@ -248,6 +261,7 @@ export const ChangesJson = Type.Object({
       Type.Object({ key: text(), deleted: Type.Literal(true) }),
     ]),
   ),
+  lost: optional(listOf(text('With `skipLost`: a changed key whose value is lost.'))),
   cursor: text('Where the next request goes on. Keep it even if there are no changes.'),
   more: flag('False if the consumer has caught up.'),
 })
@@ -257,6 +271,7 @@ export const PageJson = Type.Object({
   cursor: orNull(text()),
   more: flag('A page may be short, even empty, while this is true.'),
   resyncing: optional(flag('The page relies on a replica that may have lost writes in a crash.')),
+  partial: optional(flag('With `salvage`: whether the page covers a partition of which no complete replica answered.')),
   items: optional(
     rows(
       ITEM_FIELDS,

@@ -1,11 +1,11 @@
 // The listening server: binds the client port, limits connections, orders pipelined requests and drains at shutdown. It
 // answers no request itself; it passes each one to fastify.
 
-import assert from 'node:assert'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import { formatAddress } from '../config/address.ts'
+import { invariant } from '../errors.ts'
 import { Admission } from '../service/admission.ts'
 import { assembleHttpApp, type HttpAppOptions } from './app.ts'
 import { BATCH_BYTES_MAX } from './batch/limits.ts'
@@ -84,7 +84,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   const accept =
     (serve: Serve) =>
     (request: IncomingMessage, response: ServerResponse): void => {
-      assert(request instanceof IncomingRequest)
+      invariant(request instanceof IncomingRequest, 'the server creates requests of its own class')
       if (limit.isSurplus(request.socket)) {
         closeAfter(response)
         // /healthz is exempt, because an orchestrator restarts a node that fails its liveness probe.

@@ -31,9 +31,3 @@ export function sfList(members: readonly string[], bytesMax: number): string {
   }
   return text
 }
-
-/** The content of an RFC 9651 string, or null. */
-export function parseSfString(text: string): string | null {
-  if (!/^"(?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\])*"$/.test(text)) return null
-  return text.slice(1, -1).replace(/\\(["\\])/g, '$1')
-}

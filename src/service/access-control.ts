@@ -4,7 +4,7 @@
 // A principal holds no rights itself: `authorize` looks its token up again on every call. A front end may therefore
 // keep a principal for the life of a connection, and a revoked token still stops working at once.
 
-import type { AuditLog, Call } from './audit-log.ts'
+import type { AuditLog, AuditedCall } from './audit-log.ts'
 import { type Rejected, rejected, type Principal } from './requests.ts'
 import { type Permission, Scopes } from './scopes.ts'
 
@@ -79,7 +79,7 @@ export class AccessControl {
    * Null if the call is allowed. Refused and administrative calls go to the audit log. A rejection depends on the token
    * alone, so it does not reveal whether the bucket exists.
    */
-  authorize(principal: Principal, permission: Permission, call: Call): Rejected | null {
+  authorize(principal: Principal, permission: Permission, call: AuditedCall): Rejected | null {
     if (this.#authentication === null) return null
     const { audit } = this.#authentication
     if (this.allows(principal, permission, call.bucket)) {

@@ -14,8 +14,9 @@
 // have operations here, because callers that wait for their answers slow down with the node. A pause of the process is
 // not queue age.
 
+import type { AdmissionMetrics } from '../telemetry/metrics.ts'
 import { SMALL_VALUE_BYTES } from './limits.ts'
-import { type Reader, ReadQueue } from './read-queue.ts'
+import { type QueuedReader, ReadQueue } from './read-queue.ts'
 import { type Caller, type Rejected, rejected } from './requests.ts'
 import { STARTS_MIN, TurnBudget } from './turn-budget.ts'
 import { QUEUE_INTERVAL_MS, type Times, WaitQueue } from './wait-queue.ts'
@@ -64,17 +65,19 @@ export interface Work {
 /** `cpu` and `replicas` name the gate whose queue was overloaded. */
 export type ShedReason = 'cpu' | 'replicas' | 'limit' | 'gone'
 
-export interface AdmissionStats {
-  readonly running: number
-  readonly waiting: number
-  readonly oldestWaitMs: number
-  readonly pausedConnections: number
+export interface AdmissionStats extends AdmissionMetrics {
   readonly shed: Readonly<Record<ShedReason, number>>
 }
 
 interface Usage {
   operations: number
   bytes: number
+}
+
+/** The limits of the shared pool and of each lane's reserve. */
+export interface Pools {
+  readonly shared: Usage
+  readonly lane: Usage
 }
 
 interface Waiter {
@@ -93,6 +96,7 @@ interface Lane {
 
 export class Admission {
   readonly #loop: EventLoop
+  readonly #pools: Pools
   readonly #turnQueue = new WaitQueue<Waiter>()
   readonly #reads = new ReadQueue()
   readonly #budget = new TurnBudget()
@@ -110,7 +114,8 @@ export class Admission {
   readonly #times = { monotonicMs: 0, runningMs: 0 }
   readonly #shed: Record<ShedReason, number> = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
 
-  constructor(loop: EventLoop) {
+  constructor(loop: EventLoop, pools: Pools = { shared: SHARED_POOL, lane: LANE_RESERVE }) {
+    this.#pools = pools
     this.#loop = loop
   }
 
@@ -135,7 +140,7 @@ export class Admission {
    * Call before a connection goes on to further operations, with an estimate of their number. If it returns true, the
    * connection must not be read until `reader.resume` is called.
    */
-  pauses(reader: Reader, weight: number): boolean {
+  pauses(reader: QueuedReader, weight: number): boolean {
     this.#scheduleTurn()
     if (this.#reads.passes(weight)) return false
     this.#reads.push({ reader, weight, queuedAtMs: this.#now().runningMs })
@@ -147,7 +152,7 @@ export class Admission {
     this.#enter(work)
     const hasTurn = !this.#budget.isSpent && this.#turnQueue.length === 0
     if (hasTurn) this.#budget.spend(work.size)
-    if (hasTurn && fits(work, this.#shared, SHARED_POOL)) return this.#start(work, null)
+    if (hasTurn && fits(work, this.#shared, this.#pools.shared)) return this.#start(work, null)
     const waiter = { work, queuedAtMs: this.#now().runningMs }
     if (hasTurn) return this.#toReplicas(waiter)
     this.#turnQueue.push(waiter)
@@ -209,7 +214,7 @@ export class Admission {
 
   #toReplicas(waiter: Waiter): void {
     const { work } = waiter
-    if (fits(work, this.#shared, SHARED_POOL)) return this.#start(work, null)
+    if (fits(work, this.#shared, this.#pools.shared)) return this.#start(work, null)
     if (work.size > 1) return work.split().forEach((one) => this.#toReplicas({ ...waiter, work: one }))
     const name = `${work.lane()} ${bytesOf(work) > 0}`
     const lane = this.#lanes.get(name) ?? {
@@ -219,7 +224,7 @@ export class Admission {
       movedAtMs: 0,
     }
     this.#lanes.set(name, lane)
-    if (fits(work, lane.usage, LANE_RESERVE)) return this.#start(work, lane)
+    if (fits(work, lane.usage, this.#pools.lane)) return this.#start(work, lane)
     if (lane.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
     lane.queue.push(waiter)
     this.#blocked.add(lane)
@@ -238,7 +243,7 @@ export class Admission {
       this.#running--
       this.#leave(work, 1)
       if (lane === null) return this.#fillSharedPool()
-      while (this.#startNext(lane, usage, LANE_RESERVE));
+      while (this.#startNext(lane, usage, this.#pools.lane));
       this.#tidy(lane)
     })
   }
@@ -247,8 +252,8 @@ export class Admission {
   #fillSharedPool(): void {
     if (this.#blocked.size === 0) return
     for (const lane of this.#blocked) {
-      if (this.#shared.operations >= SHARED_POOL.operations) return
-      if (!this.#startNext(lane, this.#shared, SHARED_POOL)) continue
+      if (this.#shared.operations >= this.#pools.shared.operations) return
+      if (!this.#startNext(lane, this.#shared, this.#pools.shared)) continue
       this.#blocked.delete(lane)
       this.#blocked.add(lane)
       this.#tidy(lane)

@@ -7,7 +7,7 @@ import type { Logger } from '../telemetry/log.ts'
 import { BUCKET_BYTES_MAX } from './limits.ts'
 
 /** What a client asked for. */
-export interface Call {
+export interface AuditedCall {
   /** Such as `put` or `POST /v1/repair`. It contains none of the client's input. */
   readonly operation: string
   readonly bucket?: string | undefined
@@ -41,18 +41,23 @@ export class AuditLog {
     this.#monotonic = monotonic
   }
 
-  administrative(tokenName: string | null, call: Call): void {
+  administrative(tokenName: string | null, call: AuditedCall): void {
     const fields = this.#fields('administrative', ADMINISTRATIVE_LINES_MAX, tokenName, call)
     if (fields !== null) this.#logger.info(fields, 'administrative call')
   }
 
-  refused(tokenName: string | null, call: Call, reason: string): void {
+  refused(tokenName: string | null, call: AuditedCall, reason: string): void {
     const fields = this.#fields('refused', REFUSED_LINES_MAX, tokenName, call)
     if (fields !== null) this.#logger.warn({ ...fields, reason }, 'access refused')
   }
 
   /** Null if the budget is used up. */
-  #fields(audit: string, linesMax: number, tokenName: string | null, call: Call): Record<string, unknown> | null {
+  #fields(
+    audit: string,
+    linesMax: number,
+    tokenName: string | null,
+    call: AuditedCall,
+  ): Record<string, unknown> | null {
     const budget = this.#budget(`${audit} ${tokenName ?? ''}`)
     if (++budget.lines > linesMax) {
       budget.suppressed++

@@ -13,6 +13,8 @@ export const SERVICE_LIMITS: ServiceLimits = { valueBytesMax: 1024 * 1024, metaB
 
 /** Taken from the peer protocol, so that no client can use a name that a peer cannot decode. */
 export { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '../protocol/fields.ts'
+/** With `relaxesLimits`, a collection or counter may reach this multiple of its limit. */
+export { GROWTH_MAX } from '../protocol/bounds.ts'
 
 /** The timeout of a request that does not set one. */
 export const OPERATION_TIMEOUT_MS = 5000

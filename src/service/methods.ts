@@ -134,6 +134,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     optionsOf: (request, deps) => {
       const options: Mutable<GetOptions> = { bucket: request.bucket, key: request.key, timeoutMs: 0, trace: null }
       if (request.times !== undefined) options.times = request.times
+      if (request.salvage === true) options.salvage = true
       return prepare(request, options, deps) ?? prepareContext(request, options, deps) ?? options
     },
     resultOf: readResult,
@@ -240,8 +241,9 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     operation: 'execute',
     optionsOf: (request, deps) => {
       const { node, limits } = deps
+      const lengthMax = BigInt(limits.valueBytesMax)
       const steps = request.steps.map((step) =>
-        step.op === 'append' ? { ...step, by: BigInt(limits.valueBytesMax) } : step,
+        step.op === 'append' && (step.by === null || step.by > lengthMax) ? { ...step, by: lengthMax } : step,
       )
       const options: Mutable<ExecuteOptions> = {
         bucket: request.bucket,
@@ -350,6 +352,7 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (request.fromOffset !== undefined) options.fromOffset = fromOffset
   if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
   if (request.cursorPerKey === true) options.cursorPerKey = true
+  if (request.salvage === true) options.salvage = true
   return options
 }
 
@@ -366,6 +369,7 @@ function prepare(request: KeyRequest, options: Mutable<KeyOptions>, deps: Method
   if (sloppy !== undefined) options.sloppy = sloppy
   if (request.ignoresContext === true) options.ignoresContext = true
   if (request.explain === true) options.explain = true
+  if (request.relaxesLimits === true) options.relaxesLimits = true
   if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
   return (
     checkNames(request.bucket, request.key) ??

@@ -13,14 +13,14 @@ import { WaitQueue } from './wait-queue.ts'
 export const READ_WAIT_MS_MAX = 750
 export const REFUSAL_SHARE = 0.125
 
-export interface Reader {
+export interface QueuedReader {
   /** Set from `resume` until the next turn, by which time everything that waited in the socket has been read. */
   waited: 'briefly' | 'too-long' | null
   resume(): void
 }
 
 interface Paused {
-  readonly reader: Reader
+  readonly reader: QueuedReader
   readonly weight: number
   readonly queuedAtMs: number
 }
@@ -28,7 +28,7 @@ interface Paused {
 export class ReadQueue {
   readonly #line = new WaitQueue<Paused>()
   readonly #overdue = new WaitQueue<Paused>()
-  readonly #resumed: Reader[] = []
+  readonly #resumed: QueuedReader[] = []
   /** Negative after a connection used more than was left. The debt carries over to later turns. */
   #allowance = 1
   #refusalAllowance = 0
@@ -65,7 +65,7 @@ export class ReadQueue {
   }
 
   /** Returns what is left of `allowance`. */
-  #resume(queue: WaitQueue<Paused>, allowance: number, waited: Reader['waited']): number {
+  #resume(queue: WaitQueue<Paused>, allowance: number, waited: QueuedReader['waited']): number {
     while (allowance > 0 && queue.length > 0) {
       const { reader, weight } = queue.shift() as Paused
       allowance -= weight

@@ -83,6 +83,10 @@ export interface KeyRequest extends BucketRequest {
   readonly items?: readonly Item[] | undefined
   /** For a read: how many identical client reads it represents, so that all count towards the key's request rate. */
   readonly times?: number | undefined
+  /** See `KeyOptions`. */
+  readonly relaxesLimits?: boolean | undefined
+  /** See `GetOptions`. */
+  readonly salvage?: boolean | undefined
 }
 
 export interface DeleteRequest extends KeyRequest {
@@ -141,7 +145,7 @@ export type UpdateRequest = DeleteRequest &
   Pick<UpdateOptions, 'add' | 'set' | 'remove'>
 
 export interface ExecuteRequest extends KeyRequest, Pick<DeleteRequest, 'idempotencyKey'> {
-  /** The service sets the greatest length of an `append`. The bucket's default TTL does not apply. */
+  /** An `append` may limit the length further than the service does. The bucket's default TTL does not apply. */
   readonly steps: readonly Step[]
 }
 
@@ -160,6 +164,7 @@ export interface ListRequest extends BucketRequest {
   readonly cursor?: string | undefined
   /** Whether the page has a cursor for each key, so that the caller can end it early. */
   readonly cursorPerKey?: boolean | undefined
+  readonly salvage?: boolean | undefined
   readonly r?: Level | undefined
   readonly timeoutMs?: number | undefined
 }
@@ -169,6 +174,8 @@ export interface WatchRequest extends BucketRequest {
 }
 
 export interface FeedRequest extends BucketRequest {
+  /** See `ChangesOptions`. */
+  readonly skipsLost?: boolean
   readonly prefix?: string | undefined
   /** The index counts from 0. */
   readonly shard?: { readonly index: number; readonly count: number } | undefined
@@ -236,13 +243,15 @@ export type ExecuteResult = ExecuteOutcome | Rejected
 export type ListResult = ListOutcome | Rejected
 
 /** A context that is too large to seal is null here, because one such key must not stop a feed. */
-export type KeyState = WithToken<Found, string | null> | NotFoundResult
-export type WatchResult = KeyState | Failure
+export type WatchedState = WithToken<Found, string | null> | NotFoundResult
+export type WatchResult = WatchedState | Failure
 
 export interface ChangesPage {
   readonly type: 'changes'
-  readonly changes: readonly { readonly key: string; readonly state: KeyState }[]
+  readonly changes: readonly { readonly key: string; readonly state: WatchedState }[]
+  readonly lost?: readonly string[]
   readonly cursor: string
+  readonly eventId?: string
   readonly more: boolean
 }
 

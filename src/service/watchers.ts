@@ -21,7 +21,7 @@ import {
   type BucketRequest,
   type ChangesResult,
   type FeedRequest,
-  type KeyState,
+  type WatchedState,
   type Rejected,
   rejected,
   type WatchRequest,
@@ -38,9 +38,14 @@ export interface Watcher {
   close(): void
 }
 
+export interface KeyWatcher extends Watcher {
+  /** Gives the listener the result of a new read, even if nothing has changed. Call it only while the watcher is open. */
+  readonly readAgain: () => void
+}
+
 export interface Feed extends Watcher {
-  /** Waits up to `waitMs` for a first change, but returns at once when the feed is closed. */
-  next(cursor: string | null, waitMs: number): Promise<ChangesResult>
+  /** Waits up to `waitMs` for a first change, but returns at once when the feed is closed. See `ChangesOptions`. */
+  next(cursor: string | null, waitMs: number, lastEventId?: string | null): Promise<ChangesResult>
 }
 
 /** Called at most once, if the service ends a watcher. */
@@ -80,23 +85,28 @@ export class Watchers {
     request: WatchRequest,
     listener: (result: WatchResult) => void,
     onEnd: OnEnd,
-  ): Watcher | Rejected | WrongBucketMode {
+  ): KeyWatcher | Rejected | WrongBucketMode {
     const { bucket, key } = request
     const refusal = this.#refusalOf('watch', request, checkNames(bucket, key))
     if (refusal !== null) return refusal
-    const stop = this.#node.watch({ bucket, key }, (outcome) => {
+    const onOutcome = (outcome: GetOutcome): void => {
       let result = this.#results.get(outcome)
       if (result === undefined) {
         const isState = outcome.type === 'found' || outcome.type === 'not-found'
         this.#results.set(outcome, (result = isState ? this.#stateOf(bucket, key, outcome) : outcome))
       }
       listener(result)
-    })
-    return { type: 'open', close: this.#add('watch', request, stop, onEnd) }
+    }
+    let stop = this.#node.watch({ bucket, key }, onOutcome)
+    const readAgain = (): void => {
+      stop()
+      stop = this.#node.watch({ bucket, key }, onOutcome)
+    }
+    return { type: 'open', readAgain, close: this.#add('watch', request, () => stop(), onEnd) }
   }
 
   follow(request: FeedRequest, onEnd: OnEnd = () => {}): Feed | Rejected | WrongBucketMode {
-    const { principal, bucket, prefix = '', shard = null } = request
+    const { principal, bucket, prefix = '', shard = null, skipsLost } = request
     const { limit = CHANGES_LIMIT_MAX, timeoutMs = OPERATION_TIMEOUT_MS } = request
     const invalid =
       checkNames(bucket) ??
@@ -107,10 +117,21 @@ export class Watchers {
     const refusal = this.#refusalOf('changes', request, invalid)
     if (refusal !== null) return refusal
     const closed = new AbortController()
-    const next: Feed['next'] = async (cursor, waitMs) => {
+    const next: Feed['next'] = async (cursor, waitMs, lastEventId) => {
       if (cursor !== null && cursor.length > CHANGES_CURSOR_CHARS_MAX) return { type: 'bad-cursor' }
       const { signal } = closed
-      const outcome = await this.#node.changes({ bucket, cursor, prefix, shard, limit, waitMs, timeoutMs, signal })
+      const outcome = await this.#node.changes({
+        bucket,
+        cursor,
+        lastEventId,
+        prefix,
+        shard,
+        limit,
+        waitMs,
+        timeoutMs,
+        skipsLost,
+        signal,
+      })
       const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })
       if (rejection !== null || this.#isDraining) return rejection ?? DRAINING
       if (outcome.type !== 'changes') return outcome
@@ -172,7 +193,7 @@ export class Watchers {
       }
   }
 
-  #stateOf(bucket: string, key: string, read: Extract<GetOutcome, { type: KeyState['type'] }>): KeyState {
+  #stateOf(bucket: string, key: string, read: Extract<GetOutcome, { type: WatchedState['type'] }>): WatchedState {
     const context = seal({ bucket, key }, read.context, this.#deps)
     return read.type === 'found' ? { ...read, versions: asWritten(read.versions), context } : { ...read, context }
   }

@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { afterAll, afterEach, beforeEach, expect, test } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { ANSWER_BYTES_MAX } from '../../src/http/member-ports.ts'
 import { startCluster, startNode } from './in-memory-node.ts'

@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { percentileOf, windowOf } from '../../scripts/bench/parts/metrics.ts'
+import { percentileOf, windowOf } from '../../scripts/harness/statistics.ts'
 import { watchEventLoop } from '../../src/http/event-loop-watch.ts'
 import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import fc from 'fast-check'
+import type { HttpLimits } from '../../src/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, halfClosed, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
@@ -11,12 +12,22 @@ import { startNode, type TestNode } from './in-memory-node.ts'
 let node: TestNode
 let server: HttpServer
 
+async function serve(timeouts: Partial<HttpLimits> = {}): Promise<void> {
+  const limits = { valueBytesMax: 4096, ...timeouts }
+  server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
+}
+
+/** Only for tests that wait for a timeout, because a stall of the process can then turn any request into a 408. */
+async function useShortTimeouts(): Promise<void> {
+  await server.close(0)
+  await serve({ requestTimeoutMs: 600, headersTimeoutMs: 300 })
+}
+
 beforeEach(async () => {
   node = await startNode()
-  const limits = { valueBytesMax: 4096, requestTimeoutMs: 600, headersTimeoutMs: 300 }
-  server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
+  await serve()
 })
-afterEach(async () => await server.close())
+afterEach(async () => await server.close(0))
 
 const request = (method: string, target: string, headers: readonly string[] = [], body = ''): string =>
   [`${method} ${target} HTTP/1.1`, 'Host: x', 'Connection: close', ...headers, '', body].join('\r\n')
@@ -190,6 +201,7 @@ test('Expect: 100-continue gets a 413 for an oversized body, and a 100 otherwise
 })
 
 test('slow requests are 408', async () => {
+  await useShortTimeouts()
   for (const start of [
     'GET /v1/kv/b/k HTTP/1.1\r\nHos',
     'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nabc',
@@ -292,6 +304,7 @@ test('a connection serves several requests, and an early 413 does not break it',
 })
 
 test('a request that was answered early gets no second answer when its body fails', async () => {
+  await useShortTimeouts()
   const early413 = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 5000\r\n\r\n'
   const early404 = 'GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n'
   for (const [start, then, status] of [

@@ -156,7 +156,7 @@ test('a complete write is applied even if its client leaves', async () => {
   })
   const socket = connect(server.port, '127.0.0.1')
   socket.write('PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx')
-  await new Promise((resolve) => setTimeout(resolve, 30))
+  await expect.poll(() => node.asked).toHaveLength(1)
   socket.destroy()
   await new Promise((resolve) => setTimeout(resolve, 30))
   release()

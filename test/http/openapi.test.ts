@@ -1,10 +1,10 @@
 // The OpenAPI document is generated from the routes. These tests check it against the problem table and actual
 // responses.
 
-import { afterAll, expect, test } from 'vitest'
 import { Compile } from 'typebox/compile'
+import { afterAll, expect, test } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
-import { HEADERS } from '../../src/http/header-schemas.ts'
+import { HEADER_NAMES } from '../../src/http/options.ts'
 import { PROBLEMS } from '../../src/http/problems.ts'
 import { startCluster } from './in-memory-node.ts'
 
@@ -101,7 +101,7 @@ test('every route and request header is documented', async () => {
   const operations = Object.values(paths).flatMap((path) => Object.values(path))
   expect(new Set(operations.map((operation) => operation.operationId)).size).toBe(operations.length)
   const key = Object.values(paths['/v1/kv/{bucket}/{key}'] ?? {}).flatMap((operation) => operation.parameters ?? [])
-  for (const name of Object.keys(HEADERS))
+  for (const name of HEADER_NAMES)
     expect(
       key.some((parameter) => parameter.in === 'header' && parameter.name === name),
       name,
@@ -196,10 +196,14 @@ test('every field of a status response is documented, and additional fields are 
   // The lists of hints, hot keys and repair rounds must not be empty.
   await third.lifecycle.stop()
   await app.inject({ method: 'PUT', url: '/v1/kv/b/hot' })
-  await Promise.all(Array.from({ length: 200 }, () => app.inject('/v1/kv/b/hot')))
   await node.repairNow()
   await expect.poll(() => node.hints().targets, { timeout: 20_000 }).not.toEqual([])
-  await expect.poll(async () => (await node.hotKeys()).keys, { timeout: 20_000 }).not.toEqual([])
+  // A key stays hot only for seconds after its last read.
+  const hotKeysAfterReads = async (): Promise<unknown> => {
+    await Promise.all(Array.from({ length: 200 }, () => app.inject('/v1/kv/b/hot')))
+    return (await node.hotKeys()).keys
+  }
+  await expect.poll(hotKeysAfterReads, { timeout: 20_000 }).not.toEqual([])
   const { paths } = await openApi()
   for (const [method, path, url] of [
     ['get', '/v1/cluster', '/v1/cluster'],
@@ -304,7 +308,7 @@ test('the options are documented as query parameters where they apply', async ()
     (paths[path]?.[method]?.parameters ?? []).filter((one) => one.in === place).map(({ name }) => name)
   const shared = ['r', 'w', 'sloppy', 'timeout', 'explain']
   expect(names('/v1/kv/{bucket}/{key}', 'get')).toEqual([...shared, 'sibling', 'resolve'])
-  expect(names('/v1/kv/{bucket}/{key}', 'put')).toEqual([...shared, 'ttl'])
+  expect(names('/v1/kv/{bucket}/{key}', 'put')).toEqual([...shared, 'ttl', 'relaxLimits'])
   expect(names('/v1/kv/{bucket}/{key}', 'delete')).toEqual(shared)
   expect(names('/v1/kv/{bucket}', 'get')).toEqual([
     'prefix',
@@ -317,6 +321,7 @@ test('the options are documented as query parameters where they apply', async ()
     'sloppy',
     'timeout',
     'values',
+    'salvage',
   ])
   expect(names('/v1/buckets/{bucket}', 'put', 'header')).toEqual(['if-match', 'if-none-match'])
 })

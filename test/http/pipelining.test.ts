@@ -146,13 +146,14 @@ test('a half-closed connection is closed after the last response, even if that i
 })
 
 test('a request that arrives during the drain is refused, after the earlier ones are answered', async () => {
-  const { socket, text } = await client(put('slow', 'a') + get('slow'))
+  const { socket, text, ended } = await client(put('slow', 'a') + get('slow'))
   await expect.poll(() => node.asked.length).toBe(1)
   const finished = server.finish(20_000)
   node.lifecycle.finish()
   socket.write(get('late'))
   gate.resolve()
   expect(await finished).toBe(true)
+  await ended
   expect(statuses(text()).slice(0, 2)).toEqual([201, 200])
   expect([[], [503]]).toContainEqual(statuses(text()).slice(2))
 })

@@ -289,7 +289,10 @@ test('the receiving node forwards dev links to every member', async () => {
       createHttpServer({ node: other, host: '127.0.0.1', port: 0, logger: null }),
     ),
   )
-  const never = createServer(() => {})
+  // Only the request to the member that never responds runs out of time, however slow the others are.
+  let timeout: AbortController
+  vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => (timeout = new AbortController()).signal)
+  const never = createServer(() => timeout.abort(new DOMException('no response', 'TimeoutError')))
   await once(never.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(async () => {
     never.closeAllConnections()

@@ -1,8 +1,10 @@
 // Load shedding by the body budget: bodies that do not fit are refused while other requests are served. However a
 // request ends, its reservation is released exactly once.
 
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { HTTP_LIMITS, type HttpLimits, SMALL_BODY_BYTES } from '../../src/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
@@ -176,8 +178,14 @@ describe('requests on a key', () => {
       'too slow',
       async () => {
         await server.close(0)
-        await start({ ...LIMITS, requestTimeoutMs: 1500, headersTimeoutMs: 300 })
+        await start({ ...LIMITS, requestTimeoutMs: 600, headersTimeoutMs: 300 })
+        const listening = new Set<Server>()
+        const onRequest = (message: unknown): void => void listening.add((message as { server: Server }).server)
+        subscribe('http.server.request.start', onRequest)
+        onTestFinished(() => void unsubscribe('http.server.request.start', onRequest))
         expect(statusOf(await exchange(server.port, announced(key, SPACE)))).toBe(408)
+        // The uploads that measure the budget afterwards must not time out.
+        for (const one of listening) Object.assign(one, { requestTimeout: 0, headersTimeout: 0 })
       },
     ],
   ]

@@ -4,8 +4,9 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
+import { deferIdleTimeouts } from './idle-timeouts.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 
 const LARGE_BYTES = 16 << 20
@@ -23,6 +24,7 @@ beforeEach(async () => {
   await node.coordinator.put({ bucket: 'b', key: 'large', content, timeoutMs: 1000 })
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits: { unreadMs: 100 } })
   subscribe('net.server.socket', onAccept)
+  onTestFinished(deferIdleTimeouts())
 })
 afterEach(async () => {
   for (const socket of sockets.splice(0)) socket.destroy()

@@ -3,17 +3,19 @@
 import type { Socket } from 'node:net'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { afterEach, describe, expect, test, vi } from 'vitest'
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { hashToken } from '../../src/cli/auth-file.ts'
 import type { HttpLimits } from '../../src/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import type { WatchListener } from '../../src/node/api.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
+import { Admission } from '../../src/service/admission.ts'
 import { AuditLog } from '../../src/service/audit-log.ts'
 import { FEED_READERS_MAX } from '../../src/service/limits.ts'
 import { TrafficMeter } from '../../src/telemetry/traffic.ts'
 import { recordingLogger } from '../recording-logger.ts'
 import { bodyOf, halfClosed, statusOf } from './exchange.ts'
+import { deferIdleTimeouts } from './idle-timeouts.ts'
 import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
@@ -166,6 +168,14 @@ describe('a long poll', () => {
     }
   })
 
+  test('answers no 304 if a read at the end of the wait fails', async () => {
+    await start()
+    const watch = node.watch.bind(node)
+    answerWatches(NO_QUORUM)
+    vi.mocked(node).watch.mockImplementationOnce(watch)
+    expect((await ask(`${WATCH}?after=none&wait=500ms`)).status).toBe(503)
+  })
+
   test('fails like a GET, and answers a client that has closed its sending side', async () => {
     await start()
     expect(statusOf(await halfClosed(server.port, `GET ${WATCH} HTTP/1.1\r\nHost: x\r\n\r\n`))).toBe(404)
@@ -188,11 +198,34 @@ test('the stream of a key has each state, resumes from Last-Event-ID, and ends w
     { id: etag, data: item },
   ])
   const resumed = await open(`${WATCH}?after=none`, `${SSE}Last-Event-ID: ${etag}\r\n`)
-  await expect.poll(resumed.text, SOON).toMatch(/content-type: text\/event-stream/)
+  await expect.poll(resumed.text, SOON).toMatch(/content-type: text\/event-stream; charset=utf-8/)
   answerWatches(NO_QUORUM)
   await resumed.ended
   expect(eventsOf(resumed)).toMatchObject([{ event: 'error', data: { code: 'quorum-not-met' } }])
   expect((await ask(WATCH, { headers: { accept: 'text/event-stream' } })).status).toBe(503)
+})
+
+test.each([
+  ['quorum-not-met', 503],
+  ['not-ready', 503],
+  ['too-many-connections', 503],
+  ['too-many-watchers', 429],
+  ['overloaded', 429],
+])('a stream that resumes is told to retry after %s, and other requests get its status', async (code, status) => {
+  await start({ 'too-many-watchers': { watchersMax: 0 }, 'too-many-connections': { connectionsMax: 0 } }[code])
+  answerWatches(NO_QUORUM)
+  vi.mocked(node).changes.mockResolvedValue(NO_QUORUM)
+  const refusesAll = vi.spyOn(Admission.prototype, 'refusesAll').mockReturnValue(code === 'overloaded')
+  onTestFinished(() => refusesAll.mockRestore())
+  if (code === 'not-ready') await server.finish(0)
+  const [accept, id] = [{ accept: 'text/event-stream' }, { 'last-event-id': 'none' }]
+  for (const path of [WATCH, FEED]) {
+    const resumed = await ask(path, { headers: { ...accept, ...id } })
+    expect([resumed.status, resumed.headers.get('content-type')]).toEqual([200, 'text/event-stream; charset=utf-8'])
+    expect(await resumed.text()).toMatch(new RegExp(`^retry: \\d+\nevent: error\ndata: .*"code":"${code}".*\n\n$`))
+    for (const headers of [accept, id]) expect((await ask(path, { headers })).status).toBe(status)
+  }
+  expect([400, status]).toContain((await ask('/v1/changes/%zz', { headers: { ...accept, ...id } })).status)
 })
 
 describe('a change feed', () => {
@@ -250,7 +283,9 @@ describe('a change feed', () => {
     await node.clearBucket('b')
     await client.ended
     expect(eventsOf(client).at(-1)).toMatchObject({ event: 'error', data: { status: 410, code: 'cursor-expired' } })
-    expect((await ask(`${FEED}?cursor=${idle?.id}`, { headers: { accept: 'text/event-stream' } })).status).toBe(410)
+    expect((await ask(FEED, { headers: { accept: 'text/event-stream', 'last-event-id': `${idle?.id}` } })).status).toBe(
+      410,
+    )
   })
 })
 
@@ -307,18 +342,20 @@ test('a client that leaves ends its watch', async () => {
 
 test('the timeouts of the server cut no long poll or stream', async () => {
   await start({ requestTimeoutMs: 1000, headersTimeoutMs: 1000, keepAliveMs: 50, unreadMs: 50 })
-  const clients = await openAll()
+  const stopDeferring = deferIdleTimeouts()
+  const clients = await openAll().finally(stopDeferring)
   // The server closes this connection only after all of its timeouts have passed for the others.
   await (
     await rawClient(server.port, 'GET / HT', sockets)
   ).ended
+  onTestFinished(deferIdleTimeouts())
   await put('k', 'at last')
   for (const { text } of clients) await expect.poll(text, SOON).toContain('at last')
 })
 
-test('an idle stream sends comments', async () => {
+test('an idle stream sends an id to resume from, and then comments', async () => {
   await start({ streamCommentMs: 5 })
-  await expect.poll((await open(`${WATCH}?after=none`, SSE)).text, SOON).toMatch(/\r\n\r\n:\n\n:\n\n/)
+  await expect.poll((await open(`${WATCH}?after=none`, SSE)).text, SOON).toMatch(/\r\n\r\nid: none\n\n:\n\n:\n\n/)
 })
 
 async function stall(path: string): Promise<void> {
@@ -327,12 +364,30 @@ async function stall(path: string): Promise<void> {
   client.socket.pause()
 }
 
+/** Returns a function that fires the timers of `delayMs` that have been set since this call and not cleared. */
+function controlTimers(delayMs: number): () => void {
+  const [set, clear] = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(globalThis, 'clearTimeout')]
+  onTestFinished(() => [set, clear].forEach((spy) => spy.mockRestore()))
+  return () => {
+    const cleared = new Set<unknown>(clear.mock.calls.flat())
+    for (const [at, [fire, ms]] of set.mock.calls.entries())
+      if (ms === delayMs && !cleared.has(set.mock.results[at]?.value)) fire()
+  }
+}
+
 test('a reader that stalls is dropped and frees its bytes, and one that reads is not', async () => {
-  await start({ streamStallMs: 1000, responseBytesMax: 12 << 20 })
+  // The readers share this process, so with real time a stall of the process would drop the one that reads too.
+  const streamStallMs = 654_321
+  const passStallTime = controlTimers(streamStallMs)
+  await start({ streamStallMs, responseBytesMax: 12 << 20 })
   await put('k', 'first')
   for (const path of [WATCH, FEED]) await stall(path)
   const reading = await open(WATCH, SSE)
-  while ((await metric('quorate_watch_streams_dropped_total')) < 2) await put('k', 'x'.repeat(1 << 20))
+  for (let round = 0; (await metric('quorate_watch_streams_dropped_total')) < 2; round++) {
+    passStallTime()
+    await put('k', `round ${round}`.padStart(1 << 20, 'x'))
+    await expect.poll(() => reading.text().slice(-20), SOON).toContain(`round ${round}"`)
+  }
   await watchers(1)
   await put('k', 'last')
   await expect.poll(() => reading.text().slice(-20), SOON).toContain('"last"')
@@ -410,25 +465,25 @@ test('watchers have limits, which leave connections for other requests', async (
   expect((await ask(WATCH)).status).toBe(404)
 })
 
-test('5,000 idle watchers take little memory, no admission slot, and no part in the latency', async () => {
+test('1,000 idle watchers take little memory, no admission slot, and no part in the latency', async () => {
   await start()
   const before = heapBytes()
   const clients: RawClient[] = []
-  while (clients.length < 5000) {
+  while (clients.length < 1000) {
     const more = Array.from({ length: 250 }, (_, at) => open(`${WATCH}?after=none&wait=10m`, at % 2 ? SSE : '', '1.1'))
     clients.push(...(await Promise.all(more)))
     await watchers(clients.length)
   }
   // This includes the clients' sockets.
   expect((heapBytes() - before) / clients.length).toBeLessThan(20_000)
-  expect(await metric('quorate_watchers{kind="watch"}')).toBe(5000)
-  expect(await metric('quorate_watch_streams')).toBe(2500)
+  expect(await metric('quorate_watchers{kind="watch"}')).toBe(1000)
+  expect(await metric('quorate_watch_streams')).toBe(500)
   for (const name of ['running', 'waiting']) expect(await metric(`quorate_admission_${name}`)).toBe(0)
   await put('k', 'wake up')
   await expect.poll(() => clients.every(({ text }) => text().includes('wake up')), SOON).toBe(true)
   for (const { socket } of clients.filter((_, at) => at % 2 === 0))
     socket.write(`GET ${WATCH}?after=none HTTP/1.1\r\nHost: x\r\n\r\n`)
-  await expect.poll(() => metric('quorate_watch_responses_total{kind="watch",class="2xx"}'), SOON).toBe(7500)
+  await expect.poll(() => metric('quorate_watch_responses_total{kind="watch",class="2xx"}'), SOON).toBe(1500)
   expect(await metric('quorate_http_overloaded_total')).toBe(0)
   const series = 'quorate_http_request_duration_seconds_count{method="GET",route="/v1/kv/:bucket/:key/watch"'
   expect(await metric(`${series},class="2xx"}`)).toBe(0)

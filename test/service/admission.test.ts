@@ -10,7 +10,7 @@ import {
   SHARED_POOL,
   type Work,
 } from '../../src/service/admission.ts'
-import { READ_WAIT_MS_MAX, type Reader, REFUSAL_SHARE } from '../../src/service/read-queue.ts'
+import { READ_WAIT_MS_MAX, type QueuedReader, REFUSAL_SHARE } from '../../src/service/read-queue.ts'
 import type { Caller } from '../../src/service/requests.ts'
 import { STARTS_INITIAL, STARTS_MAX, STARTS_MIN, TURN_TARGET_MS } from '../../src/service/turn-budget.ts'
 
@@ -103,7 +103,7 @@ class Model {
         this.nowMs += this.costMs
         send()
       }
-      const reader: Reader = { waited: null, resume: () => void readable.push(read) }
+      const reader: QueuedReader = { waited: null, resume: () => void readable.push(read) }
       const send = (): void => {
         sentAtMs = this.nowMs
         if (!this.admission.pauses(reader, 1)) readable.push(read)

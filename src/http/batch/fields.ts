@@ -4,23 +4,19 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../core/causality/version.ts'
+import { checkNames } from '../../service/checks.ts'
+import { KEY_BYTES_MAX } from '../../service/limits.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../conditions.ts'
+import { refusalOfRejected } from '../failures.ts'
+import { keyPath } from '../key-target.ts'
+import type { HttpLimits } from '../limits.ts'
+import { type Option, OPTIONS } from '../options.ts'
 import { Refusal } from '../problems.ts'
-import {
-  EXPECT_CONFLICT,
-  LEASE,
-  type Option,
-  R,
-  readPrecondition,
-  RESOLVE,
-  RETRY_AGE,
-  SLOPPY,
-  TIMEOUT,
-  TTL,
-  W,
-} from '../request-headers.ts'
+import { readPrecondition } from '../request-headers.ts'
+import { OPERATION_FIELDS } from '../schemas.ts'
 import { quoted } from '../wording.ts'
+import { BATCH_TAGS_CHARS_MAX } from './limits.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 
@@ -35,15 +31,10 @@ export interface Defaults {
   readonly leaseMs: number | undefined
   readonly leaseToken: string | undefined
   readonly conditions: IncomingHttpHeaders
+  readonly limits: Pick<HttpLimits, 'valueBytesMax' | 'metaBytesMax' | 'headerBytesMax'>
 }
 
-/** The fields of all operations. One that does not apply to an operation has no effect on it. */
-export const FIELD_NAMES: ReadonlySet<string> = new Set([
-  ...['op', 'bucket', 'key', 'r', 'w', 'sloppy', 'timeout', 'explain', 'context', 'ifMatch', 'ifNoneMatch', 'resolve'],
-  ...['text', 'base64', 'bytes', 'contentType', 'contentEncoding', 'meta', 'ttl', 'expiresAt', 'idempotencyKey'],
-  ...['retryAge', 'by', 'add', 'set', 'remove'],
-  ...['lease', 'leaseToken', 'expectConflict'],
-])
+export const FIELD_NAMES: ReadonlySet<string> = new Set(['op', ...Object.keys(OPERATION_FIELDS)])
 
 export function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
@@ -66,15 +57,21 @@ function optionalText(name: string, value: unknown): string | undefined {
   return value === undefined || value === null ? undefined : text(name, value)
 }
 
-function option<T>(
-  name: string,
-  { wanted, parse }: Pick<Option<T>, 'wanted' | 'parse'>,
-  value: unknown,
-): T | undefined {
+/** No context, lease token, idempotency key or content encoding is this long. */
+const OVERLONG = '?'.repeat(32 * 1024)
+
+/** The service refuses an overlong token with its field's own error. Until then, the batch holds only a stand-in. */
+function optionalToken(name: string, value: unknown): string | undefined {
+  const token = optionalText(name, value)
+  return token !== undefined && token.length > OVERLONG.length ? OVERLONG : token
+}
+
+/** The caller reads the field, because a property with a constant name is read faster. */
+export function readField<T>({ field = '', type }: Option<T>, value: unknown): T | undefined {
   if (value === undefined || value === null) return undefined
   const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
-  const parsed = isScalar ? parse(String(value)) : undefined
-  if (parsed === undefined) throw badField(name, wanted, value)
+  const parsed = isScalar ? type.parse(String(value)) : undefined
+  if (parsed === undefined) throw badField(field, type.wanted, value)
   return parsed
 }
 
@@ -82,30 +79,28 @@ function option<T>(
 export type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
 
 export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedRequest {
+  const bucket = text('bucket', fields['bucket'])
+  const key = text('key', fields['key'])
+  // The service checks every name, but a batch must not hold and hash megabytes of them until then.
+  const rejection = Math.max(bucket.length, key.length) > KEY_BYTES_MAX ? checkNames(bucket, key) : null
+  if (rejection !== null) throw refusalOfRejected(rejection)
   return {
     principal: request.principal,
-    bucket: text('bucket', fields['bucket']),
-    key: text('key', fields['key']),
+    bucket,
+    key,
     caller: request.caller,
     arrivedBeforeDrain: request.arrivedBeforeDrain,
-    timeoutMs: option('timeout', TIMEOUT, fields['timeout']) ?? request.timeoutMs,
+    timeoutMs: readField(OPTIONS.timeout, fields['timeout']) ?? request.timeoutMs,
     deadlineMs: request.deadlineMs,
     trace: request.trace,
-    r: option('r', R, fields['r']) ?? request.r,
-    w: option('w', W, fields['w']) ?? request.w,
-    sloppy: option('sloppy', SLOPPY, fields['sloppy']) ?? request.sloppy,
-    explain: option('explain', SLOPPY, fields['explain']) ?? request.explain,
-    expectConflict: option('expectConflict', EXPECT_CONFLICT, fields['expectConflict']) ?? request.expectConflict,
-    context: optionalText('context', fields['context']) ?? request.context,
+    relaxesLimits: request.relaxesLimits,
+    r: readField(OPTIONS.r, fields['r']) ?? request.r,
+    w: readField(OPTIONS.w, fields['w']) ?? request.w,
+    sloppy: readField(OPTIONS.sloppy, fields['sloppy']) ?? request.sloppy,
+    explain: readField(OPTIONS.explain, fields['explain']) ?? request.explain,
+    expectConflict: readField(OPTIONS.expectConflict, fields['expectConflict']) ?? request.expectConflict,
+    context: optionalToken('context', fields['context']) ?? request.context,
   }
-}
-
-export function readLease(fields: Fields, defaults: Defaults): number | undefined {
-  return option('lease', LEASE, fields['lease']) ?? defaults.leaseMs
-}
-
-export function readResolve(fields: Fields, defaults: Defaults): 'newest' | undefined {
-  return option('resolve', RESOLVE, fields['resolve']) ?? defaults.resolve
 }
 
 /** `ifMatch` and `ifNoneMatch` as headers. An operation that has either does not inherit the other. */
@@ -116,14 +111,14 @@ export function readConditions(fields: Fields, defaults: Defaults): IncomingHttp
   return { 'if-match': match, 'if-none-match': noneMatch }
 }
 
-/** Limits the entity tags, which are parsed again for each operation even if they come from a header. */
-const TAGS_CHARS_MAX = 1024
-
 export function readDefaultConditions(headers: IncomingHttpHeaders): IncomingHttpHeaders {
   const conditions = { 'if-match': headers['if-match'], 'if-none-match': headers['if-none-match'] }
   for (const [name, tags] of Object.entries(conditions)) {
-    if (tags !== undefined && (tags.length > TAGS_CHARS_MAX || parseEntityTags(tags) === null))
-      throw new Refusal('bad-header', `${name} must be ${ENTITY_TAGS_WANTED}, at most ${TAGS_CHARS_MAX} characters`)
+    if (tags !== undefined && (tags.length > BATCH_TAGS_CHARS_MAX || parseEntityTags(tags) === null))
+      throw new Refusal(
+        'bad-header',
+        `${name} must be ${ENTITY_TAGS_WANTED}, at most ${BATCH_TAGS_CHARS_MAX} characters`,
+      )
   }
   if (headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined)
     throw new Refusal('bad-header', 'if-unmodified-since cannot guard a batch; give its operations ifMatch')
@@ -135,16 +130,16 @@ function entityTags(name: string, value: unknown): string | undefined {
   const given = optionalText(name, value)
   if (given === undefined) return undefined
   const tags = given === '*' || given === '' || given.includes('"') ? given : `"${given}"`
-  if (tags.length <= TAGS_CHARS_MAX && parseEntityTags(tags) !== null) return tags
-  throw badField(name, `* or entity tags as in a result's etag, at most ${TAGS_CHARS_MAX} characters`, value)
+  if (tags.length <= BATCH_TAGS_CHARS_MAX && parseEntityTags(tags) !== null) return tags
+  throw badField(name, `* or entity tags as in a result's etag, at most ${BATCH_TAGS_CHARS_MAX} characters`, value)
 }
 
 export function readWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): DeleteRequest {
   const request = readKeyRequest(fields, defaults)
   request.precondition = readPrecondition(conditions)
-  request.idempotencyKey = optionalText('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
-  request.retryAgeMs = option('retryAge', RETRY_AGE, fields['retryAge']) ?? defaults.retryAgeMs
-  request.leaseToken = optionalText('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
+  request.idempotencyKey = optionalToken('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
+  request.retryAgeMs = readField(OPTIONS.retryAge, fields['retryAge']) ?? defaults.retryAgeMs
+  request.leaseToken = optionalToken('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
   return request
 }
 
@@ -164,19 +159,41 @@ export function readTouch(fields: Fields, defaults: Defaults, conditions: Incomi
 
 export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
   const request = readWriteWithTtl(fields, defaults, conditions)
-  request.contentEncoding = optionalText('contentEncoding', fields['contentEncoding'])
+  request.contentEncoding = optionalToken('contentEncoding', fields['contentEncoding'])
   const content = {
-    contentType: optionalText('contentType', fields['contentType']) || 'application/octet-stream',
-    meta: readMeta(fields['meta'], defaults.meta),
+    contentType:
+      asHeader(optionalText('contentType', fields['contentType']) ?? '', defaults) || 'application/octet-stream',
+    meta: readMeta(fields['meta'], defaults),
     bytes: readValue(fields),
   }
+  // A copy keeps what its source holds, even if no header can carry it.
+  if (!request.relaxesLimits) requireRoomInHeaders(request, content, defaults.limits.headerBytesMax)
   return Object.assign(request, { content })
+}
+
+/** A header's value cannot begin or end with whitespace (RFC 9110, section 5.5). The lookbehind keeps this linear. */
+function asHeader(value: string, { request, limits }: Defaults): string {
+  if (request.relaxesLimits || value.length > limits.headerBytesMax) return value
+  return value.trim().length === value.length ? value : value.replace(/^[ \t]+|(?<![ \t])[ \t]+$/g, '')
+}
+
+const META_LINE_BYTES = 'quorate-meta-: \r\n'.length
+/** The rest of a plain PUT's head, such as its method, Host and Content-Length. */
+const OTHER_HEAD_BYTES = 256
+
+function requireRoomInHeaders({ bucket, key }: KeyRequest, { contentType, meta }: Content, bytesMax: number): void {
+  let bytes = OTHER_HEAD_BYTES + contentType.length
+  for (const [name, value] of meta) bytes += META_LINE_BYTES + name.length + value.length
+  // The longest path takes 4 KiB, so most need no encoding.
+  if (bytes <= bytesMax / 2 || bytes + keyPath(bucket.toWellFormed(), key.toWellFormed()).length <= bytesMax) return
+  const detail = `contentType and meta must fit in the ${bytesMax} bytes of a single PUT's request line and headers; shorten them, or use fewer metadata names`
+  throw new Refusal('meta-too-large', detail)
 }
 
 /** Null: no expiry, whatever the bucket's default. */
 export function readTtl(fields: Fields, defaults: Defaults): number | null | undefined {
   const { ttl } = fields
-  return ttl === undefined ? defaults.ttlMs : (option('ttl', TTL, ttl) ?? null)
+  return ttl === undefined ? defaults.ttlMs : (readField(OPTIONS.ttl, ttl) ?? null)
 }
 
 const DATE_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/i
@@ -195,15 +212,20 @@ function parseDateTime(given: string): number {
 }
 
 /** Stores names and values as their headers would: names in lower case, values as the bytes of their UTF-8. */
-function readMeta(value: unknown, inherited: Content['meta']): Content['meta'] {
+function readMeta(value: unknown, defaults: Defaults): Content['meta'] {
+  const { meta: inherited, limits } = defaults
   if (value === undefined || value === null) return inherited
   if (!isFields(value)) throw badField('meta', 'an object of strings', value)
   const meta = new Map<string, string>()
-  for (const [given, entry] of Object.entries(value)) {
+  let chars = 0
+  for (const given in value) {
+    const entry = value[given]
     if (typeof entry !== 'string' || !entry.isWellFormed()) throw badField('meta', 'an object of strings', entry)
+    if ((chars += given.length + entry.length) > limits.metaBytesMax)
+      throw new Refusal('meta-too-large', `the names and values in meta exceed ${limits.metaBytesMax} bytes`)
     const name = given.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
     if (meta.has(name)) throw new Refusal('bad-body', `meta has ${quoted(name)} twice; its names are case-insensitive`)
-    meta.set(name, Buffer.from(entry).toString('latin1'))
+    meta.set(name, Buffer.from(asHeader(entry, defaults)).toString('latin1'))
   }
   return [...inherited.filter(([name]) => !meta.has(name)), ...meta]
 }

@@ -3,6 +3,9 @@
 export const BATCH_OPERATIONS_MAX = 1000
 export const BATCH_BYTES_MAX: number = 8 * 1024 * 1024
 
+/** Limits the entity tags, which are parsed again for each operation even if they come from a header. */
+export const BATCH_TAGS_CHARS_MAX = 1024
+
 /** Levels of arrays and objects. An operation's metadata is at the fourth. */
 export const BATCH_DEPTH_MAX = 32
 /** Array elements and object members in a whole batch. Each costs far more memory decoded than its bytes. */

@@ -1,4 +1,4 @@
-// The operations that a batch can hold. A new one is an entry in `OPERATIONS`, and its own fields in `FIELD_NAMES`.
+// The operations that a batch can hold. A new one is an entry in `OPERATIONS`, and its own fields in `OPERATION_FIELDS`.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { KvService } from '../../service/kv-service.ts'
@@ -6,8 +6,9 @@ import type { RequestOf, ResultOf } from '../../service/methods.ts'
 import type { KeyRequest, GetResult } from '../../service/requests.ts'
 import { readAmount } from '../increment.ts'
 import { isNearMiss } from '../misspellings.ts'
+import { OPTIONS } from '../options.ts'
 import { Refusal } from '../problems.ts'
-import { readChanges, readUpdateBody } from '../update.ts'
+import { readChanges, runUpdate, tooLong, UPDATE_BYTES_MAX } from '../update.ts'
 import { quoted } from '../wording.ts'
 import {
   badField,
@@ -15,15 +16,15 @@ import {
   FIELD_NAMES,
   type Fields,
   isFields,
+  type ParsedRequest,
   readConditions,
-  readWriteWithTtl,
+  readField,
   readKeyRequest,
-  readLease,
   readPut,
-  readResolve,
-  readValue,
   readTouch,
+  readValue,
   readWrite,
+  readWriteWithTtl,
 } from './fields.ts'
 import { BATCH_OPERATIONS_MAX } from './limits.ts'
 import {
@@ -44,10 +45,13 @@ import {
 /** A read that several operations share (`shared-reads.ts`). */
 export type SharedRead = () => Promise<GetResult>
 
+/** Replaces options of a write for one run (`retries.ts`). */
+export type Overrides = Pick<ParsedRequest, 'precondition' | 'expectConflict'>
+
 export interface Operation {
   readonly request: KeyRequest
   /** Must not refer to the decoded fields, so that those can be freed. */
-  readonly run: (service: KvService, scope: BatchScope, shared?: SharedRead) => Promise<Result>
+  readonly run: (service: KvService, scope: BatchScope, shared?: SharedRead, overrides?: Overrides) => Promise<Result>
 }
 
 export interface OperationKind {
@@ -66,8 +70,8 @@ export const OPERATIONS: readonly OperationKind[] = [
       // An inherited `latest` applies only to the batch's writes.
       if (request.context === 'latest' && fields['context'] !== 'latest') request.context = undefined
       const asked = { request, conditions: readConditions(fields, defaults) }
-      const resolves = readResolve(fields, defaults) !== undefined
-      const leaseMs = readLease(fields, defaults)
+      const resolves = (readField(OPTIONS.resolve, fields['resolve']) ?? defaults.resolve) !== undefined
+      const leaseMs = readField(OPTIONS.lease, fields['lease']) ?? defaults.leaseMs
       if (leaseMs !== undefined) {
         // A lease read in a batch does not wait for another holder, because that would delay the whole batch.
         const leased = { ...request, leaseMs }
@@ -92,10 +96,10 @@ export const OPERATIONS: readonly OperationKind[] = [
   write('delete', readWrite, deleteResult),
   write('touch', readTouch, touchResult),
   write('increment', readIncrement, incrementResult),
-  write('update', readUpdate, updateResult),
+  { name: 'update', isWrite: true, parse: parseUpdate },
 ]
 
-function write<M extends 'put' | 'delete' | 'touch' | 'increment' | 'update'>(
+function write<M extends 'put' | 'delete' | 'touch' | 'increment'>(
   name: M,
   read: (fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders) => RequestOf<M>,
   format: (scope: BatchScope, asked: Asked, outcome: ResultOf<M>) => Result,
@@ -105,7 +109,12 @@ function write<M extends 'put' | 'delete' | 'touch' | 'increment' | 'update'>(
     const request = read(fields, defaults, conditions)
     return {
       request,
-      run: async (service, scope) => format(scope, { request, conditions }, await service.call(name, request)),
+      run: async (service, scope, _shared, overrides) =>
+        format(
+          scope,
+          { request, conditions },
+          await service.call(name, overrides ? { ...request, ...overrides } : request),
+        ),
     }
   }
   return { name, isWrite: true, parse }
@@ -115,18 +124,37 @@ function readIncrement(fields: Fields, defaults: Defaults, conditions: IncomingH
   return Object.assign(readWriteWithTtl(fields, defaults, conditions), { by: readAmount(fields['by'] ?? undefined) })
 }
 
-function readUpdate(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): RequestOf<'update'> {
+/** A body is parsed only when its update runs, because the batch's limits do not bound the items inside strings. */
+function parseUpdate(fields: Fields, defaults: Defaults): Operation {
+  const conditions = readConditions(fields, defaults)
   const hasBody = (fields['text'] ?? fields['base64'] ?? fields['bytes'] ?? null) !== null
   if (hasBody && (fields['add'] ?? fields['set'] ?? fields['remove'] ?? null) !== null)
     throw new Refusal('bad-body', 'an update takes either add, set and remove, or its JSON body as text, not both')
-  const changes = hasBody ? readUpdateBody(readValue(fields)) : readChanges(fields)
-  return Object.assign(readWriteWithTtl(fields, defaults, conditions), changes)
+  const bytesMax = Math.min(UPDATE_BYTES_MAX, defaults.request.relaxesLimits ? Infinity : defaults.limits.valueBytesMax)
+  const changes = hasBody ? { body: readValue(fields) } : readChanges(fields, bytesMax)
+  if ('body' in changes && changes.body.length > bytesMax) throw tooLong(bytesMax)
+  const request = Object.assign(readWriteWithTtl(fields, defaults, conditions), changes)
+  return {
+    request,
+    run: async (service, scope, _shared, overrides) => {
+      const sent = overrides ? { ...request, ...overrides } : request
+      const outcome = await ('body' in sent ? runUpdate(service, scope.decoder, sent) : service.call('update', sent))
+      return updateResult(scope, { request, conditions }, outcome)
+    },
+  }
+}
+
+export interface ValidEntry {
+  readonly kind: OperationKind
+  readonly operation: Operation
+  /** Whether the operation has no idempotency key of its own. */
+  readonly inheritsKey: boolean
 }
 
 /** `kind` is null if the entry names no known operation. */
 export type Entry =
-  | { readonly kind: OperationKind; readonly operation: Operation }
-  | { readonly kind: OperationKind | null; readonly operation: null; readonly refusal: Refusal }
+  | ValidEntry
+  | { readonly kind: OperationKind | null; readonly operation: null; readonly refusal: Result }
 
 /** Throws a `Refusal` if the batch as a whole is malformed. A malformed operation only becomes a refused entry. */
 export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] {
@@ -151,9 +179,10 @@ function parseEntry(fields: unknown, defaults: Defaults): Entry {
     kind = OPERATIONS.find(({ name }) => name === op) ?? null
     if (kind === null) throw badField('op', `one of: ${OPERATIONS.map(({ name }) => name).join(', ')}`, op)
     refuseUnknown(fields, FIELD_NAMES)
-    return { kind, operation: kind.parse(fields, defaults) }
+    return { kind, operation: kind.parse(fields, defaults), inheritsKey: (fields['idempotencyKey'] ?? null) === null }
   } catch (error) {
-    if (error instanceof Refusal) return { kind, operation: null, refusal: error }
+    // An error's stack and the excerpts in its message would keep the decoded batch alive, so the result is a copy.
+    if (error instanceof Refusal) return { kind, operation: null, refusal: structuredClone(problemResult(error)) }
     throw error
   }
 }

@@ -3,6 +3,7 @@
 // recursion, and throws a `Refusal`.
 
 import { isUtf8 } from 'node:buffer'
+import { exceededLimit } from '../../core/json-shape.ts'
 import { Refusal } from '../problems.ts'
 import { BATCH_DEPTH_MAX, BATCH_ITEMS_MAX, BATCH_OPERATIONS_MAX } from './limits.ts'
 
@@ -18,23 +19,10 @@ function tooManyItems(): Refusal {
 /** Checks depth and item count only. `JSON.parse` checks the syntax. */
 export function prescanJson(body: Buffer): void {
   if (!isUtf8(body)) throw new Refusal('bad-body', 'the body is not valid UTF-8; send binary values as base64')
-  let depth = 0
-  let items = 0
-  for (let at = 0; at < body.length; at++) {
-    const byte = body[at]
-    if (byte === QUOTE) {
-      for (at++; at < body.length && body[at] !== QUOTE; at++) if (body[at] === BACKSLASH) at++
-    } else if (byte === 0x5b || byte === 0x7b) {
-      if (++depth > BATCH_DEPTH_MAX) throw tooDeep()
-      items++
-    } else if (byte === 0x5d || byte === 0x7d) depth--
-    else if (byte === 0x2c) items++
-    if (items > BATCH_ITEMS_MAX) throw tooManyItems()
-  }
+  const exceeded = exceededLimit(body, { depth: BATCH_DEPTH_MAX, items: BATCH_ITEMS_MAX })
+  if (exceeded !== null) throw exceeded === 'depth' ? tooDeep() : tooManyItems()
 }
 
-const QUOTE = 0x22
-const BACKSLASH = 0x5c
 const PROTO = Buffer.from('__proto__')
 
 /** The payload sizes of 0xca to 0xd3: floats, unsigned integers, signed integers. */

@@ -20,6 +20,7 @@ import type {
 } from '../../service/requests.ts'
 import { jsonInteger } from '../../core/data-types/counter.ts'
 import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
+import type { Decoder } from '../decoder.ts'
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
 import { type Problem, PROBLEMS } from '../problems.ts'
 import { explainOf, formatReceipt, type Receipted } from '../receipt.ts'
@@ -35,6 +36,7 @@ export interface Result {
 /** State shared by the operations of one batch. */
 export interface BatchScope {
   readonly node: NodeApi
+  readonly decoder: Decoder
   readonly space: ResponseSpace
 }
 

@@ -2,46 +2,16 @@
 
 import type { FastifySchema } from 'fastify'
 import { type TSchema, Type } from 'typebox'
-import { optional, text, flag, number, integer, texts, listOf, only } from '../../schemas/parts.ts'
+import { optional, text, flag, integer, listOf, only } from '../../schemas/parts.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUE_BYTES_MAX } from '../batch/limits.ts'
 import { OPERATIONS } from '../batch/operations.ts'
 import { COMMON_PROBLEMS, problemDocs } from '../docs.ts'
-import { headersNamed } from '../header-schemas.ts'
-import { BatchQuery, SiblingJson, VERSION_FIELDS } from '../schemas.ts'
-
-const numberOrText = (description: string): TSchema => optional(Type.Union([number(), text()], { description }))
-const bytes = optional(Type.String({ format: 'binary', description: 'MessagePack only: the value.' }))
+import { requestSchemas } from '../options.ts'
+import { OPERATION_FIELDS, SiblingJson, VERSION_FIELDS } from '../schemas.ts'
 
 const OperationJson = only({
   op: Type.Unsafe<string>({ type: 'string', enum: OPERATIONS.map(({ name }) => name) }),
-  bucket: text('Not percent-encoded.'),
-  key: text('Not percent-encoded.'),
-  text: optional(text('The value, stored as UTF-8. A put has exactly one of `text`, `base64` and `bytes`.')),
-  base64: optional(text('The value in base64.')),
-  bytes,
-  contentType: optional(text('Default: `application/octet-stream`.')),
-  contentEncoding: optional(text('As Content-Encoding: how the value is already encoded.')),
-  meta: optional(Type.Record(text(), text(), { description: 'As Quorate-Meta-*.' })),
-  context: optional(text('As Quorate-Context.')),
-  ttl: numberOrText('As Quorate-TTL. A number is seconds.'),
-  expiresAt: numberOrText('Instead of `ttl`: a future time, in RFC 3339 format or in milliseconds since 1970.'),
-  r: numberOrText('As Quorate-R.'),
-  w: numberOrText('As Quorate-W.'),
-  sloppy: optional(flag('As Quorate-Sloppy.')),
-  timeout: numberOrText('As Quorate-Timeout, counted from the start of this operation.'),
-  idempotencyKey: optional(text('As Idempotency-Key, without quotes.')),
-  retryAge: numberOrText('As Quorate-Retry-Age.'),
-  by: numberOrText('Of an increment: a signed 64-bit integer, as a string beyond 2^53. Default: 1.'),
-  add: optional(texts('Of an update: the elements to add to a set.')),
-  set: optional(Type.Record(text(), Type.Unknown(), { description: 'Of an update: the fields to set in a map.' })),
-  remove: optional(texts('Of an update: the elements or fields to remove.')),
-  ifMatch: optional(text('As If-Match.')),
-  ifNoneMatch: optional(text('As If-None-Match.')),
-  lease: numberOrText('As Quorate-Lease, but the get does not wait for another holder. A number is seconds.'),
-  leaseToken: optional(text('As Quorate-Lease-Token.')),
-  expectConflict: optional(text('As Quorate-Expect-Conflict.')),
-  resolve: optional(text('As Quorate-Resolve.')),
-  explain: optional(flag('Adds `explain` to the result.')),
+  ...OPERATION_FIELDS,
 })
 
 const ResultJson = Type.Object({
@@ -60,7 +30,7 @@ const ResultJson = Type.Object({
   created: optional(flag('Of an update: whether the key had no value before.')),
   siblingCount: optional(integer('As Quorate-Siblings.')),
   ...Type.Partial(Type.Object(VERSION_FIELDS)).properties,
-  bytes,
+  bytes: OPERATION_FIELDS.bytes,
   siblings: optional(listOf(SiblingJson, 'With status 300: all siblings and their values.')),
   leaseToken: optional(text('As Quorate-Lease-Token.')),
   stale: optional(flag('As Quorate-Stale.')),
@@ -82,26 +52,7 @@ export const BATCH_SCHEMA: FastifySchema = {
   summary: 'Runs many operations on keys',
   operationId: 'batch',
   description: `At most ${BATCH_OPERATIONS_MAX} operations and ${BATCH_BYTES_MAX} bytes. Operations on one key run in order, others concurrently; nothing is atomic across them. The request’s headers and query parameters are the defaults of its operations. The response has the format that Accept prefers, or else that of the request. Its values take at most ${BATCH_VALUE_BYTES_MAX} bytes; a read that does not fit has the code \`result-too-large\`, which only appears in results.`,
-  querystring: BatchQuery,
-  headers: Type.Object(
-    headersNamed(
-      'quorate-r',
-      'quorate-w',
-      'quorate-sloppy',
-      'quorate-timeout',
-      'quorate-deadline',
-      'quorate-ttl',
-      'quorate-resolve',
-      'quorate-context',
-      'quorate-expect-conflict',
-      'idempotency-key',
-      'quorate-retry-age',
-      'if-match',
-      'if-none-match',
-      'traceparent',
-      'tracestate',
-    ),
-  ),
+  ...requestSchemas('batch'),
   body: {
     content: inBothFormats(only({ ops: Type.Array(OperationJson, { maxItems: BATCH_OPERATIONS_MAX }) })),
   },

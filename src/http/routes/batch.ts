@@ -7,28 +7,20 @@ import type { KvService } from '../../service/kv-service.ts'
 import { type Defaults, readDefaultConditions } from '../batch/fields.ts'
 import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../batch/limits.ts'
-import { type Entry, parseBatch } from '../batch/operations.ts'
+import { type Entry, type Overrides, parseBatch, type SharedRead, type ValidEntry } from '../batch/operations.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
 import { problemResult, type Result, RESULT_TOO_LARGE } from '../batch/results.ts'
+import { type Attempt, retriableWrites } from '../batch/retries.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import { sharedReads } from '../batch/shared-reads.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
-import { readCommonOptions } from '../common-options.ts'
+import { type Decoder, heapBytesOf } from '../decoder.ts'
 import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain, callerOf } from '../incoming-request.ts'
+import { OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../problems.ts'
-import {
-  ageRetry,
-  type OptionQuery,
-  readIdempotencyKey,
-  readLeaseMs,
-  readLeaseToken,
-  readMeta,
-  readResolve,
-  readRetryAgeMs,
-  readTtlMs,
-} from '../request-headers.ts'
+import { ageRetry, type OptionQuery, readCommonOptions, readMeta, readOption } from '../request-headers.ts'
 import type { RequestSchema } from '../schema-mismatch.ts'
 import { compileValidator } from '../validation.ts'
 import { BATCH_SCHEMA } from './batch-docs.ts'
@@ -38,7 +30,9 @@ export const BATCH_ROUTE = '/v1/batch'
 export interface BatchRouteDeps {
   readonly node: NodeApi
   readonly service: KvService
+  readonly limits: Defaults['limits']
   readonly bodies: BodyBudget
+  readonly decoder: Decoder
   /** The budget for the values in responses that are not sent yet. */
   readonly responses: BodyBudget
   readonly scheduler: BatchScheduler
@@ -48,7 +42,7 @@ export interface BatchRouteDeps {
 }
 
 interface BatchRoute {
-  Querystring: OptionQuery & { readonly explain?: string }
+  Querystring: OptionQuery
 }
 
 const NOT_STARTED: Problem = {
@@ -58,7 +52,7 @@ const NOT_STARTED: Problem = {
 }
 
 export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
-  const { node, service, bodies, responses, scheduler, problemOf, onResult } = deps
+  const { node, service, limits, bodies, decoder, responses, scheduler, problemOf, onResult } = deps
   app.decorateRequest('reserveBody', null)
   // The schema of the body only documents it: one malformed operation must not fail the others.
   app.setValidatorCompiler<RequestSchema>((route) => (route.httpPart === 'body' ? () => true : compileValidator(route)))
@@ -74,10 +68,10 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     reply: FastifyReply,
     entries: readonly Entry[],
     format: Format,
+    arrivedAt: number,
   ): Promise<Buffer> => {
     const space = new ResponseSpace(format, responses.openFor(reply.raw))
-    const scope = { node, space }
-    const arrivedAt = performance.now()
+    const scope = { node, decoder, space }
     const startBy = arrivedAt + BATCH_START_MS_MAX
     const results = Array.from(entries, () => EMPTY_BODY)
     const finish = (index: number, { kind }: Entry, result: Result): void => {
@@ -93,6 +87,23 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
         onResult(kind?.name ?? 'unknown', result.status)
       }
     }
+    const attempt = async (
+      { kind, operation }: ValidEntry,
+      overrides?: Overrides,
+      read?: SharedRead,
+    ): Promise<Result> => {
+      if (performance.now() > startBy || reply.raw.destroyed) return problemResult(NOT_STARTED)
+      if (overrides === undefined)
+        ageRetry(operation.request, performance.now() - arrivedAt + (callerOf(request.raw)?.pausedMs ?? 0))
+      try {
+        return await operation.run(service, scope, read, overrides)
+      } catch (error) {
+        const result = problemResult(problemOf(error, request))
+        if (kind.isWrite && result.status >= 500) result['outcome'] ??= 'unknown'
+        return result
+      }
+    }
+    const retriable = new Map<ValidEntry, Attempt>()
     const run = async (index: number): Promise<void> => {
       const entry = entries[index]
       // As with pipelined requests, what is still waiting when the connection breaks is not carried out.
@@ -100,26 +111,25 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       // Taken out of the map, so that the value is freed after the last read that shares it.
       const read = shared.get(index)
       shared.delete(index)
-      ageRetry(entry.operation.request, performance.now() - arrivedAt + (callerOf(reply.request.raw)?.pausedMs ?? 0))
-      let result: Result
-      try {
-        result =
-          performance.now() > startBy ? problemResult(NOT_STARTED) : await entry.operation.run(service, scope, read)
-      } catch (error) {
-        result = problemResult(problemOf(error, request))
-        if (entry.kind.isWrite && result.status >= 500) result['outcome'] ??= 'unknown'
-      }
-      finish(index, entry, result)
+      finish(index, entry, await (retriable.get(entry)?.(entry) ?? attempt(entry, undefined, read)))
     }
     const chains = new Map<string, number[]>()
     entries.forEach((entry, index) => {
-      if (entry.operation === null) return finish(index, entry, problemResult(entry.refusal))
+      if (entry.operation === null) return finish(index, entry, entry.refusal)
       const { bucket, key } = entry.operation.request
       const name = `${bucket.length}:${bucket}${key}`
       const chain = chains.get(name)
       if (chain === undefined) chains.set(name, [index])
       else chain.push(index)
     })
+    for (const chain of request.raw.headers['idempotency-key'] === undefined ? [] : chains.values()) {
+      const writes = chain.map((index) => entries[index]).filter(isValidWrite)
+      const bucket = writes[1]?.operation.request.bucket
+      if (bucket === undefined) continue
+      const conflict = service.admit(bucket, undefined, true) ? null : node.getBucket(bucket).settings.conflict
+      const inOrder = retriableWrites(writes, conflict, attempt)
+      for (const write of writes) retriable.set(write, inOrder)
+    }
     const shared = sharedReads(service, entries, chains.values())
     await scheduler.run({ chains: [...chains.values()], run, bytesRead: () => space.bytesRead })
     return format.encodeResponse(results)
@@ -140,36 +150,49 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       const { headers } = request.raw
       throwIfRejected(service.checkReady(arrivedBeforeDrain(request.raw)))
       const ofRequest = requestFormat(headers['content-type'])
-      const entries = takeEntries(request, ofRequest)
+      const arrivedAt = performance.now()
+      const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0
+      const entries = await decoder.run(bytes, callerOf(request.raw), () => takeEntries(request, ofRequest, limits))
       if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
       const format = responseFormat(headers.accept, ofRequest)
-      const body = await execute(request, reply, entries, format)
+      let heapBytes = entries.length * BATCH_OPERATION_BYTES
+      for (const { operation } of entries) if (operation !== null) heapBytes += heapBytesOf(operation.request)
+      const body = await decoder.holding(heapBytes, () => execute(request, reply, entries, format, arrivedAt))
       return reply.header('cache-control', 'no-store').header('content-type', format.mediaType).send(body)
     },
   )
 }
 
+function isValidWrite(entry: Entry | undefined): entry is ValidEntry {
+  return entry !== undefined && entry.operation !== null && entry.kind.isWrite
+}
+
 /** Removes the body from the request, so that it can be freed while the operations run. */
-function takeEntries(request: FastifyRequest<BatchRoute>, format: Format): readonly Entry[] {
+function takeEntries(
+  request: FastifyRequest<BatchRoute>,
+  format: Format,
+  limits: Defaults['limits'],
+): readonly Entry[] {
   const body = Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY
   request.body = null
-  const defaults = readDefaults(request)
+  const defaults = readDefaults(request, limits)
   return parseBatch(body.length === 0 ? undefined : format.decode(body), defaults)
 }
 
-function readDefaults(request: FastifyRequest<BatchRoute>): Defaults {
+function readDefaults(request: FastifyRequest<BatchRoute>, limits: Defaults['limits']): Defaults {
   const { query } = request
   const { headers } = request.raw
   return {
     request: readCommonOptions(request),
-    ttlMs: readTtlMs(headers, query),
-    idempotencyKey: readIdempotencyKey(headers),
-    retryAgeMs: readRetryAgeMs(headers),
+    ttlMs: readOption(OPTIONS.ttl, headers, query),
+    idempotencyKey: readOption(OPTIONS.idempotencyKey, headers),
+    retryAgeMs: readOption(OPTIONS.retryAge, headers),
     meta: readMeta(headers),
-    leaseMs: readLeaseMs(headers),
-    leaseToken: readLeaseToken(headers),
-    resolve: readResolve(headers, query),
+    leaseMs: readOption(OPTIONS.lease, headers),
+    leaseToken: readOption(OPTIONS.leaseToken, headers),
+    resolve: readOption(OPTIONS.resolve, headers, query),
     conditions: readDefaultConditions(headers),
+    limits,
   }
 }
 

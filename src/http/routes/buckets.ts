@@ -61,7 +61,7 @@ interface BucketRoute {
 
 export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
   const route = jsonRoutes(app, 'buckets')
-  route<{ Querystring: { readonly all?: string } }>('GET', '/v1/buckets', {
+  route<{ Querystring: { readonly all?: string; readonly salvage?: string } }>('GET', '/v1/buckets', {
     permission: 'authenticated',
     summary: 'Lists buckets',
     operationId: 'listBuckets',
@@ -73,12 +73,13 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     problems: ['upgrade-required', 'members-unreachable'],
     handler: async ({ principal, query }, reply) => {
       throwIfRejected(service.checkReady())
-      const all = readFlag('all', query.all, 'bad-query') ? await node.listAllBuckets() : null
+      const salvage = readFlag('salvage', query.salvage, 'bad-query')
+      const all = readFlag('all', query.all, 'bad-query') || salvage ? await node.listAllBuckets(salvage) : null
       if (all && all.type !== 'ok') return sendProblem(reply, problemOfBucket(all))
       const buckets = (all?.buckets ?? node.listBuckets())
         .filter(({ name }) => service.access.allows(principal, 'read', name))
         .map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
-      return all ? { buckets, more: all.more } : { buckets }
+      return all ? { buckets, more: all.more, partial: all.partial } : { buckets }
     },
   })
   route<BucketRoute>('GET', '/v1/buckets/:bucket', {

@@ -3,18 +3,19 @@
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
+import { EVENT_ID_INTERVAL_MS } from '../../core/event-id-lag.ts'
 import { optional, type Shape, text } from '../../schemas/parts.ts'
 import type { ChangesPage, ChangesResult } from '../../service/requests.ts'
 import { endingInList } from '../batch/formats.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EVENT_STREAM_TYPE, EventStream, eventText, wantsEvents } from '../event-stream.ts'
 import { NO_ROOM, problemOfChanges, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../failures.ts'
-import { headersNamed } from '../header-schemas.ts'
 import { exemptFromPacing, whenGone } from '../incoming-request.ts'
 import { itemJson } from '../items.ts'
 import { type JsonRoute, jsonRoutes } from '../json-routes.ts'
+import { OPTIONS, schemasOf } from '../options.ts'
 import { type Problem, refusalOf } from '../problems.ts'
-import { readExpectConflict, readShard, readTimeoutMs, readWaitMs } from '../request-headers.ts'
+import { readFlag, readOption, readShard, readWaitMs } from '../request-headers.ts'
 import { BucketPath, ChangesBody, ChangesJson, ChangesQuery } from '../schemas.ts'
 import type { WatchRouteDeps } from './watch.ts'
 
@@ -39,7 +40,7 @@ const DOCS = {
   params: BucketPath,
   querystring: ChangesQuery,
   headers: Type.Object({
-    ...headersNamed('quorate-timeout', 'quorate-expect-conflict'),
+    ...schemasOf('changes', 'header'),
     'last-event-id': optional(text('The cursor to resume a stream from. It takes precedence over `cursor`.')),
   }),
   answer: {
@@ -48,7 +49,7 @@ const DOCS = {
       'application/json': { schema: ChangesJson },
       [EVENT_STREAM_TYPE]: {
         schema: text(
-          'With `Accept: text/event-stream`: an event for each change. The `id` is a cursor, and follows each page. A failure ends the stream with the event `error`, whose data is a problem.',
+          'With `Accept: text/event-stream`: an event for each change. An `id` follows each page, and works as a cursor. A failure ends the stream with the event `error`, whose data is a problem.',
         ),
       },
     },
@@ -106,10 +107,13 @@ async function serve(
   const cursor = headers['last-event-id']?.toString() || given || null
   const waitMs = readWaitMs(spelled.wait, 'wait' in body ? 'bad-body' : 'bad-query') ?? 0
   const shard = readShard(spelled.shard, 'shard' in body ? 'bad-body' : 'bad-query')
-  const [timeoutMs, expectConflict] = [readTimeoutMs(headers, { timeout: query.timeout }), readExpectConflict(headers)]
+  const timeoutMs = readOption(OPTIONS.timeout, headers, query)
+  const expectConflict = readOption(OPTIONS.expectConflict, headers)
+  const skipsLost = readFlag('skipLost', query.skipLost, 'bad-query') && !wantsEvents(request)
   let stream: EventStream | undefined
-  const feed = service.watchers.follow({ principal, bucket, prefix, shard, limit, timeoutMs, expectConflict }, (why) =>
-    stream?.end(refusalOfRejected(why)),
+  const feed = service.watchers.follow(
+    { principal, bucket, prefix, shard, limit, timeoutMs, expectConflict, skipsLost },
+    (why) => stream?.end(refusalOfRejected(why)),
   )
   if (feed.type !== 'open') throw refusalOfWatcher(feed)
   const pageOf = (result: ChangesResult): ChangesPage => {
@@ -125,7 +129,7 @@ async function serve(
       return void reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(json)
     }
     // Read the first page before starting the stream, so that a failure can still set the HTTP status.
-    let page = pageOf(await feed.next(cursor, 0))
+    let page = pageOf(await feed.next(cursor, 0, null))
     const open = (stream = new EventStream(streams, reply, () => feed.close()))
     onSent(request, 200)
     whenGone(raw, reply.raw, () => open.end())
@@ -134,7 +138,10 @@ async function serve(
       // Send a fresh cursor at least four times per `changesSeconds`, so that the reader's last event id does not
       // expire.
       const idleMs = Math.min(streams.limits.streamCommentMs, node.getBucket(bucket).settings.changesSeconds * 250)
-      if (open.isOpen) page = pageOf(await feed.next(page.cursor, Math.max(IDLE_MS_MIN, Math.ceil(idleMs))))
+      // An id may lag behind the changes of its page, so a newer one follows as soon as it can.
+      const mayIdLag = page.eventId !== undefined && page.changes.length > 0
+      const nextMs = Math.max(IDLE_MS_MIN, Math.ceil(mayIdLag ? Math.min(idleMs, EVENT_ID_INTERVAL_MS) : idleMs))
+      if (open.isOpen) page = pageOf(await feed.next(page.cursor, nextMs, page.eventId ?? page.cursor))
     }
   } catch (error) {
     if (stream === undefined) throw error
@@ -146,15 +153,15 @@ async function serve(
 
 const IDLE_MS_MIN = 100
 
-function pageJson(bucket: string, { changes, cursor, more }: ChangesPage): Buffer {
+function pageJson(bucket: string, { changes, cursor, more, lost }: ChangesPage): Buffer {
   const items = changes.map(({ key, state }) => Buffer.from(itemJson(bucket, key, state)))
-  return endingInList(`${JSON.stringify({ cursor, more }).slice(0, -1)},"changes":[`, items)
+  return endingInList(`${JSON.stringify({ cursor, more, lost }).slice(0, -1)},"changes":[`, items)
 }
 
-/** Only the last event has the cursor, so a reader that is cut off within a page gets all of it again. */
-function pageEvents(bucket: string, { changes, cursor }: ChangesPage): Buffer {
+/** Only the last event has an id, so a reader that is cut off within a page gets all of it again. */
+function pageEvents(bucket: string, { changes, cursor, eventId = cursor }: ChangesPage): Buffer {
   const events = changes.map(({ key, state }, at) =>
-    eventText(at === changes.length - 1 ? cursor : null, itemJson(bucket, key, state)),
+    eventText(at === changes.length - 1 ? eventId : null, itemJson(bucket, key, state)),
   )
-  return Buffer.from(events.join('') || eventText(cursor, null))
+  return Buffer.from(events.join('') || eventText(eventId, null))
 }

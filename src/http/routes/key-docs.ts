@@ -1,15 +1,15 @@
-// The OpenAPI entries of the operations on one key. They use the same header schemas that validate requests.
+// The OpenAPI entries of the operations on one key. Their headers and query parameters come from `options.ts`.
 
 import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
-import { type TProperties, type TSchema, Type } from 'typebox'
-import { optional, text, integer, texts, only } from '../../schemas/parts.ts'
+import { type TSchema, Type } from 'typebox'
+import { optional, text, integer, only } from '../../schemas/parts.ts'
 import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
 import { EVENT_STREAM_TYPE } from '../event-stream.ts'
-import { type HeaderName, HEADERS, headersNamed } from '../header-schemas.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { type OperationName, requestSchemas, schemasOf } from '../options.ts'
 import type { ProblemCode } from '../problems.ts'
-import { DeleteQuery, GetQuery, KeyPath, PutQuery, SiblingsJson, WatchQuery } from '../schemas.ts'
+import { KeyPath, SiblingsJson, UPDATE_FIELDS, WatchQuery } from '../schemas.ts'
 
 const KEY_PROBLEMS: readonly ProblemCode[] = [
   ...COMMON_PROBLEMS,
@@ -24,35 +24,6 @@ const KEY_PROBLEMS: readonly ProblemCode[] = [
   'quorum-not-met',
   'deadline-passed',
 ]
-
-const SHARED: readonly HeaderName[] = [
-  'quorate-r',
-  'quorate-w',
-  'quorate-sloppy',
-  'quorate-timeout',
-  'quorate-deadline',
-  'quorate-context',
-  'quorate-expect-conflict',
-  'if-match',
-  'if-none-match',
-  'traceparent',
-  'tracestate',
-]
-
-const EXPIRING: readonly HeaderName[] = ['quorate-ttl', 'idempotency-key', 'quorate-retry-age']
-
-function headers(...names: readonly HeaderName[]): TProperties {
-  return headersNamed(...SHARED, ...names)
-}
-
-/** This is a header prefix, not a header name, so it has no entry in `HEADERS`. */
-const META = {
-  'quorate-meta-*': optional(
-    text(
-      `Any number of headers with this prefix. They are stored and returned with the value. Names (without the prefix) and values may total ${HTTP_LIMITS.metaBytesMax} bytes.`,
-    ),
-  ),
-}
 
 function responses(
   own: Readonly<Record<number, ResponseDoc>>,
@@ -147,17 +118,16 @@ const GET_RESPONSES = responses(
   'value-lost',
 )
 
-const KEY = { tags: ['keys'], params: KeyPath }
-const WRITE = { ...KEY, querystring: PutQuery }
+const route = (operation: OperationName): FastifySchema => ({
+  tags: ['keys'],
+  params: KeyPath,
+  ...requestSchemas(operation),
+})
 
 const GET = {
-  ...KEY,
+  ...route('get'),
   description:
     'Conditional headers and Range apply only if the response would be a 200; they are ignored for a 300 (RFC 9110, section 13.2.1). HEAD ignores Range.',
-  querystring: GetQuery,
-  headers: Type.Object(
-    headers('quorate-resolve', 'quorate-lease', 'if-modified-since', 'if-unmodified-since', 'range', 'if-range'),
-  ),
   response: GET_RESPONSES,
 }
 
@@ -165,14 +135,14 @@ export const GET_SCHEMA: FastifySchema = { ...GET, summary: 'Reads a key', opera
 export const HEAD_SCHEMA: FastifySchema = { ...GET, summary: 'Reads a key without its body', operationId: 'headKey' }
 
 export const WATCH_SCHEMA: FastifySchema = {
-  ...KEY,
+  ...route('watch'),
   summary: 'Waits for a key to change',
   operationId: 'watchKey',
   description:
     'Answers like a GET as soon as the key’s state differs from `after`. With `Accept: text/event-stream` it streams the states instead. States that follow each other quickly may be skipped, but never the last.',
   querystring: WatchQuery,
   headers: Type.Object({
-    ...headersNamed('quorate-resolve', 'quorate-expect-conflict'),
+    ...schemasOf('watch', 'header'),
     'last-event-id': optional(text('Like `after`, over which it takes precedence.')),
   }),
   response: responses(
@@ -200,16 +170,11 @@ export const WATCH_SCHEMA: FastifySchema = {
 }
 
 export const PUT_SCHEMA: FastifySchema = {
-  ...WRITE,
+  ...route('put'),
   summary: 'Writes a key',
   operationId: 'putKey',
   description:
     'Stores the body, of any content type, as a new version. With a context, the write supersedes exactly the versions that the context covers; without one, it is concurrent with all stored versions. Quorate-Meta-* headers are stored with the value; more than 8 KiB of names and values is a 431. Preconditions are best effort between concurrent writers, except in atomic buckets, where they are exact and contexts have no effect. If-Unmodified-Since is refused.',
-
-  headers: Type.Object({
-    ...headers(...EXPIRING, 'content-encoding', 'prefer', 'quorate-lease-token'),
-    ...META,
-  }),
   // The body is declared by content type so that fastify does not validate it: a value may be any bytes.
   body: {
     description: `The value, which may be empty. The default limit is ${HTTP_LIMITS.valueBytesMax} bytes.`,
@@ -240,13 +205,11 @@ export const PUT_SCHEMA: FastifySchema = {
 }
 
 export const DELETE_SCHEMA: FastifySchema = {
-  ...KEY,
-  querystring: DeleteQuery,
+  ...route('delete'),
   summary: 'Deletes a key',
   operationId: 'deleteKey',
   description:
     'Supersedes the versions that Quorate-Context covers. Without a context, it supersedes what a read of R primary replicas finds (`latest`). The request is idempotent: if nothing is found, nothing is written. `?sibling=` is refused, as on PUT, because the context selects the versions.',
-  headers: Type.Object(headers('idempotency-key', 'quorate-retry-age', 'quorate-lease-token')),
   response: responses(
     {
       204: empty(
@@ -265,13 +228,11 @@ export const DELETE_SCHEMA: FastifySchema = {
 }
 
 export const TOUCH_SCHEMA: FastifySchema = {
-  ...WRITE,
+  ...route('touch'),
   summary: 'Changes the expiry of a key',
   operationId: 'touchKey',
   description:
     'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets. A key without a live value is 404, except with If-Match in an `atomic` bucket, where it is 412.',
-
-  headers: Type.Object(headers(...EXPIRING)),
   response: responses(
     { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Expires', 'ETag') },
     'not-found',
@@ -294,13 +255,11 @@ const int64 = (description: string): TSchema =>
   })
 
 export const INCREMENT_SCHEMA: FastifySchema = {
-  ...WRITE,
+  ...route('increment'),
   summary: 'Adds to the integer of a key',
   operationId: 'incrementKey',
   description:
     'Adds `by` to the value in an `atomic` or `counter` bucket, and returns the sum. A key without a value counts as 0. Quorate-TTL, or else the bucket’s default, applies only if the increment creates the key. With an Idempotency-Key, a retry through any node counts once. An `atomic` bucket stores decimal text and answers a retry with the first sum; a `counter` bucket returns the sum as far as the replicas that it read know it.',
-
-  headers: Type.Object(headers(...EXPIRING)),
   body: jsonBody(only({ by: optional(int64('Default: 1.')) })),
   response: responses(
     {
@@ -321,26 +280,20 @@ export const INCREMENT_SCHEMA: FastifySchema = {
   ),
 }
 
-const LEASE_HEADERS = headersNamed('quorate-lease-token', 'quorate-timeout', 'quorate-expect-conflict')
-
 export const RENEW_SCHEMA: FastifySchema = {
-  ...KEY,
-  querystring: DeleteQuery,
+  ...route('renew'),
   summary: 'Renews a lease',
   operationId: 'renewLease',
   description:
     'Holds the lease of Quorate-Lease-Token for Quorate-Lease from now; both headers are required. The token stays the same. It fails with `lease-lost` if another caller has taken the lease over.',
-  headers: Type.Object({ ...LEASE_HEADERS, 'quorate-lease': HEADERS['quorate-lease'] }),
   response: responses({ 204: empty('Renewed.') }, 'bad-lease-token', 'lease-unsupported', 'lease-lost'),
 }
 
 export const RELEASE_SCHEMA: FastifySchema = {
-  ...KEY,
-  querystring: DeleteQuery,
+  ...route('release'),
   summary: 'Releases a lease',
   operationId: 'releaseLease',
   description: 'Gives up the lease of Quorate-Lease-Token without changing the key, so that a waiting read takes over.',
-  headers: Type.Object(LEASE_HEADERS),
   response: responses(
     { 204: empty('The token holds no lease.') },
     'bad-lease-token',
@@ -350,20 +303,12 @@ export const RELEASE_SCHEMA: FastifySchema = {
 }
 
 export const UPDATE_SCHEMA: FastifySchema = {
-  ...WRITE,
+  ...route('update'),
   summary: 'Changes a set or a map',
   operationId: 'updateKey',
   description:
     'Removes elements or fields, and then adds or sets others. A remove takes only what this request’s read, or else Quorate-Context, has seen, so a concurrent add survives. Quorate-TTL replaces the key’s expiry; the bucket’s default applies only if the update creates the key. A set or map has at most 10,000 entries and 256 KiB, and an element or field name at most 1024 bytes.',
-
-  headers: Type.Object(headers('quorate-ttl', 'idempotency-key')),
-  body: jsonBody(
-    only({
-      add: optional(texts('In a `set` bucket: the elements to add.')),
-      set: optional(Type.Record(text(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' })),
-      remove: optional(texts('The elements or fields to remove.')),
-    }),
-  ),
+  body: jsonBody(only(UPDATE_FIELDS)),
   response: responses(
     {
       200: jsonDoc(

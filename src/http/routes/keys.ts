@@ -14,11 +14,10 @@ import type {
   Rejected,
   RenewRequest,
   TouchRequest,
-  UpdateRequest,
 } from '../../service/requests.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
-import { readCommonOptions } from '../common-options.ts'
+import type { Decoder } from '../decoder.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain, callerOf, whileConnected } from '../incoming-request.ts'
 import { readIncrementBody } from '../increment.ts'
@@ -42,20 +41,17 @@ import {
   TOUCH_ROUTE,
   UPDATE_ROUTE,
 } from '../key-target.ts'
+import { OPTIONS } from '../options.ts'
 import { Refusal } from '../problems.ts'
 import {
   ageRetry,
   prefersRepresentation,
-  readIdempotencyKey,
-  readLeaseMs,
-  readLeaseToken,
+  readCommonOptions,
   readMeta,
+  readOption,
   readPrecondition,
-  readResolve,
-  readRetryAgeMs,
-  readTtlMs,
 } from '../request-headers.ts'
-import { readUpdateBody } from '../update.ts'
+import { runUpdate, type UnparsedUpdate } from '../update.ts'
 import {
   DELETE_SCHEMA,
   GET_SCHEMA,
@@ -84,6 +80,7 @@ export interface KeyRouteDeps {
   readonly node: NodeApi
   readonly service: KvService
   readonly bodies: BodyBudget
+  readonly decoder: Decoder
   readonly valueBytesMax: number
   /** Called in place of the `onSend` hooks, which do not run for these responses. */
   readonly onSent: (request: FastifyRequest, status: number) => void
@@ -95,7 +92,7 @@ export interface KeyRouteDeps {
 const OPAQUE_TYPE = 'application/x-opaque'
 
 export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
-  const { node, service, bodies, valueBytesMax, onSent, shed } = deps
+  const { node, service, bodies, decoder, valueBytesMax, onSent, shed } = deps
   app.decorateRequest('valueContentType', '')
   app.decorateRequest('reserveBody', null)
   app.removeAllContentTypeParsers()
@@ -159,20 +156,11 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     { schema: HEAD_SCHEMA, config: { permission: 'read', swagger: { exposeHeadRoute: true } } },
     get,
   )
-  app.put<KeyRoute>(KEY_ROUTE, { schema: PUT_SCHEMA, config: { permission: 'write' }, onRequest }, put)
-  app.delete<KeyRoute>(KEY_ROUTE, { schema: DELETE_SCHEMA, config: { permission: 'write' }, onRequest }, remove)
   const touch = handler(parseTouch, (parsed) => service.call('touch', parsed), touchResponse)
-  app.post<KeyRoute>(TOUCH_ROUTE, { schema: TOUCH_SCHEMA, config: { permission: 'write' }, onRequest }, touch)
   const increment = handler(parseIncrement, (parsed) => service.call('increment', parsed), incrementResponse)
-  app.post<KeyRoute>(
-    INCREMENT_ROUTE,
-    { schema: INCREMENT_SCHEMA, config: { permission: 'write' }, onRequest },
-    increment,
-  )
-  const update = handler(parseUpdate, (parsed) => service.call('update', parsed), updateResponse)
-  app.post<KeyRoute>(UPDATE_ROUTE, { schema: UPDATE_SCHEMA, config: { permission: 'write' }, onRequest }, update)
+  const update = handler(parseUpdate, (parsed) => runUpdate(service, decoder, parsed), updateResponse)
   const renew = handler(
-    (request) => parseRenewal(request, readLeaseMs(request.raw.headers)),
+    (request) => parseRenewal(request, readOption(OPTIONS.lease, request.raw.headers)),
     (parsed) => service.call('renewLease', parsed),
     renewResponse,
   )
@@ -181,8 +169,14 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     (parsed) => service.call('renewLease', parsed),
     renewResponse,
   )
-  app.post<KeyRoute>(LEASE_ROUTE, { schema: RENEW_SCHEMA, config: { permission: 'write' }, onRequest }, renew)
-  app.delete<KeyRoute>(LEASE_ROUTE, { schema: RELEASE_SCHEMA, config: { permission: 'write' }, onRequest }, release)
+  const writing = { config: { permission: 'write' }, onRequest } as const
+  app.put<KeyRoute>(KEY_ROUTE, { ...writing, schema: PUT_SCHEMA }, put)
+  app.delete<KeyRoute>(KEY_ROUTE, { ...writing, schema: DELETE_SCHEMA }, remove)
+  app.post<KeyRoute>(TOUCH_ROUTE, { ...writing, schema: TOUCH_SCHEMA }, touch)
+  app.post<KeyRoute>(INCREMENT_ROUTE, { ...writing, schema: INCREMENT_SCHEMA }, increment)
+  app.post<KeyRoute>(UPDATE_ROUTE, { ...writing, schema: UPDATE_SCHEMA }, update)
+  app.post<KeyRoute>(LEASE_ROUTE, { ...writing, schema: RENEW_SCHEMA }, renew)
+  app.delete<KeyRoute>(LEASE_ROUTE, { ...writing, schema: RELEASE_SCHEMA }, release)
 }
 
 function isRejected(outcome: { readonly type: string }): outcome is Rejected {
@@ -199,16 +193,16 @@ function parseKeyRequest(request: HttpKeyRequest): ParsedRequest {
 
 function parseGet(request: HttpKeyRequest, reply: FastifyReply): KeyRequest | LeaseReadRequest {
   // The option only shapes the response, but a malformed one is refused whatever the key holds.
-  readResolve(request.raw.headers, request.query)
+  readOption(OPTIONS.resolve, request.raw.headers, request.query)
   const parsed = parseKeyRequest(request)
-  const leaseMs = readLeaseMs(request.raw.headers)
+  const leaseMs = readOption(OPTIONS.lease, request.raw.headers)
   return leaseMs === undefined
     ? parsed
     : { ...parsed, leaseMs, beginWaiting: () => whileConnected(request.raw, reply.raw) }
 }
 
 function parseRenewal(request: HttpKeyRequest, leaseMs: number | undefined): RenewRequest {
-  const leaseToken = readLeaseToken(request.raw.headers)
+  const leaseToken = readOption(OPTIONS.leaseToken, request.raw.headers)
   if (leaseToken === undefined) throw new Refusal('bad-header', 'send the Quorate-Lease-Token from the lease read')
   if (leaseMs === undefined)
     throw new Refusal('bad-header', 'a renewal needs Quorate-Lease: the new duration of the lease')
@@ -223,33 +217,33 @@ function parseWrite(request: HttpKeyRequest): DeleteRequest {
     throw new Refusal('bad-query', detail)
   }
   parsed.precondition = readPrecondition(request.raw.headers)
-  parsed.leaseToken = readLeaseToken(request.raw.headers)
+  parsed.leaseToken = readOption(OPTIONS.leaseToken, request.raw.headers)
   return parsed
 }
 
 function parseRetriable(request: HttpKeyRequest): ParsedRequest {
   const parsed: ParsedRequest = parseWrite(request)
-  parsed.idempotencyKey = readIdempotencyKey(request.raw.headers)
-  parsed.retryAgeMs = readRetryAgeMs(request.raw.headers)
+  parsed.idempotencyKey = readOption(OPTIONS.idempotencyKey, request.raw.headers)
+  parsed.retryAgeMs = readOption(OPTIONS.retryAge, request.raw.headers)
   ageRetry(parsed, callerOf(request.raw)?.pausedMs ?? 0)
   return parsed
 }
 
 function parseIncrement(request: HttpKeyRequest): IncrementRequest {
   const parsed = parseRetriable(request)
-  parsed.ttlMs = readTtlMs(request.raw.headers, request.query)
+  parsed.ttlMs = readOption(OPTIONS.ttl, request.raw.headers, request.query)
   return Object.assign(parsed, { by: readIncrementBody(Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY) })
 }
 
-function parseUpdate(request: HttpKeyRequest): UpdateRequest {
+function parseUpdate(request: HttpKeyRequest): UnparsedUpdate {
   const parsed = parseRetriable(request)
-  parsed.ttlMs = readTtlMs(request.raw.headers, request.query)
-  return Object.assign(parsed, readUpdateBody(Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY))
+  parsed.ttlMs = readOption(OPTIONS.ttl, request.raw.headers, request.query)
+  return Object.assign(parsed, { body: Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY })
 }
 
 function parseTouch(request: HttpKeyRequest): TouchRequest {
   const parsed = parseRetriable(request)
-  const ttlMs = readTtlMs(request.raw.headers, request.query)
+  const ttlMs = readOption(OPTIONS.ttl, request.raw.headers, request.query)
   if (ttlMs === undefined)
     throw new Refusal('bad-header', 'a touch needs Quorate-TTL or ?ttl=: a duration, or `none` to remove the expiry')
   if (Buffer.isBuffer(request.body) && request.body.length > 0)
@@ -265,7 +259,7 @@ function parsePut(request: HttpKeyRequest): PutRequest {
     bytes: Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY,
   }
   const parsed = parseRetriable(request)
-  parsed.ttlMs = readTtlMs(headers, request.query)
+  parsed.ttlMs = readOption(OPTIONS.ttl, headers, request.query)
   parsed.contentEncoding = headers['content-encoding']
   parsed.returnRepresentation = prefersRepresentation(headers)
   return Object.assign(parsed, { content })

@@ -8,12 +8,12 @@ import type { BatchScheduler } from '../batch/scheduler.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { jsonDoc } from '../docs.ts'
 import { problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
-import { headersNamed } from '../header-schemas.ts'
 import { callerOf } from '../incoming-request.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { pageWithValues } from '../listing-values.ts'
+import { OPTIONS, schemasOf } from '../options.ts'
 import { refusalOf, sendProblem } from '../problems.ts'
-import { readExpectConflict, readFlag, readLevel, readSloppy, readTimeoutMs, readTrace } from '../request-headers.ts'
+import { readFlag, readLevel, readOption, readTrace } from '../request-headers.ts'
 import { BucketPath, ListQuery, PageJson } from '../schemas.ts'
 
 export interface ListingRouteDeps {
@@ -33,7 +33,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       'Keys come in the order of their hashes, or with `order`, `start` or `end` in the order of their UTF-8 bytes, which needs the bucket setting `ordered`. Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket, prefix and order that produced it.',
     params: BucketPath,
     querystring: ListQuery,
-    headers: Type.Object(headersNamed('quorate-r', 'quorate-sloppy', 'quorate-timeout', 'quorate-expect-conflict')),
+    headers: Type.Object(schemasOf('list', 'header')),
     answer: jsonDoc('One page of keys.', PageJson),
     problems: [
       'bad-key',
@@ -42,6 +42,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       'not-ordered',
       'context-too-large',
       'wrong-bucket-mode',
+      'wrong-cluster',
       'key-too-long',
       'quorum-not-met',
       'value-lost',
@@ -51,10 +52,10 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       const { bucket } = params
       // A bad name, or a node that is not ready, is reported before a bad header.
       throwIfRejected(service.admit(bucket))
-      const r = readLevel(headers, 'quorate-r', query)
+      const r = readLevel(OPTIONS.r, headers, query)
       // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
-      readSloppy(headers, query)
-      const timeoutMs = readTimeoutMs(headers, query)
+      readOption(OPTIONS.sloppy, headers, query)
+      const timeoutMs = readOption(OPTIONS.timeout, headers, query)
       const withValues = readFlag('values', query.values, 'bad-query')
       const { prefix, order, start, end, limit, cursor } = query
       const trace = readTrace(headers)
@@ -71,8 +72,9 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
         r,
         timeoutMs,
         trace,
-        expectConflict: readExpectConflict(headers),
+        expectConflict: readOption(OPTIONS.expectConflict, headers),
         cursorPerKey: withValues,
+        salvage: readFlag('salvage', query.salvage, 'bad-query'),
       }
       const outcome = await service.call('list', listing)
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
@@ -83,6 +85,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
           cursor: outcome.cursor,
           more: outcome.more,
           resyncing: outcome.resyncing,
+          partial: outcome.partial,
         }
       const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
       const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)

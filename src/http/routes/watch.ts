@@ -3,7 +3,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
-import type { KeyState, Rejected, WatchResult } from '../../service/requests.ts'
+import type { WatchedState, Rejected, WatchResult } from '../../service/requests.ts'
 import { EventStream, type EventStreams, eventText, wantsEvents } from '../event-stream.ts'
 import { problemOfFailure, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../failures.ts'
 import { exemptFromPacing, whenGone } from '../incoming-request.ts'
@@ -11,8 +11,9 @@ import { itemJson } from '../items.ts'
 import { type KeyResponse, sendKeyResponse, unchangedResponse, watchResponse } from '../key-responses.ts'
 import { type HttpKeyRequest, type KeyRoute, WATCH_ROUTE } from '../key-target.ts'
 import { WATCH_WAIT_MS } from '../limits.ts'
+import { OPTIONS } from '../options.ts'
 import { type Refusal, refusalOf } from '../problems.ts'
-import { NO_VALUE, readAfter, readExpectConflict, readResolve, readWaitMs } from '../request-headers.ts'
+import { NO_VALUE, readAfter, readOption, readWaitMs } from '../request-headers.ts'
 import { WATCH_SCHEMA } from './key-docs.ts'
 
 export interface WatchRouteDeps {
@@ -36,6 +37,8 @@ interface Exchange extends WatchRouteDeps {
   /** The event id of the state that the client has. */
   readonly after: string | undefined
   readonly close: () => void
+  /** Makes the next result come from a read that begins now. */
+  readonly readAgain: () => void
 }
 
 export function watchRoute(app: FastifyInstance, deps: WatchRouteDeps): void {
@@ -46,37 +49,37 @@ export function watchRoute(app: FastifyInstance, deps: WatchRouteDeps): void {
     exemptFromPacing(raw)
     // A bad name, or a node that is not ready, is reported before a bad header.
     throwIfRejected(deps.service.admit(bucket, key))
-    readResolve(headers, query)
+    readOption(OPTIONS.resolve, headers, query)
     const after = readAfter(headers, query.after)
     const waitMs = readWaitMs(query.wait, 'bad-query') ?? WATCH_WAIT_MS
     const opened = deps.service.watchers.watch(
-      { principal, bucket, key, expectConflict: readExpectConflict(headers) },
+      { principal, bucket, key, expectConflict: readOption(OPTIONS.expectConflict, headers) },
       (result) => responder.onResult(result),
       (why) => responder.onEnd(why),
     )
     if (opened.type !== 'open') throw refusalOfWatcher(opened)
-    const exchange = { ...deps, request, reply, after, close: () => opened.close() }
+    const exchange = { ...deps, request, reply, after, close: () => opened.close(), readAgain: opened.readAgain }
     const responder = wantsEvents(request) ? streaming(exchange) : polling(exchange, waitMs)
     whenGone(raw, reply.raw, responder.onGone)
   })
 }
 
-function idOf(state: KeyState): string {
+function idOf(state: WatchedState): string {
   return state.type === 'found' ? state.etag : NO_VALUE
 }
 
-function isState(result: WatchResult): result is KeyState {
+function isState(result: WatchResult): result is WatchedState {
   return result.type === 'found' || result.type === 'not-found'
 }
 
 /** The client may know the state by the ETag of a duplicate attempt of its write. */
-function isKnown(state: KeyState, id: string | undefined): boolean {
+function isKnown(state: WatchedState, id: string | undefined): boolean {
   return id === idOf(state) || (id !== undefined && state.type === 'found' && state.aliases?.get(id) === state.etag)
 }
 
-/** Answers a long poll. A 304 must rest on a read, so the timeout takes effect only after the first read. */
-function polling({ node, request, reply, after, close, onSent }: Exchange, waitMs: number): Responder {
-  /** The 304 to send when the wait ends. It is prepared early, so that the value, which may be large, is not kept. */
+/** Answers a long poll. A 304 rests on a read at the end of the wait, since the node may have just been cut off. */
+function polling({ node, request, reply, after, close, readAgain, onSent }: Exchange, waitMs: number): Responder {
+  /** The 304 for a client that looks gone. It is prepared early, so that the value, which may be large, is not kept. */
   let unchanged: KeyResponse | null = null
   let isOver = waitMs === 0
   let isAnswered = false
@@ -98,7 +101,10 @@ function polling({ node, request, reply, after, close, onSent }: Exchange, waitM
     const response = unchanged
     if (response !== null) answer(() => response)
   }
-  const timer = setTimeout(stopWaiting, waitMs)
+  const timer = setTimeout(() => {
+    isOver = true
+    if (unchanged !== null) readAgain()
+  }, waitMs)
   return {
     onResult: (result) => {
       if (!isState(result) || !isKnown(result, after)) return answer(() => watchResponse(node, request, result))
@@ -114,21 +120,26 @@ function polling({ node, request, reply, after, close, onSent }: Exchange, waitM
 }
 
 /** The watchers of a key share each state, and so its event. */
-const events = new WeakMap<KeyState, Buffer>()
+const events = new WeakMap<WatchedState, Buffer>()
 
 /** The stream starts after the first read, so that a failure can set the HTTP status. A slow reader skips states. */
 function streaming({ streams, request, reply, after, close, onSent }: Exchange): Responder {
   const { bucket, key } = request.params
   let stream: EventStream | null = null
   let lastId = after
-  let latest: KeyState | null = null
+  let latest: WatchedState | null = null
+  /** A reader needs an id, or its next request would not count as resuming. */
+  let hasId = Boolean(request.headers['last-event-id'])
   let isSending = false
   let isGone = false
   const sendLatest = async (open: EventStream): Promise<void> => {
     isSending = true
     for (let state = latest; state !== null; state = latest) {
       latest = null
-      if (isKnown(state, lastId)) continue
+      const isNew = !isKnown(state, lastId)
+      if (!isNew && !hasId) await open.send(Buffer.from(eventText(idOf(state), null)))
+      hasId = true
+      if (!isNew) continue
       lastId = idOf(state)
       let event = events.get(state)
       if (event === undefined) events.set(state, (event = Buffer.from(eventText(lastId, itemJson(bucket, key, state)))))
