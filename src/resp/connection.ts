@@ -5,13 +5,13 @@
 
 import type { Socket } from 'node:net'
 import { type Admission, OVERLOADED } from '../service/admission.ts'
-import type { Reader } from '../service/read-queue.ts'
+import type { QueuedReader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
 import type { Shared } from './commands/command.ts'
 import { type Job, jobOf } from './execution.ts'
 import { errorOfRejected, isFailure } from './failures.ts'
 import { KeyQueues } from './key-queues.ts'
-import { REPLY_BYTES_MAX, WINDOW_BYTES, WINDOW_OPERATIONS } from './limits.ts'
+import { REPLY_BYTES_MAX, WINDOW_BYTES, WINDOW_OPERATIONS, WORD_HEAP_BYTES } from './limits.ts'
 import { ForeignProtocol, Parser, ProtocolError } from './parser.ts'
 import { type Plain, plainOf, planOf } from './plain-commands.ts'
 import { bulkBytes, encodeReply, type Protocol, type Reply, ReplyError, writeBulk } from './reply.ts'
@@ -35,6 +35,7 @@ interface Slot {
   /** What the command counts towards the connection's window while it runs. */
   bytes: number
   readonly reservedBytes: number
+  wordCount: number
   /** Null until it has ended. With `isValue`, the bytes are written as a bulk string. */
   reply: Uint8Array | null
   isValue: boolean
@@ -51,8 +52,8 @@ const FOREIGN = Buffer.from(
   'HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nThis port speaks the Redis protocol. HTTP is served on the port given by --port.\n',
 )
 
-export class Connection implements Caller, Reader {
-  waited: Reader['waited'] = null
+export class Connection implements Caller, QueuedReader {
+  waited: QueuedReader['waited'] = null
   presence: Caller['presence'] = 'connected'
   operations = 0
   /** The memory that this connection holds in input, commands and replies, as last reported. */
@@ -75,6 +76,10 @@ export class Connection implements Caller, Reader {
   /** The size of the running commands and the unsent replies. */
   #bytes = 0
   #reservedBytes = 0
+  /** The words of the running commands. */
+  #wordCount = 0
+  /** What a word counts at least, so that words reach `bufferedBytesMax` when they reach `heapBytesMax`. */
+  readonly #wordBytes: number
   /** `finishing`: only the input that has been read is still served. `closing`: no further command starts. */
   #state: 'open' | 'finishing' | 'closing' = 'open'
   #isScheduled = false
@@ -90,6 +95,8 @@ export class Connection implements Caller, Reader {
     this.#shared = shared
     this.#hooks = hooks
     this.#parser = new Parser(shared.limits.valueBytesMax)
+    const { bufferedBytesMax, heapBytesMax } = shared.limits
+    this.#wordBytes = Math.floor((WORD_HEAP_BYTES * bufferedBytesMax) / heapBytesMax)
     const isAlone = (): boolean => this.#state === 'open' && this.#slots.length === 1 && this.#waiting === null
     this.#session = new Session(id, this, shared, isAlone)
     this.#queues = new KeyQueues(
@@ -106,6 +113,10 @@ export class Connection implements Caller, Reader {
       if (this.#state !== 'open') return
       this.#parser.push(chunk)
       this.#advance()
+      if (!this.#parser.isInsideLongCommand) return
+      // One turn of the event loop reads megabytes from each socket, which as short words take long to parse or skip.
+      socket.pause()
+      setImmediate(() => this.#advance())
     })
     socket.on('end', () => {
       if (this.presence === 'connected') this.presence = 'half-closed'
@@ -127,6 +138,9 @@ export class Connection implements Caller, Reader {
     this.presence = 'gone'
     this.#state = 'closing'
     this.#socket.destroy()
+    // The socket closes only at the end of this turn, in which other connections may need the memory.
+    this.#waiting = null
+    this.#parser.discard()
     this.#report()
   }
 
@@ -177,7 +191,7 @@ export class Connection implements Caller, Reader {
       this.#waiting = !('reply' in action) && this.#mustWait('job' in action && action.job.isExclusive) ? action : null
       if (this.#waiting !== null) return
       if ('key' in action) this.#runPlain(action)
-      else if ('job' in action) this.#run(action.job, action.bytes)
+      else if ('job' in action) this.#run(action.job, action.bytes, action.wordCount)
       else {
         this.#fill(this.#addSlot(1, 0, 0), action.reply)
         if (action.isLast) this.#state = 'closing'
@@ -218,9 +232,12 @@ export class Connection implements Caller, Reader {
       this.#execute(jobOf(planOf(plain), this.#shared), slot)
   }
 
-  #run(job: Job, commandBytes: number): void {
+  #run(job: Job, commandBytes: number, wordCount: number): void {
     const slot = this.#begin(Math.max(1, job.operations), commandBytes, job.reservedBytes)
-    if (slot !== null) this.#execute(job, slot)
+    if (slot === null) return
+    slot.wordCount = wordCount
+    this.#wordCount += wordCount
+    this.#execute(job, slot)
   }
 
   /** Null if the command is refused. */
@@ -262,13 +279,23 @@ export class Connection implements Caller, Reader {
     this.#running--
     this.#isExclusive = false
     this.#bytes -= slot.bytes
+    this.#wordCount -= slot.wordCount
     this.#reservedBytes -= slot.reservedBytes
     if (this.presence !== 'gone') this.#fill(slot, reply)
   }
 
   #addSlot(operations: number, bytes: number, reservedBytes: number): Slot {
     const { protocol } = this.#session.client
-    const slot = { operations, protocol, startedAt: this.#now, bytes, reservedBytes, reply: null, isValue: false }
+    const slot = {
+      operations,
+      protocol,
+      startedAt: this.#now,
+      bytes,
+      reservedBytes,
+      wordCount: 0,
+      reply: null,
+      isValue: false,
+    }
     this.#slots.push(slot)
     this.#window += operations
     return slot
@@ -299,7 +326,10 @@ export class Connection implements Caller, Reader {
 
   #report(): void {
     const before = this.heldBytes
-    this.heldBytes = this.presence === 'gone' ? 0 : this.#bytes + this.#parser.heldBytes + this.#session.heldBytes
+    const waiting = this.#waiting !== null && 'job' in this.#waiting ? this.#waiting : null
+    const bytes = this.#bytes + this.#parser.heldBytes + this.#session.heldBytes + (waiting?.bytes ?? 0)
+    const words = this.#wordCount + this.#parser.heldWords + this.#session.heldWords + (waiting?.wordCount ?? 0)
+    this.heldBytes = this.presence === 'gone' ? 0 : Math.max(bytes, words * this.#wordBytes)
     if (this.heldBytes !== before) this.#hooks.onHeld(this.heldBytes - before)
   }
 }

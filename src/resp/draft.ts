@@ -25,11 +25,16 @@ export class Draft {
 
   /** Sets the value and keeps the expiry. */
   replace(content: Content): void {
-    const { valueBytesMax } = this.limits
-    if (content.bytes.length > valueBytesMax)
-      throw new ValueTooLarge(
-        `ERR a value has at most ${valueBytesMax} bytes, and this one would have ${content.bytes.length}`,
-      )
+    this.requireRoom(content.bytes.length)
     this.apply({ ...GET, op: 'replace', content })
+  }
+
+  /** Throws if a value of this size is too large. */
+  requireRoom(bytes: number): void {
+    const { valueBytesMax } = this.limits
+    if (bytes > valueBytesMax)
+      throw new ValueTooLarge(
+        `ERR a value has at most ${valueBytesMax} bytes, and this one would have ${bytes} or more`,
+      )
   }
 }

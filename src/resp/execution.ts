@@ -2,7 +2,7 @@
 // the connection's other commands. A command with more keys runs in groups, so it needs the connection to itself.
 
 import { answer, type Receiver } from '../core/receiver.ts'
-import type { Execution, Plan, Shared } from './commands/command.ts'
+import type { Execution, CommandPlan, Shared } from './commands/command.ts'
 import { PartlyApplied, REPLY_TOO_LARGE, UnknownOutcome, ValueLost } from './failures.ts'
 import { isRead, type KeyOperation, type Result } from './key-operation.ts'
 import { GROUP_KEYS_MAX, WINDOW_BYTES } from './limits.ts'
@@ -29,7 +29,7 @@ export function groupSizeOf({ node }: Shared): number {
   return Math.min(GROUP_KEYS_MAX, Math.ceil(WINDOW_BYTES / node.largestValueBytes))
 }
 
-export function jobOf(plan: Plan, shared: Shared): Job {
+export function jobOf(plan: CommandPlan, shared: Shared): Job {
   const { operations } = plan
   if (operations.length > 1 && operations.length > groupSizeOf(shared))
     return exclusiveJob(async (execution) => plan.reply(await runOperations(operations, execution)))
@@ -43,11 +43,11 @@ class PlanJob implements Job, Receiver<readonly Result[]> {
   readonly operations: number
   readonly reservedBytes: number
   readonly isExclusive = false
-  readonly #plan: Plan
+  readonly #plan: CommandPlan
   #execution!: Execution
   #receiver!: Receiver<Reply>
 
-  constructor(plan: Plan, reservedBytes: number) {
+  constructor(plan: CommandPlan, reservedBytes: number) {
     this.operations = plan.operations.length
     this.reservedBytes = reservedBytes
     this.#plan = plan

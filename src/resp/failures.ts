@@ -45,8 +45,9 @@ export function tryAgain(why: string): ReplyError {
   return new ReplyError(`TRYAGAIN ${why}`)
 }
 
-/** Whether the reply is an error for which the client is not to blame. */
+/** Whether the reply is an error for which the client is not to blame, or is that of an EXEC and holds one. */
 export function isFailure(reply: Reply): boolean {
+  if (Array.isArray(reply)) return reply.some(isFailure)
   return reply instanceof ReplyError && /^(?:TRYAGAIN|UNKNOWN|OOM|ERR value-lost:) /.test(reply.message)
 }
 

@@ -12,6 +12,8 @@ export const ARGUMENTS_MAX: number = 128 * KIB
 /** One command, and all commands of a transaction. Each word counts `ARGUMENT_OVERHEAD_BYTES` more than its length. */
 export const COMMAND_BYTES_MAX: number = 32 * MIB
 export const ARGUMENT_OVERHEAD_BYTES = 100
+/** The heap that a word takes together with the plan of its command. Its bytes are outside the heap. */
+export const WORD_HEAP_BYTES = 256
 /** Until a client has authenticated, it can send only as much as `HELLO` needs. */
 export const UNAUTHENTICATED_ARGUMENTS_MAX = 10
 export const UNAUTHENTICATED_BULK_BYTES_MAX: number = 16 * KIB
@@ -44,6 +46,8 @@ export const LUA_BYTES_MAX: number = 64 * MIB
 /** Limits a value that a script returns, encodes or passes to a command. Each element counts 16 extra bytes. */
 export const LUA_VALUE_BYTES_MAX: number = 16 * MIB
 export const LUA_DEPTH_MAX = 1000
+/** The array elements and object members that `cjson.decode` takes. The time limit cannot interrupt its parser. */
+export const LUA_JSON_ITEMS_MAX = 250_000
 /** The cache of scripts drops the least recently used ones beyond these. */
 export const SCRIPTS_MAX = 10_000
 export const SCRIPTS_BYTES_MAX: number = 32 * MIB
@@ -53,6 +57,8 @@ export interface RespLimits {
   readonly connectionsMax: number
   /** What all connections together hold in commands and replies. Beyond it, the one that holds the most is closed. */
   readonly bufferedBytesMax: number
+  /** What the words of those commands take in the heap, with the same consequence. */
+  readonly heapBytesMax: number
   /** How long a connection may make no progress while it has unsent replies, half a command, or no valid token. */
   readonly stalledMs: number
 }
@@ -60,5 +66,6 @@ export interface RespLimits {
 export const RESP_LIMITS: Omit<RespLimits, 'valueBytesMax'> = {
   connectionsMax: 10_000,
   bufferedBytesMax: 256 * MIB,
+  heapBytesMax: Infinity,
   stalledMs: 90_000,
 }

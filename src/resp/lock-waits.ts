@@ -6,7 +6,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { answer } from '../core/receiver.ts'
-import type { Plan } from './commands/command.ts'
+import type { CommandPlan } from './commands/command.ts'
 import { type Job, runOperations } from './execution.ts'
 import type { Result } from './key-operation.ts'
 import { LOCK_WAIT_MS } from './limits.ts'
@@ -32,7 +32,7 @@ export class LockWaits {
   }
 
   /** Returns `job`, or a job that waits for the lock if the plan only sets an absent key (`SET NX`). */
-  around(plan: Plan, job: Job): Job {
+  around(plan: CommandPlan, job: Job): Job {
     const { key, steps } = plan.operations[0] ?? { key: '', steps: [] }
     const token = steps.length === 1 && steps[0]?.condition === 'absent' ? steps[0].content?.bytes : undefined
     if (token === undefined || token.length > TOKEN_BYTES_MAX || plan.operations.length > 1) return job

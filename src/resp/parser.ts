@@ -31,6 +31,7 @@ export type Shortcut<Short> = (chunk: Buffer, bounds: Int32Array, count: number,
 
 const [LF, CR, ASTERISK, DOLLAR, ZERO, TLS_HANDSHAKE] = [10, 13, 42, 36, 48, 22]
 const WHOLE_WORDS_MAX = 64
+const LONG_COMMAND_WORDS = 4096
 const bounds = new Int32Array(2 * WHOLE_WORDS_MAX)
 const NOTHING: Buffer = Buffer.alloc(0)
 const COUNT_MAX = 2 ** 31 - 1
@@ -61,6 +62,15 @@ export class Parser {
     return this.#chunk.length + this.#partial.length + this.#wordBytes
   }
 
+  get heldWords(): number {
+    return this.#words.length
+  }
+
+  /** Whether many words of the current command are still to come. */
+  get isInsideLongCommand(): boolean {
+    return this.#wordsLeft > LONG_COMMAND_WORDS
+  }
+
   get hasUnreadInput(): boolean {
     return this.#at < this.#chunk.length
   }
@@ -72,6 +82,11 @@ export class Parser {
   push(chunk: Buffer): void {
     this.#chunk = this.hasUnreadInput ? Buffer.concat([this.#chunk.subarray(this.#at), chunk]) : chunk
     this.#at = 0
+  }
+
+  /** Frees the words of an incomplete command. */
+  discard(): void {
+    this.#skip('the connection is closed')
   }
 
   /** Null if more bytes are needed. Throws `ProtocolError`. */

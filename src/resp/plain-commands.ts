@@ -9,7 +9,7 @@ import { type Content, NO_META } from '../core/causality/version.ts'
 import { checkKey } from '../service/checks.ts'
 import { SMALL_VALUE_BYTES, TTL_SECONDS_MAX } from '../service/limits.ts'
 import { WRONG_TYPE } from './commands/arguments.ts'
-import type { Plan } from './commands/command.ts'
+import type { CommandPlan } from './commands/command.ts'
 import { GET_STRING } from './commands/plans.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from './limits.ts'
 import { copyOf } from './parser.ts'
@@ -50,7 +50,7 @@ export function plainOf(chunk: Buffer, bounds: Int32Array, count: number, valueB
 }
 
 /** For a command that has to wait for its key or its database. */
-export function planOf({ key, content, ttlMs }: Plain): Plan {
+export function planOf({ key, content, ttlMs }: Plain): CommandPlan {
   const step: Step = content ? { ...GET, op: 'put', content, ttlMs } : GET_STRING
   return {
     operations: [{ key, steps: [step] }],

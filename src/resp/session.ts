@@ -2,6 +2,7 @@
 // later commands of a pipeline see the change while earlier ones are still running.
 
 import { ANONYMOUS } from '../service/access-control.ts'
+import { STEP_BYTES_MAX } from '../service/limits.ts'
 import type { Caller } from '../service/requests.ts'
 import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
@@ -10,14 +11,17 @@ import { hasArity } from './commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from './commands/table.ts'
 import { exclusiveJob, type Job, jobOf } from './execution.ts'
 import { NO_AUTH } from './failures.ts'
+import { ARGUMENT_OVERHEAD_BYTES } from './limits.ts'
 import { LockWaits } from './lock-waits.ts'
 import type { Parsed, Words } from './parser.ts'
 import { asReply, OK, type Reply, ReplyError } from './reply.ts'
 import { Transaction } from './transaction.ts'
 import { Watch } from './watch.ts'
 
-/** `isLast`: the connection closes after the reply. `bytes` is the size of the job's commands. */
-export type Action = { readonly reply: Reply; readonly isLast?: true } | { readonly job: Job; readonly bytes: number }
+/** `isLast`: the connection closes after the reply. `bytes` and `wordCount` give the size of the job's commands. */
+export type Action =
+  | { readonly reply: Reply; readonly isLast?: true }
+  | { readonly job: Job; readonly bytes: number; readonly wordCount: number }
 
 export class Session {
   readonly client: ClientState
@@ -47,6 +51,10 @@ export class Session {
     return this.#transaction?.heldBytes ?? 0
   }
 
+  get heldWords(): number {
+    return this.#transaction?.heldWords ?? 0
+  }
+
   isWatching(bucket: string, key: string): boolean {
     return this.#watch?.guard?.key === key && this.#watch.bucket === bucket
   }
@@ -54,6 +62,7 @@ export class Session {
   accept(parsed: Parsed): Action {
     if (parsed.type === 'too-large') return this.#refuseSupport(new ReplyError(`ERR ${parsed.detail}`))
     const { words, bytes } = parsed
+    const wordCount = words.length
     const name = wordOf(words[0])
     const command = COMMANDS.get(name)
     if (command === undefined)
@@ -71,10 +80,15 @@ export class Session {
       if (command.kind === 'control') return this.#control(name, words)
       if (this.#transaction !== null) return { reply: this.#transaction.add(command, words, bytes) }
       if (command.kind === 'local') return { reply: command.run(words, this.client, this.#shared) }
-      if (command.kind === 'scan') return { job: exclusiveJob((execution) => command.run(words, execution)), bytes }
-      if (command.kind === 'script') return { job: scriptJob(command, words, this.client.target, this.#shared), bytes }
+      if (command.kind === 'scan')
+        return { job: exclusiveJob((execution) => command.run(words, execution)), bytes, wordCount }
+      // A program that is too large to send is not encoded first.
+      if (bytes - wordCount * ARGUMENT_OVERHEAD_BYTES > STEP_BYTES_MAX && (command.kind === 'script' || command.change))
+        throw new ReplyError(`ERR the arguments of '${name}' have at most ${STEP_BYTES_MAX} bytes; nothing was written`)
+      if (command.kind === 'script')
+        return { job: scriptJob(command, words, this.client.target, this.#shared), bytes, wordCount }
       const plan = command.plan(words, this.#shared)
-      return { job: this.#lockWaits.around(plan, jobOf(plan, this.#shared)), bytes }
+      return { job: this.#lockWaits.around(plan, jobOf(plan, this.#shared)), bytes, wordCount }
     } catch (error) {
       return { reply: asReply(error) }
     }
@@ -110,7 +124,11 @@ export class Session {
         return { reply: OK }
       case 'watch':
         if (transaction !== null) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
-        return { job: exclusiveJob((execution) => (this.#watch ??= new Watch()).add(words, execution)), bytes: 0 }
+        return {
+          job: exclusiveJob((execution) => (this.#watch ??= new Watch()).add(words, execution)),
+          bytes: 0,
+          wordCount: words.length,
+        }
       case 'unwatch':
         if (transaction !== null) return { reply: transaction.add(UNWATCH, words, 0) }
         this.#watch = null
@@ -120,7 +138,7 @@ export class Session {
     this.#transaction = this.#watch = null
     if (name === 'discard') return { reply: OK }
     const started = transaction.exec(watch)
-    return 'run' in started ? { job: started, bytes: transaction.heldBytes } : started
+    return 'run' in started ? { job: started, bytes: transaction.heldBytes, wordCount: transaction.heldWords } : started
   }
 }
 

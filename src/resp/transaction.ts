@@ -6,7 +6,7 @@
 
 import { STEPS_MAX } from '../service/limits.ts'
 import { keyOf } from './commands/arguments.ts'
-import type { ClientState, Command, ControlCommand, Execution, Plan, Shared } from './commands/command.ts'
+import type { ClientState, Command, ControlCommand, Execution, CommandPlan, Shared } from './commands/command.ts'
 import { keysOf, programPlan } from './commands/plans.ts'
 import { declaredKeyOf, runScript } from './commands/scripts.ts'
 import { needsAtomic } from './databases.ts'
@@ -33,6 +33,7 @@ const REFUSALS_MAX = 10 * TRANSACTION_COMMANDS_MAX
 type Queueable = Exclude<Command, ControlCommand>
 
 export class Transaction {
+  heldWords = 0
   readonly #client: ClientState
   readonly #shared: Shared
   #queued: { readonly command: Queueable; readonly words: Words }[] = []
@@ -61,6 +62,7 @@ export class Transaction {
     this.#refusal ??= refusal
     this.#queued = []
     this.#bytes = 0
+    this.heldWords = 0
     this.#count++
     return QUEUED
   }
@@ -73,6 +75,7 @@ export class Transaction {
     this.#queued.push({ command, words })
     this.#count++
     this.#bytes += bytes
+    this.heldWords += words.length
     return QUEUED
   }
 
@@ -88,11 +91,11 @@ export class Transaction {
       return { reply: this.#refused(whyNot) }
     const parts = this.#queued.map(({ command, words }) => this.#partOf(command, words))
     if (whyNot !== null) return exclusiveJob((execution) => runBatch(parts, execution))
-    const plans = parts as readonly Plan[]
+    const plans = parts as readonly CommandPlan[]
     const operations = [...(watch?.guard ? [watch.guard] : []), ...plans.flatMap((plan) => plan.operations)]
     const steps = operations.flatMap((operation) => operation.steps)
     const atomicFeature = operations.find((operation) => operation.atomicFeature)?.atomicFeature
-    const reply: Plan['reply'] = (results) => {
+    const reply: CommandPlan['reply'] = (results) => {
       if (watch && results[0]?.status === 'unmet') return NULL_ARRAY
       let at = watch ? 1 : 0
       return plans.map((plan) => {
@@ -155,7 +158,7 @@ function isRefusal(error: unknown): error is ReplyError {
   return error instanceof ReplyError && /^(?:ERR|NOPERM) /.test(error.message)
 }
 
-type Part = Plan | Task
+type Part = CommandPlan | Task
 
 /** Each command has its own outcome. Neighbors with few keys run together, and the key queues keep their order. */
 async function runBatch(parts: readonly Part[], execution: Execution): Promise<Reply> {

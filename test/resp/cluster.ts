@@ -1,5 +1,6 @@
 // Starts real nodes that serve the Redis protocol on their spare ports.
 
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { type ClusterOptions, startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 export function startRespCluster(
@@ -10,7 +11,14 @@ export function startRespCluster(
   return startCluster({
     ...more,
     nodes,
-    args: ({ sparePort }) => ['--resp-port', String(sparePort), '--partitions', '8', ...args],
+    args: ({ sparePort }) => [
+      '--resp-port',
+      String(sparePort),
+      '--partitions',
+      '8',
+      ...SLOW_FAILURE_DETECTION,
+      ...args,
+    ],
   })
 }
 

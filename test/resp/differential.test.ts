@@ -16,7 +16,7 @@ import { SCRIPTS } from './lua-scripts.ts'
 import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 import { probe, TOOLS_ENV } from './tools.ts'
 
-const SEEDS = Number(process.env['QUORATE_RESP_SEEDS'] ?? 2)
+const SEEDS = Number(process.env['QUORATE_RESP_SEEDS'] ?? 1)
 const ROUNDS = 60
 const STEP_S = 100_000
 

@@ -17,13 +17,14 @@ async function start(nodes: number): Promise<TestCluster> {
   return cluster
 }
 
-async function json(cluster: TestCluster, path: string): Promise<unknown> {
-  return (await fetch(`${cluster.urls[0]}/v1/${path}`)).json()
+async function json(cluster: TestCluster, path: string, node = 0): Promise<unknown> {
+  return (await fetch(`${cluster.urls[node]}/v1/${path}`)).json()
 }
 
 test('with a member down, database 0 takes its first write and the others name the member', WITHIN, async () => {
   const cluster = await start(3)
-  await expect.poll(() => json(cluster, 'buckets/redis-0'), WITHIN).toMatchObject({ conflict: 'atomic' })
+  for (const node of [0, 1, 2])
+    await expect.poll(() => json(cluster, 'buckets/redis-0', node), WITHIN).toMatchObject({ conflict: 'atomic' })
   await cluster.kill(2)
   using client = await RawClient.connect(cluster.node(0).sparePort)
   const replies = await client.pipeline(...READS, 'SELECT 1', ...READS)

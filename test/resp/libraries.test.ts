@@ -129,7 +129,7 @@ describe('redlock', WITHIN, () => {
     extend(ms: number): Promise<Lock>
     unlock(): Promise<void>
   }
-  const Locks = Redlock as new (clients: Redis[]) => { lock(key: string, ms: number): Promise<Lock> }
+  const Locks = Redlock as new (clients: Redis[], options?: object) => { lock(key: string, ms: number): Promise<Lock> }
 
   it('lets only the owner extend and release a lock', async () => {
     const observer = ioredisOf(2)
@@ -150,7 +150,8 @@ describe('redlock', WITHIN, () => {
   it('loses no update that is made under a lock', async () => {
     const work = async (node: number): Promise<void> => {
       const redis = ioredisOf(node)
-      const lock = await new Locks([redis]).lock('mutex', HOUR_MS)
+      // By default a waiter gives up after about two seconds, which five holders can exceed on a busy machine.
+      const lock = await new Locks([redis], { retryCount: -1 }).lock('mutex', HOUR_MS)
       await redis.set('guarded', Number(await redis.get('guarded')) + 1)
       await lock.unlock()
     }

@@ -1,8 +1,10 @@
 // Scripts, WATCH and cache databases on three real nodes: races between nodes, the sandbox and its limits.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { windowOf } from '../../scripts/harness/statistics.ts'
 import { SCRIPTS_MAX } from '../../src/resp/limits.ts'
 import { ScriptCache } from '../../src/resp/script-cache.ts'
+import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, type Wire } from './raw-client.ts'
@@ -22,7 +24,8 @@ async function clientOf(node: number, database = ATOMIC): Promise<RawClient> {
 }
 
 beforeAll(async () => {
-  cluster = await startRespCluster(3, ['--resp-cache'])
+  // The last test waits for this timeout, so it is only just long enough for a stall of three seconds.
+  cluster = await startRespCluster(3, ['--resp-cache', '--failure-timeout-ms', '4500'])
   await configure(cluster, 'redis-1', { conflict: 'atomic' })
 }, 180_000)
 afterAll(() => cluster.stop())
@@ -130,6 +133,24 @@ it('a hash is JSON over HTTP, and a value of its type that does not parse is a s
   ])
 })
 
+it('a hash, a reply or JSON that would be too large is refused before it is built', async () => {
+  const client = await clientOf(0)
+  const [text, escaped] = ['x'.repeat(600_000), '\x01'.repeat(600_000)]
+  const replies = await client.pipeline(
+    ['HSET', 'large', 'a', text, 'a', text],
+    ['HSET', 'large', 'b', escaped],
+    ['HMGET', 'large', ...Array<string>(200).fill('a')],
+    ['EVAL', 'return cjson.decode(ARGV[1])', 0, `[${'{},'.repeat(200_000)}1]`],
+  )
+  expect(replies).toEqual([
+    ':1',
+    matching(/have 1200018 or more/),
+    matching(/^-ERR .*reply/),
+    matching(/decode takes at most/),
+  ])
+  expect(await client.send('HSET', 'large', ...Array<string>(30).fill(text))).toMatch(/^-ERR the arguments of 'hset'/)
+})
+
 it('a node finds a script that another has run, until SCRIPT FLUSH', async () => {
   const clients = await Promise.all([0, 1, 2].map((node) => clientOf(node)))
   const sha = String(await clients[0]!.send('EVAL', 'return redis.sha1hex(ARGV[1])', 0, 'return 5')).slice(1)
@@ -196,10 +217,20 @@ describe('the sandbox', () => {
   })
 
   it('keeps heartbeats on time during many endless loops', async () => {
+    const timerDelays = async (): Promise<LatencyHistogram> => {
+      const stats = await (await fetch(`${cluster.urls[0]}/v1/stats`)).json()
+      return (stats as { process: { eventLoopDelaySeconds: LatencyHistogram } }).process.eventLoopDelaySeconds
+    }
+    const lostLinks = (): number[] => cluster.nodes.map((node) => node.log().split('peer link lost').length - 1)
     const clients = await Promise.all(Array.from({ length: 12 }, () => clientOf(0)))
+    const [delaysBefore, lostBefore] = [await timerDelays(), lostLinks()]
     const replies = await Promise.all(clients.map((client) => client.send('EVAL', 'while true do end', 0)))
     expect(replies).toEqual(clients.map(() => matching(/stopped after/)))
-    for (const node of [0, 1, 2]) expect(cluster.node(node).log()).not.toContain('peer link lost')
+    // Timers run between any two loops, so each loop is a delay of its own instead of a part of one long delay.
+    const { bounds, counts } = windowOf(delaysBefore, await timerDelays())
+    const long = counts.slice(bounds.findIndex((seconds) => seconds > 0.2))
+    expect(long.reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(clients.length)
+    expect(lostLinks()).toEqual(lostBefore)
   })
 
   it('has no way to files, the process, the host or other code', async () => {

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { COMMANDS } from '../../src/resp/commands/table.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { runCli } from '../cli/fake-node.ts'
@@ -20,7 +21,7 @@ const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
 
 let cluster: TestCluster
 let ca: string
-let tokens: Record<'admin' | 'writer' | 'reader', string>
+let tokens: Record<'admin' | 'writer' | 'reader' | 'monitor', string>
 const secureClient = (): RawClient => new RawClient(connect({ host: '127.0.0.1', port: cluster.node(0).sparePort, ca }))
 
 beforeAll(async () => {
@@ -32,6 +33,7 @@ beforeAll(async () => {
     admin: await create('admin', 'admin'),
     writer: await create('writer', 'write:redis-0'),
     reader: await create('reader', 'read:*'),
+    monitor: await create('monitor', 'monitor'),
   }
   const args = ['--auth-file', path('auth.json'), '--tls-cert', path('cert'), '--tls-key', path('key')]
   cluster = await startRespCluster(1, args, { ca, token: tokens.admin })
@@ -55,6 +57,19 @@ describe('with tokens and TLS', { timeout: 120_000 }, () => {
     expect(await client.pipeline('AUTH wrong', 'HELLO 3 AUTH default wrong')).toEqual(
       Array(2).fill(matching(/^-WRONGPASS /)),
     )
+  })
+
+  it('refuses every command on keys or scripts to a token without a scope on the database', async () => {
+    using client = secureClient()
+    await client.send('AUTH', tokens.monitor)
+    const commands = [...COMMANDS].flatMap(([name, { kind, arity }]) => {
+      if (kind === 'script') return [`${name} return 0`, `${name} return 1 k`]
+      if (name === 'script') return ['SCRIPT LOAD return', 'SCRIPT EXISTS 1', 'SCRIPT FLUSH']
+      return kind === 'key' || kind === 'scan' || name === 'watch' ? name + ' 1'.repeat(Math.abs(arity) - 1) : []
+    })
+    for (const command of commands) expect(await client.pipeline(command), command).toEqual([matching(/^-NOPERM /)])
+    const replies = await client.pipeline('UNWATCH', 'MULTI', 'EVAL return 1 k', 'EXEC', 'INFO')
+    expect(replies.slice(3)).toEqual([['*1', matching(/^-NOPERM /)], matching(/number_of_cached_scripts:0/)])
   })
 
   it('takes the token from a URL', async () => {
@@ -116,7 +131,7 @@ describe('with tokens and TLS', { timeout: 120_000 }, () => {
 
   it('stops serving an open connection whose token is revoked, and logs no token', async () => {
     using client = secureClient()
-    expect(await client.send('AUTH', tokens.reader)).toBe('+OK')
+    expect(await client.send('AUTH', `${tokens.reader}\n`)).toBe('+OK')
     await token('revoke', 'reader')
     await vi.waitFor(async () => expect(await client.send('GET', 'k')).toMatch(/^-NOAUTH /), { timeout: 60_000 })
     for (const secret of Object.values(tokens)) expect(cluster.node(0).log()).not.toContain(secret)

@@ -3,7 +3,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
 import { NODE_EVENT_LOOP } from '../../src/http/overload.ts'
-import type { RespLimits } from '../../src/resp/limits.ts'
+import { ARGUMENTS_MAX, type RespLimits } from '../../src/resp/limits.ts'
 import { createRespServer } from '../../src/resp/server.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
 import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
@@ -50,6 +50,17 @@ it('closes the connection that holds the most when all together hold too much', 
   greedy.socket.write(`*2\r\n$4\r\nECHO\r\n$1000000\r\n${'x'.repeat(900_000)}`)
   await greedy.closed
   expect(await modest.send('EXEC')).toEqual(['*1', '+PONG'])
+})
+
+it('has room for only one command of the most words if the heap is small', async () => {
+  const { connect } = await serve({ heapBytesMax: 40 << 20 })
+  using first = await connect()
+  using second = await connect()
+  const word = '$4\r\nPING\r\n'
+  for (const { socket } of [first, second]) socket.write(`*${ARGUMENTS_MAX}\r\n${word.repeat(ARGUMENTS_MAX - 1)}`)
+  const other = await Promise.race([first.closed.then(() => second), second.closed.then(() => first)])
+  other.socket.write(word)
+  expect(await other.next()).toMatch(/^-ERR wrong number/)
 })
 
 it('closes a connection that stalls inside a command', async () => {

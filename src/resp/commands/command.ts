@@ -54,7 +54,7 @@ export interface Execution {
   hold(bytes: number): boolean
 }
 
-export interface Plan {
+export interface CommandPlan {
   readonly operations: readonly KeyOperation[]
   /** Gets the results of all steps, in order. */
   readonly reply: (results: readonly Result[]) => Reply
@@ -70,7 +70,7 @@ export interface KeyCommand extends Described {
   readonly access: 'readonly' | 'write'
   /** For a command with several keys: the distance in words between them. The first argument is always a key. */
   readonly keyStep?: 1 | 2
-  readonly plan: (words: Words, context: Context) => Plan
+  readonly plan: (words: Words, context: Context) => CommandPlan
   /** For a command whose change depends on the value: runs it on a copy of the key, at a primary (`programs.ts`). */
   readonly change?: (words: Words, draft: Draft) => Reply
 }

@@ -20,7 +20,8 @@ function logIn(user: Buffer | undefined, token: Buffer, client: ClientState, { s
       )
     if (quoted(user) !== 'default') throw WRONG_PASS
   }
-  const principal = access.authenticate(token.toString('latin1'))
+  // A token that was read from a file ends in a line break.
+  const principal = access.authenticate(token.toString('latin1').trim())
   if (access.authorize(principal, 'authenticated', { operation: 'redis-auth' }) !== null) throw WRONG_PASS
   client.target = { ...client.target, principal }
 }

@@ -3,7 +3,9 @@
 import { decodeHash, encodeHash, type Hash } from '../../core/atomic/hash.ts'
 import { GET, isInt64, parseInt64 } from '../../core/atomic/steps.ts'
 import type { Draft } from '../draft.ts'
+import { REPLY_TOO_LARGE } from '../failures.ts'
 import type { Result } from '../key-operation.ts'
+import { REPLY_BYTES_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { OK, type Reply, ReplyError } from '../reply.ts'
 import { cursorOf, integerOf, OVERFLOW, SYNTAX, wordOf, WRONG_TYPE, wrongArity } from './arguments.ts'
@@ -35,7 +37,17 @@ function valueIn(hash: Hash, field: string = ''): Reply {
   return value === undefined ? null : bytesOf(value)
 }
 
+/** A command may name one large field many times. */
+function valuesIn(hash: Hash, fields: readonly string[]): Reply {
+  const bytes = fields.reduce((sum, field) => sum + (hash.get(field)?.length ?? 0), 0)
+  return bytes > REPLY_BYTES_MAX ? REPLY_TOO_LARGE : fields.map((field) => valueIn(hash, field))
+}
+
 function store(hash: Hash, draft: Draft): void {
+  // The encoding can be six times as long as the fields, so it is not built if they cannot fit.
+  let bytes = 0
+  for (const [field, value] of hash) bytes += field.length + value.length + '["",""],'.length
+  draft.requireRoom(bytes)
   if (hash.size === 0) draft.apply(DELETE)
   else draft.replace(encodeHash(hash))
 }
@@ -100,7 +112,7 @@ const hscan = reading(-3, (words) => {
 
 export const HASH_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   hget: readingHash(3, (hash, [field]) => valueIn(hash, field)),
-  hmget: readingHash(-3, (hash, fields) => fields.map((field) => valueIn(hash, field))),
+  hmget: readingHash(-3, valuesIn),
   hgetall: readingHash(2, (hash) => ({ map: [...hash].map(([field, value]) => [bytesOf(field), bytesOf(value)]) })),
   hexists: readingHash(3, (hash, [field = '']) => Number(hash.has(field))),
   hlen: readingHash(2, (hash) => hash.size),

@@ -7,7 +7,7 @@ import type { Words } from '../parser.ts'
 import { decodeReply, programStep } from '../program-codec.ts'
 import { attempt, type Reply } from '../reply.ts'
 import { keyOf, WRONG_TYPE, wordOf } from './arguments.ts'
-import type { KeyCommand, Plan } from './command.ts'
+import type { KeyCommand, CommandPlan } from './command.ts'
 
 /** Reads a key's existence, revision and expiry without transferring its value. */
 export const STAT: Step = { ...GET, op: 'strlen' }
@@ -30,7 +30,7 @@ export function onKey(
   steps: readonly Step[],
   reply: (first: Result) => Reply,
   atomicFeature?: string,
-): Plan {
+): CommandPlan {
   return {
     operations: [{ key: keyOf(words[1]), steps, atomicFeature }],
     reply: ([first]) => (first?.status === 'wrong-type' ? WRONG_TYPE : attempt(() => reply(first as Result))),
@@ -38,7 +38,7 @@ export function onKey(
 }
 
 /** A plan that runs the command at a primary replica of `key` (`programs.ts`). */
-export function programPlan(key: string, words: Words): Plan {
+export function programPlan(key: string, words: Words): CommandPlan {
   const atomicFeature = wordOf(words[0]).toUpperCase()
   return {
     operations: [{ key, steps: [programStep({ key, words, mayWrite: true })], atomicFeature }],

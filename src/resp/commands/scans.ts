@@ -46,16 +46,18 @@ async function* pagesOf(execution: Execution, glob: Glob): AsyncGenerator<readon
 }
 
 export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: number; type: string | null } {
-  const options = { glob: EVERY_KEY, count: COUNT_DEFAULT, type: null as string | null }
+  const options = { count: COUNT_DEFAULT, type: null as string | null }
+  // A command can repeat MATCH thousands of times, and only the last one counts.
+  let pattern: Buffer | undefined
   for (let at = 0; at < words.length; at += 2) {
     const [option, value] = [wordOf(words[at]), words[at + 1]]
     if (value === undefined) throw SYNTAX
-    if (option === 'match') options.glob = new Glob(value)
+    if (option === 'match') pattern = value
     else if (option === 'type') options.type = wordOf(value)
     else if (option === 'count' && integerOf(value) > 0n) options.count = Number(integerOf(value))
     else throw SYNTAX
   }
-  return options
+  return { ...options, glob: pattern ? new Glob(pattern) : EVERY_KEY }
 }
 
 async function scan(words: Words, execution: Execution): Promise<Reply> {
@@ -99,7 +101,7 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
   const isOne = buckets.length === 1
   const used = buckets.filter((bucket) => isOne || ['atomic', 'lww'].includes(databases.conflictOf(bucket) ?? ''))
   let rejection = service.checkReady()
-  for (const bucket of used)
+  for (const bucket of used.length > 0 ? used : [target.bucket])
     rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
   if (rejection !== null) throw errorOfRejected(rejection)
   let hasDeleted = false

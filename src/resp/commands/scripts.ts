@@ -36,7 +36,14 @@ export function scriptJob(command: ScriptCommand, words: Words, { principal, buc
     : exclusiveJob((execution) => runScript(command, words, execution))
 }
 
+/** A script takes time and space in the cache even if it uses no key, so it needs a scope on the selected database. */
+function authorize({ shared, target }: Execution, permission: 'read' | 'write', operation: string): void {
+  const rejection = shared.service.access.authorize(target.principal, permission, { operation, bucket: target.bucket })
+  if (rejection !== null) throw errorOfRejected(rejection)
+}
+
 export async function runScript({ access }: ScriptCommand, words: Words, execution: Execution): Promise<Reply> {
+  authorize(execution, 'read', 'script')
   const { shared, target } = execution
   const mayWrite = shared.service.access.allows(target.principal, 'write', target.bucket)
   const first = await runHere({ key: null, words, mayWrite }, NO_KEY, shared)
@@ -58,7 +65,9 @@ async function runHere(program: Program, cell: Cell, { programs, node }: Shared)
   return decodeReply(reply)
 }
 
-async function script(words: Words, { shared, target }: Execution): Promise<Reply> {
+async function script(words: Words, execution: Execution): Promise<Reply> {
+  authorize(execution, 'read', 'script')
+  const { shared } = execution
   const { scripts } = shared.programs
   switch (subcommandOf(words, { load: 3, exists: -3, flush: -2 })) {
     case 'load': {
@@ -71,9 +80,7 @@ async function script(words: Words, { shared, target }: Execution): Promise<Repl
     case 'flush': {
       if (words.length > 3 || (words.length === 3 && !['sync', 'async'].includes(wordOf(words[2]))))
         throw new ReplyError('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
-      const { principal, bucket } = target
-      const rejection = shared.service.access.authorize(principal, 'write', { operation: 'script-flush', bucket })
-      if (rejection !== null) throw errorOfRejected(rejection)
+      authorize(execution, 'write', 'script-flush')
       await scripts.everywhere('flush')
       return OK
     }

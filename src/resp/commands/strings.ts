@@ -23,7 +23,7 @@ import {
   WRONG_TYPE,
   wrongArity,
 } from './arguments.ts'
-import type { Context, KeyCommand, Plan } from './command.ts'
+import type { Context, KeyCommand, CommandPlan } from './command.ts'
 import { addFloats, floatOf, NOT_A_FLOAT } from './floats.ts'
 import { changing, DELETE, GET_STRING, STRLEN, onKey, PERSIST, reading, writing } from './plans.ts'
 
@@ -32,7 +32,7 @@ function valueOf({ content }: Result): Reply {
 }
 
 /** Runs `step` unless the key is a hash, and answers the value that it had. */
-function afterGet(words: Words, step: Step, atomicFeature?: string): Plan {
+function afterGet(words: Words, step: Step, atomicFeature?: string): CommandPlan {
   return onKey(words, [GET_STRING, { ...step, needsString: true }], valueOf, atomicFeature)
 }
 
@@ -72,7 +72,7 @@ function optionsOf(words: Words, start: number, allowedFlags: readonly string[],
   return { flags, lifetime, time }
 }
 
-function set(words: Words, context: Context): Plan {
+function set(words: Words, context: Context): CommandPlan {
   if (words.length === 3) return onKey(words, [putOf(contentOf(words[2], context))], () => OK)
   const { flags, lifetime, time } = optionsOf(words, 3, ['nx', 'xx', 'get'], 'keepttl')
   if (flags.has('nx') && flags.has('xx')) throw SYNTAX
@@ -96,7 +96,7 @@ function setWithTtl(unit: TimeUnit): KeyCommand {
   })
 }
 
-function getex(words: Words, context: Context): Plan {
+function getex(words: Words, context: Context): CommandPlan {
   const { lifetime, time } = optionsOf(words, 2, [], 'persist')
   if (!isTimeUnit(lifetime)) return lifetime === '' ? onKey(words, [GET_STRING], valueOf) : afterGet(words, PERSIST)
   try {
@@ -122,12 +122,12 @@ function tooLong({ limits }: Context): ReplyError {
   return new ValueTooLarge(`ERR string exceeds maximum allowed size (${limits.valueBytesMax} bytes)`)
 }
 
-function append(words: Words, context: Context): Plan {
+function append(words: Words, context: Context): CommandPlan {
   const reply = ({ sum }: Result): Reply => sum ?? tooLong(context)
   return onKey(words, [{ ...GET_STRING, op: 'append', content: contentOf(words[2], context) }], reply, 'APPEND')
 }
 
-function getrange(words: Words): Plan {
+function getrange(words: Words): CommandPlan {
   const [start, end] = [Number(integerOf(words[2])), Number(integerOf(words[3]))]
   return onKey(words, [GET_STRING], ({ content }) => {
     if (content === null || (start < 0 && end < 0 && start > end)) return ''
@@ -164,14 +164,14 @@ function incrbyfloat(words: Words, draft: Draft): Reply {
   return bytes
 }
 
-function mget([, ...keys]: Words): Plan {
+function mget([, ...keys]: Words): CommandPlan {
   return {
     operations: keys.map((key) => ({ key: keyOf(key), steps: [GET_STRING] })),
     reply: (results) => results.map(valueOf),
   }
 }
 
-function mset(words: Words, context: Context): Plan {
+function mset(words: Words, context: Context): CommandPlan {
   if (words.length % 2 === 0) throw wrongArity('mset')
   const operations = Array.from({ length: words.length >> 1 }, (_, index) => ({
     key: keyOf(words[2 * index + 1]),

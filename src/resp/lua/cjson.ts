@@ -1,5 +1,7 @@
 // `cjson.encode` and `cjson.decode` with the default settings of Lua CJSON. Strings are bytes, and need not be UTF-8.
 
+import { exceededLimit } from '../../core/json-shape.ts'
+import { LUA_JSON_ITEMS_MAX } from '../limits.ts'
 import { JSON_NULL, LuaError, type LuaTable, type LuaValue, type Opaque } from './vm.ts'
 
 /** A table with more gaps than elements is no array, unless it is this short. */
@@ -44,6 +46,8 @@ function encodeTable(table: LuaTable): string {
 }
 
 export function decodeJson(text: string): LuaValue {
+  if (exceededLimit(Buffer.from(text, 'latin1'), { depth: Infinity, items: LUA_JSON_ITEMS_MAX }) !== null)
+    throw new LuaError(`cjson.decode takes at most ${LUA_JSON_ITEMS_MAX} array elements and object members`)
   // Strings hold bytes, so replace each `\u` escape with escapes for the bytes of its UTF-8 encoding.
   const bytes = text.replaceAll(/\\\\|(?:\\u[0-9a-fA-F]{4})+/g, (escape) =>
     escape === '\\\\'
