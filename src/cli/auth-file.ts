@@ -4,10 +4,10 @@
 // hash.
 
 import { hash, randomBytes } from 'node:crypto'
+import { jsonObject } from '../command/json-object.ts'
 import { decodeText, parseJson } from '../config/text-file.ts'
 import type { StoredToken } from '../service/access-control.ts'
 import { isScope, SCOPE_RULE } from '../service/scopes.ts'
-import { jsonObject } from './json-object.ts'
 
 export interface TokenEntry extends StoredToken {
   /** RFC 3339. Null in an entry that was written by hand without it. */

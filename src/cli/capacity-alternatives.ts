@@ -1,13 +1,13 @@
 // The what-if table of `quorate plan-capacity`: it reruns the query with one option changed at a time. Alternatives
 // that give the same result are listed too, because it is useful to know that an option does not matter.
 
-import { type Plan, planFor, type CapacityQuery } from '../capacity/plan.ts'
+import { type CapacityPlan, planFor, type CapacityQuery } from '../capacity/plan.ts'
 
 export interface Alternative {
   /** The changed options, in command-line syntax. */
   readonly options: string
   /** The plan with the fewest nodes, or null if no plan meets the requirements. */
-  readonly plan: Plan | null
+  readonly plan: CapacityPlan | null
 }
 
 export function alternativesTo(query: CapacityQuery): readonly Alternative[] {

@@ -1,10 +1,10 @@
 // The JSON that `quorate plan-capacity --json` prints. Its field names are public, so each one is written out here:
 // renaming a property of the planner must not change the output.
 
-import type { Loss } from '../capacity/loss.ts'
+import type { NodeLoss } from '../capacity/loss.ts'
 import type { NodeLoad } from '../capacity/machine.ts'
 import type { Cost, CostModel, RequestCost } from '../capacity/measured.ts'
-import type { Plan, CapacityQuery } from '../capacity/plan.ts'
+import type { CapacityPlan, CapacityQuery } from '../capacity/plan.ts'
 import { pick } from '../core/pick.ts'
 
 type Json = Record<string, unknown>
@@ -27,7 +27,7 @@ export function questionJson(query: CapacityQuery): Json {
   }
 }
 
-export function planJson(plan: Plan): Json {
+export function planJson(plan: CapacityPlan): Json {
   const { fleet, demand, cache, hotKey, diskValues } = plan
   return {
     fleet: pick(fleet, 'nodes', 'zones', 'copies'),
@@ -44,7 +44,7 @@ export function planJson(plan: Plan): Json {
   }
 }
 
-export function lossJson(loss: Loss): Json {
+export function lossJson(loss: NodeLoss): Json {
   return {
     ...pick(loss, 'hintSeconds', 'restartSeconds'),
     refillBytes: loss.rebuildBytes,

@@ -4,9 +4,10 @@ import { Option, type Command } from 'commander'
 import { DISK_VALUE_BYTES_MIN } from '../capacity/disk-values.ts'
 import { MEASURED } from '../capacity/measured.ts'
 import { NODES_MAX, type CapacityQuery } from '../capacity/plan.ts'
+import { UsageError } from '../command/exit-status.ts'
 import { VALUE_PLACES, type ValuePlace } from '../core/membership/bucket-settings.ts'
 import { REPLICAS_MAX } from '../core/ring/partition.ts'
-import { UsageError } from './exit-status.ts'
+import { KEY_BYTES_MAX, LOCAL_CACHE_MS_MAX } from '../service/limits.ts'
 import { integer, level, oneOf } from './flag-values.ts'
 import { bitRate, count, factor, percentage, rate, size, time } from './quantities.ts'
 
@@ -78,8 +79,6 @@ const USE_CASES: Readonly<Record<UseCaseName, UseCaseDefaults>> = {
 
 const DURABILITIES = ['durable', 'memory']
 const VALUE_BYTES_MAX = 16 * 2 ** 20
-const KEY_BYTES_MAX = 1024
-const LOCAL_CACHE_SECONDS_MAX = 60
 
 export function addCapacityFlags(command: Command): Command {
   /** `shown` is how the help spells the default `value`. */
@@ -193,7 +192,7 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     [(flags.fit ?? 0) > 1, '--fit must be at most 100%'],
     [(flags.hotReads ?? 0) > 1, '--hot-reads must be at most 100%'],
     [(flags.hotWrites ?? 0) > 1, '--hot-writes must be at most 100%'],
-    [localCache > LOCAL_CACHE_SECONDS_MAX, '--local-cache must be at most 60s; give it a unit, as in 100ms'],
+    [localCache > LOCAL_CACHE_MS_MAX / 1000, '--local-cache must be at most 60s; give it a unit, as in 100ms'],
     [localCache > 0 && r !== 'one' && r !== 1, '--local-cache serves only reads of one replica; add --r 1'],
     [localCache > 0 && (flags.hotReads ?? 0) === 0, '--local-cache serves only hot keys; add --hot-reads'],
   ] as const

@@ -3,20 +3,21 @@
 
 import type { CacheFit } from '../capacity/eviction.ts'
 import type { HotKeyRates } from '../capacity/hot-key.ts'
-import type { Loss } from '../capacity/loss.ts'
+import type { NodeLoss } from '../capacity/loss.ts'
 import { processBudget } from '../capacity/machine.ts'
 import {
-  type Plan,
+  type CapacityPlan,
   type CapacityQuery,
   keyWritesPerSecondMax,
   RESOURCES,
   type Resource,
   shareOf,
 } from '../capacity/plan.ts'
+import { counted } from '../command/text.ts'
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { type Alternative, sizeOption } from './capacity-alternatives.ts'
 import { print, printRaw, styled, type CommandIo } from './command-io.ts'
-import { type Cell, counted, formatAge, formatSize, printFacts, printTable } from './display.ts'
+import { type Cell, formatAge, formatSize, printFacts, printTable } from './display.ts'
 
 type Fact = readonly [string, Cell]
 
@@ -31,8 +32,8 @@ export const RESOURCE_NAMES: Readonly<Record<Resource, string>> = {
 export async function printPlan(
   io: CommandIo,
   query: CapacityQuery,
-  plan: Plan,
-  loss: Loss,
+  plan: CapacityPlan,
+  loss: NodeLoss,
   alternatives: readonly Alternative[],
 ): Promise<void> {
   const { load, limits, fleet } = plan
@@ -80,7 +81,7 @@ export async function printPlan(
   await print(io, settingsOf(query, plan))
 }
 
-function answerOf({ useCase, safety }: CapacityQuery, plan: Plan): readonly Fact[] {
+function answerOf({ useCase, safety }: CapacityQuery, plan: CapacityPlan): readonly Fact[] {
   const { fleet, demand, monthsLeft, tightest } = plan
   const { nodes, zones, copies } = fleet
   const [r, w] = [safety.r, safety.w].map((level) => effectiveQuorum(level, Math.min(copies, nodes)))
@@ -109,7 +110,7 @@ function cacheFacts({ budgetBytes, allItemsBytes, share, items }: CacheFit): rea
   ]
 }
 
-function hotKeyFacts(query: CapacityQuery, { fleet }: Plan, rates: HotKeyRates): readonly Fact[] {
+function hotKeyFacts(query: CapacityQuery, { fleet }: CapacityPlan, rates: HotKeyRates): readonly Fact[] {
   const { unshared, coalesced, cached } = rates.replicaReads
   const copies = Math.min(fleet.copies, fleet.nodes)
   const facts: Fact[] = []
@@ -127,7 +128,7 @@ function hotKeyFacts(query: CapacityQuery, { fleet }: Plan, rates: HotKeyRates):
   ]
 }
 
-function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
+function lossFacts({ fleet }: CapacityPlan, loss: NodeLoss): readonly Fact[] {
   const { hintSeconds, restartSeconds, rebuildBytes, rebuildSeconds, spareNodes } = loss
   const { removedShare, removedSeconds, expiredSeconds } = loss
   const facts: Fact[] = [
@@ -165,7 +166,10 @@ function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
   return facts
 }
 
-function settingsOf({ machine, isDurable, safety, eviction, hotKey, values }: CapacityQuery, { fleet }: Plan): string {
+function settingsOf(
+  { machine, isDurable, safety, eviction, hotKey, values }: CapacityQuery,
+  { fleet }: CapacityPlan,
+): string {
   const zone = fleet.zones === 1 ? '' : ' --zone ZONE'
   const settings = [`n=${fleet.copies}`, `r=${safety.r}`, `w=${safety.w}`, ...(isDurable ? [] : ['durability=memory'])]
   if (values === 'disk') settings.push('values=disk')

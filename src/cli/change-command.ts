@@ -1,10 +1,10 @@
 // Shared by `quorate incr` and `quorate update`: each posts JSON to an action of a key and prints the new value.
 
 import type { Command } from 'commander'
-import { expectJson } from './answers.ts'
+import { expectJson } from '../command/answers.ts'
+import { parseKeepingDigits } from '../command/json-object.ts'
 import { type CommandIo, print, printJson } from './command-io.ts'
 import { headerText, ttl } from './flag-values.ts'
-import { parseKeepingDigits } from './json-object.ts'
 import { addKeyFlags, askKey } from './key-command.ts'
 import { answerFacts } from './key-report.ts'
 

@@ -5,9 +5,10 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { extname } from 'node:path'
-import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { clearTimeout, setTimeout } from '../client/time.ts'
+import { escapeText } from '../command/text.ts'
+import { onLines } from './log-lines.ts'
 import { serverEnvironment, serverFlags } from './runtime.ts'
 
 export interface ChildNodePlan {
@@ -84,8 +85,8 @@ export class ChildNode {
     this.ready.catch(() => {})
     const { stderr } = this.child
     if (verbose !== null && stderr !== null) {
-      createInterface({ input: stderr }).on('line', (line) => {
-        verbose(line)
+      onLines(stderr, (line) => {
+        verbose(escapeText(line))
         try {
           if (this.running) writeSync(log, `${line}\n`)
         } catch {
@@ -145,7 +146,10 @@ export class ChildNode {
   logTail(count: number = LOG_TAIL_LINES): string {
     try {
       const lines = readFileSync(this.plan.logFile, 'utf8').trimEnd().split('\n')
-      return lines.slice(-count).join('\n').replaceAll(/^/gm, '  ')
+      return lines
+        .slice(-count)
+        .map((line) => `  ${escapeText(line)}`)
+        .join('\n')
     } catch {
       return ''
     }
@@ -155,7 +159,7 @@ export class ChildNode {
     const { stdout } = this.child
     return new Promise((resolve, reject) => {
       if (stdout !== null) {
-        createInterface({ input: stdout }).on('line', (line) => {
+        onLines(stdout, (line) => {
           this.#isReady ||= line.startsWith('ready ')
           if (this.#isReady) resolve(line)
         })

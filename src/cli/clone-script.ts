@@ -1,8 +1,8 @@
 // Runs a script of the repository as a child of this command. Scripts are not part of the installed package.
 
 import { spawn } from 'node:child_process'
+import { CommandError, EXIT } from '../command/exit-status.ts'
 import { PROJECT_FOLDER } from './clone.ts'
-import { CommandError, EXIT } from './exit-status.ts'
 
 /** Resolves when the script succeeds. Otherwise its exit status becomes this command's. */
 export async function runCloneScript(path: string, args: readonly string[]): Promise<void> {

@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer'
 import { once } from 'node:events'
 import type { Readable, Writable } from 'node:stream'
 import { stripVTControlCharacters, styleText } from 'node:util'
-import { escapeDocument, escapeText } from './terminal-text.ts'
+import { escapeDocument, escapeText } from '../command/text.ts'
 
 export interface CommandIo {
   readonly env: Readonly<Record<string, string | undefined>>

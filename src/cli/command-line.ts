@@ -3,10 +3,10 @@
 // effect.
 
 import type { Command, Option } from 'commander'
+import { UsageError } from '../command/exit-status.ts'
+import { quote } from '../command/text.ts'
 import { parseBoolean } from '../config/units.ts'
-import { UsageError } from './exit-status.ts'
 import { suggestionsFor } from './suggestions.ts'
-import { quote } from './terminal-text.ts'
 
 export interface CommandLine {
   /** The words for commander to parse. */

@@ -1,7 +1,9 @@
 // The composition root. Builds a running node from its settings, in dependency order: logger, disk, operating system
 // ports, node, servers. Everything that was opened is closed in reverse order, also after a failure.
 
+import { EXIT } from '../command/exit-status.ts'
 import type { Settings } from '../config/settings.ts'
+import { InvariantError, onBug } from '../errors.ts'
 import { NODE_EVENT_LOOP } from '../http/overload.ts'
 import { createHttpServer } from '../http/server.ts'
 import { processDescriptors } from '../io/descriptor-budget.ts'
@@ -16,15 +18,16 @@ import { DEFAULT_LIMITS, DEFAULT_REPAIR_OPTIONS, DEFAULT_TIMINGS, type NodeOptio
 import { RedisPrograms } from '../resp/programs.ts'
 import type { RespServer } from '../resp/server.ts'
 import { Admission } from '../service/admission.ts'
+import type { Logger } from '../telemetry/log.ts'
 import { openTelemetryTracer } from '../telemetry/open-telemetry.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 import { TrafficMeter } from '../telemetry/traffic.ts'
 import { collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
+import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import type { SharedPorts } from './processes/member-process.ts'
 import { openLog } from './readable-log.ts'
 import { connectionBudgets, listenForRedis, reservedModeOf } from './redis-port.ts'
-import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import {
   reportPermissions,
   warnOfDescriptorShortage,
@@ -71,6 +74,7 @@ export async function composeNode(
   shared: SharedPorts | null,
 ): Promise<ComposedNode> {
   const { logger } = await openLog(settings, log)
+  onBug((bug) => handleBug(logger, bug))
   const tracer = openTelemetryTracer(version)
   const descriptors = processDescriptors()
   const { budget, respConnectionsMax } = connectionBudgets(descriptors, settings)
@@ -202,6 +206,16 @@ export async function composeNode(
   }
 }
 
+/**
+ * After a broken invariant the state in memory cannot be trusted. A drain would serve that state and write it to disk,
+ * so the process exits at once, and the next start recovers as after a crash.
+ */
+function handleBug(logger: Logger, bug: unknown): void {
+  if (!(bug instanceof InvariantError)) return logger.error({ err: bug }, 'an unexpected error occurred (a bug)')
+  logger.error({ code: 'invariant', error: bug.message, err: bug }, 'this node must stop')
+  process.exit(EXIT.failed)
+}
+
 /** Giving a cluster its first secret is a rotation away from the empty one, which stands for having none. */
 function secretsOf({ secret, secretRollout }: Settings): readonly string[] {
   if (secretRollout === 'off') return secret
@@ -225,11 +239,13 @@ function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettin
     // the number of initial members of a new one.
     expect: settings.expect ?? (join.length === 0 ? 1 : null),
     clusterName: settings.cluster,
+    feedEpoch: settings.feedEpoch,
     secrets: secretsOf(settings),
     limits: {
       ...DEFAULT_LIMITS,
       ...{ siblingsMax, siblingBytesMax, hintBytesMax, bytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin },
       openValueFilesMax,
+      diskSharers: settings.processes === 'auto' ? 1 : settings.processes,
     },
     timings: { ...DEFAULT_TIMINGS, heartbeatMs, failureTimeoutMs, clockBoundMs, antiEntropyIntervalMs },
   }
@@ -245,6 +261,7 @@ type NodeSettings = Pick<
   | 'partitions'
   | 'dev'
   | 'clusterName'
+  | 'feedEpoch'
   | 'secrets'
   | 'limits'
   | 'timings'

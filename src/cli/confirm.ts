@@ -1,8 +1,8 @@
 // Asks the user a yes-or-no question on a terminal.
 
 import { createInterface } from 'node:readline'
+import { escapeText } from '../command/text.ts'
 import type { CommandIo } from './command-io.ts'
-import { escapeText } from './terminal-text.ts'
 
 /** Whether a user can see a question and answer it. */
 export function isInteractive(io: CommandIo): boolean {

@@ -1,10 +1,10 @@
 // What a command needs to reach a secured node: the token, and the certificates that it trusts.
 
+import { UsageError } from '../command/exit-status.ts'
+import { readNamedFile } from '../command/file-errors.ts'
+import { quote } from '../command/text.ts'
 import { decodeText } from '../config/text-file.ts'
 import type { CommandIo } from './command-io.ts'
-import { UsageError } from './exit-status.ts'
-import { readNamedFile } from './file-errors.ts'
-import { quote } from './terminal-text.ts'
 
 export interface CredentialFlags {
   readonly token?: string | undefined

@@ -2,9 +2,9 @@
 // line.
 
 import type { Writable } from 'node:stream'
+import { escapeText } from '../command/text.ts'
 import { SHOWN_SIZE_UNITS } from '../config/units.ts'
 import { printRaw, styled, type CommandIo, type Style } from './command-io.ts'
-import { escapeText } from './terminal-text.ts'
 
 export type Cell = string | number | boolean | null | undefined | { readonly text: string; readonly style: Style }
 
@@ -57,8 +57,4 @@ export function formatAge(ms: number | null): string {
   if (ms < 1000) return `${Math.round(ms)} ms`
   if (ms < 120_000) return `${(ms / 1000).toFixed(1)} s`
   return ms < 7_200_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 3_600_000).toFixed(1)} h`
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

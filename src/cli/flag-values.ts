@@ -2,9 +2,9 @@
 // sent in the form that every version of the node accepts.
 
 import { InvalidArgumentError } from 'commander'
+import { isHeaderText } from '../command/header-text.ts'
 import { parseDuration, unquote } from '../config/units.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
-import { isHeaderText } from './header-text.ts'
 
 const TIMEOUT_MS_MAX = 60_000
 

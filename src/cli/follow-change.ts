@@ -2,11 +2,11 @@
 // Interrupting the wait does not affect the change.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { expectJson } from './answers.ts'
-import { type CommandIo, printStatus } from './command-io.ts'
+import { expectJson } from '../command/answers.ts'
+import { CommandError } from '../command/exit-status.ts'
+import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../command/json-object.ts'
+import { type CommandIo, printStatus, warn } from './command-io.ts'
 import { formatSize } from './display.ts'
-import { CommandError } from './exit-status.ts'
-import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from './json-object.ts'
 import type { NodeClient } from './node-client.ts'
 import { startProgress } from './progress.ts'
 
@@ -16,6 +16,7 @@ const SILENT_MAX = 3
 /** `isLeaving` means that the polled node is the one that leaves, so it exits when the change completes. */
 export async function followChange(node: NodeClient, io: CommandIo, isLeaving: boolean): Promise<void> {
   const progress = await startProgress(io, false)
+  const warned = new Set<string>()
   try {
     for (let silent = 0; ; await delay(POLL_MS)) {
       const answer = await node.ask('GET', '/v1/transfers').catch((error: unknown) => {
@@ -30,6 +31,12 @@ export async function followChange(node: NodeClient, io: CommandIo, isLeaving: b
       const transfers = expectJson(answer, 'nodes', false)
       const { fraction, text, isOver } = stateOf(transfers)
       if (isOver) break
+      for (const warning of new Set(textsAt(transfers, 'warnings')).difference(warned)) {
+        // On a terminal, the cursor is at the end of the progress line.
+        if (io.stderr.isTTY) io.stderr.write('\n')
+        warn(io, warning)
+        warned.add(warning)
+      }
       progress.update(fraction, text)
     }
   } finally {

@@ -7,9 +7,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
+import { escapeText, quote } from '../command/text.ts'
 import { type CommandIo, printStatus } from './command-io.ts'
 import { onNpmGone } from './npm-parent.ts'
-import { escapeText, quote } from './terminal-text.ts'
 
 const FORWARDED: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR2']
 const FROM_TERMINAL: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT']

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { kvPath } from '../client/http.ts'
-import { type Answer, expectSuccess } from './answers.ts'
+import { type Answer, expectSuccess } from '../command/answers.ts'
 import type { CommandIo } from './command-io.ts'
 import { level, R_HELP, timeout, W_HELP } from './flag-values.ts'
 import { printAnswer } from './key-report.ts'

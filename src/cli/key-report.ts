@@ -1,7 +1,7 @@
 // Reports the metadata of a response for a key: version, context, receipt and each replica's response.
 
 import { isUtf8 } from 'node:buffer'
-import { type Answer, receiptOf } from './answers.ts'
+import { type Answer, receiptOf } from '../command/answers.ts'
 import { printLabelled, type CommandIo } from './command-io.ts'
 
 const PRINTED_HEADERS = [

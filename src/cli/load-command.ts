@@ -1,10 +1,10 @@
 // The part of `quorate bench` that loads a running cluster: its options, its phases and its report.
 
 import { InvalidArgumentError, type Command } from 'commander'
+import { CommandError } from '../command/exit-status.ts'
 import { print, printJson, printStatus, type CommandIo } from './command-io.ts'
 import { credentialsOf } from './credentials.ts'
 import { printTable } from './display.ts'
-import { CommandError } from './exit-status.ts'
 import { level, R_HELP, W_HELP } from './flag-values.ts'
 import { keyHeaders, type KeyFlags } from './key-command.ts'
 import type { LoadGenerator, LoadPlan, LoadResult } from './load-generator.ts'

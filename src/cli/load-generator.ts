@@ -5,8 +5,8 @@ import { randomBytes } from 'node:crypto'
 import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { kvPath } from '../client/http.ts'
-import { type Answer, expectSuccess, receiptOf } from './answers.ts'
-import { CommandError } from './exit-status.ts'
+import { type Answer, expectSuccess, receiptOf } from '../command/answers.ts'
+import { CommandError } from '../command/exit-status.ts'
 import type { NodeClient } from './node-client.ts'
 
 export interface LoadPlan {

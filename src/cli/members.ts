@@ -1,8 +1,8 @@
 // Reads the member list in a node's answer to `GET /v1/cluster`.
 
-import { CommandError, EXIT } from './exit-status.ts'
-import { textAt, objectsAt, type JsonObject } from './json-object.ts'
-import { escapeText, quote } from './terminal-text.ts'
+import { CommandError, EXIT } from '../command/exit-status.ts'
+import { textAt, objectsAt, type JsonObject } from '../command/json-object.ts'
+import { escapeText, quote } from '../command/text.ts'
 
 export function findMember(cluster: JsonObject, name: string): JsonObject | undefined {
   return objectsAt(cluster, 'members').find((member) => textAt(member, 'name') === name)

@@ -1,9 +1,9 @@
 // Looks up the members that a `quorate cluster` command names, and the other processes of their nodes.
 
+import { CommandError } from '../command/exit-status.ts'
+import { type JsonObject, numberAt, objectsAt, textAt } from '../command/json-object.ts'
 import { nodeNameOf } from '../core/ring/hosts.ts'
 import { type CommandIo, warn } from './command-io.ts'
-import { CommandError } from './exit-status.ts'
-import { type JsonObject, numberAt, objectsAt, textAt } from './json-object.ts'
 import { findMember, isReachable, unknownMember } from './members.ts'
 import type { NodeClient } from './node-client.ts'
 import { type NodeFlags, withNode } from './node-command.ts'

@@ -1,10 +1,10 @@
 // Turns the value of --url or QUORATE_URL into the origins of nodes. Accepts the same spellings as a node's address
 // settings.
 
+import { UsageError } from '../command/exit-status.ts'
+import { quote } from '../command/text.ts'
 import { formatAddress, parseAddress } from '../config/address.ts'
 import { unquote } from '../config/units.ts'
-import { UsageError } from './exit-status.ts'
-import { quote } from './terminal-text.ts'
 
 const CLIENT_PORT_DEFAULT = 7480
 const SPELLINGS = 'write host, host:port, [IPv6]:port or a URL such as http://127.0.0.1:7480'

@@ -2,12 +2,12 @@
 // errors into the command line's diagnosis of a wrong address.
 
 import { type Client, createClient, type Method, QuorateError } from '../client/index.ts'
-import { type Answer, expectJson } from './answers.ts'
+import { type Answer, answerOf, expectJson } from '../command/answers.ts'
+import { CommandError, NoAnswerError } from '../command/exit-status.ts'
+import type { JsonObject } from '../command/json-object.ts'
+import { noAnswer } from '../command/wrong-endpoint.ts'
 import type { Credentials } from './credentials.ts'
-import { CommandError, NoAnswerError } from './exit-status.ts'
-import type { JsonObject } from './json-object.ts'
 import { originOf } from './node-address.ts'
-import { noAnswer } from './wrong-endpoint.ts'
 
 /** Longer than any operation may take (Quorate-Timeout is at most 60 s). */
 const ANSWER_TIMEOUT_MS = 75_000
@@ -44,13 +44,7 @@ export class NodeClient {
     }
     const options = { ...request, ...content, timeout: timeoutMs ?? ANSWER_TIMEOUT_MS, signal: this.#closing.signal }
     try {
-      const { status, headers, body } = await this.#client.request(method, path, options)
-      return {
-        origin: this.origin,
-        status,
-        headers: new Map(Object.entries(headers).map(([name, value = '']) => [name, value])),
-        body: Buffer.from(body.buffer, body.byteOffset, body.byteLength),
-      }
+      return answerOf(this.origin, await this.#client.request(method, path, options))
     } catch (error) {
       const cause = error instanceof QuorateError ? (error.cause ?? error) : error
       throw new NoAnswerError(this.origin, noAnswer(this.origin, cause))

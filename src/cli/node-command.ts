@@ -2,10 +2,12 @@
 // closed when the command ends.
 
 import type { Command } from 'commander'
+import type { Client } from '../client/api.ts'
+import { bucketPath } from '../client/http.ts'
+import { UsageError } from '../command/exit-status.ts'
+import type { JsonObject } from '../command/json-object.ts'
 import { printJson, warn, type CommandIo } from './command-io.ts'
 import { caOf, type CredentialFlags, credentialsOf } from './credentials.ts'
-import { UsageError } from './exit-status.ts'
-import type { JsonObject } from './json-object.ts'
 import { originOf, splitAddresses, unusedParts } from './node-address.ts'
 import type { AskOptions, NodeClient } from './node-client.ts'
 
@@ -64,13 +66,22 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
       `${sourceOf(flags)} lists ${others.length + 1} nodes, but this command asks one; give it one address`,
     )
   // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
-  const { NodeClient: Client } = await import('./node-client.ts')
-  const node = new Client(origin, credentialsOf(flags, io), flags.json)
+  const clients = await import('./node-client.ts')
+  const node = new clients.NodeClient(origin, credentialsOf(flags, io), flags.json)
   try {
     return await use(node)
   } finally {
     await node.close()
   }
+}
+
+/** A client of the whole cluster. It would keep retrying a wrong address, so one plain request reports that first. */
+export async function clientFor(bucket: string, flags: NodeFlags, io: CommandIo): Promise<Client> {
+  const origins = originsOf(flags, io)
+  if (origins.length === 1)
+    await withNode({ ...flags, url: origins.join() }, io, (node) => node.askJson('GET', bucketPath(bucket), 'conflict'))
+  const { createClient } = await import('../client/index.ts')
+  return createClient(origins, credentialsOf(flags, io))
 }
 
 type Show = (io: CommandIo, body: JsonObject) => Promise<void>

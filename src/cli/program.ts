@@ -1,12 +1,12 @@
 // The top level of the CLI: finds the command, runs it, and maps its result or error to an exit status.
 
 import { Command, CommanderError } from 'commander'
+import { CommandError, EXIT } from '../command/exit-status.ts'
+import { escapeText } from '../command/text.ts'
 import { COMMANDS, commandOf } from './catalogue.ts'
 import { printJson, processIo, printStatus, styled, warn, type CommandIo } from './command-io.ts'
 import { readCommandLine } from './command-line.ts'
-import { CommandError, EXIT } from './exit-status.ts'
 import { addNodeFlags } from './node-command.ts'
-import { escapeText } from './terminal-text.ts'
 import { packageVersion } from './version.ts'
 
 /** Runs one command line (without `node` and the script) to its end. Never throws; the result is the exit status. */

@@ -1,14 +1,9 @@
 // Shows the progress of a long command: a bar on a terminal, otherwise a plain line every few seconds if it
 // has changed.
 
+import { escapeText } from '../command/text.ts'
+import type { Progress } from '../transfer/environment.ts'
 import { printStatus, type CommandIo } from './command-io.ts'
-import { escapeText } from './terminal-text.ts'
-
-export interface Progress {
-  /** `fraction` is from 0 to 1, or null if the total is unknown. `text` is a short status. */
-  update(fraction: number | null, text: string): void
-  stop(): void
-}
 
 const LINE_INTERVAL_MS = 2_000
 const BAR_INTERVAL_MS = 100

@@ -3,10 +3,10 @@
 
 import type { Writable } from 'node:stream'
 import { styleText } from 'node:util'
+import { escapeText } from '../command/text.ts'
 import type { Settings } from '../config/settings.ts'
 import type { LineWriter } from '../io/line-writer.ts'
 import { createLogger } from '../telemetry/logger.ts'
-import { escapeText } from './terminal-text.ts'
 
 /** Takes one line of the log and returns its text, with a line end. */
 export type LogFormatter = (line: string) => string
@@ -54,6 +54,8 @@ function parseEntry(line: string): object | null {
 
 /** A stack keeps its lines, which pino-pretty indents below the entry. */
 function escaped(name: string, value: unknown): unknown {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value))
+    return Object.fromEntries(Object.entries(value).map(([field, item]) => [escapeText(field), item]))
   if (typeof value !== 'string') return value
   return name === 'stack' ? value.split('\n').map(escapeText).join('\n') : escapeText(value)
 }

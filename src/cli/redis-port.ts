@@ -12,6 +12,7 @@ import { bucketsOf } from '../resp/databases.ts'
 import { RESP_LIMITS } from '../resp/limits.ts'
 import { createRespServer, SURPLUS_CONNECTIONS_MAX, type RespServer, type RespServerOptions } from '../resp/server.ts'
 import { checkNames } from '../service/checks.ts'
+import { HEAP_SHARE_BYTES } from '../telemetry/heap-share.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { TrafficMeter } from '../telemetry/traffic.ts'
 
@@ -60,6 +61,7 @@ export async function listenForRedis(
     { host, port, hostFlag: '--host', portFlag: '--resp-port' },
     createRespServer({
       ...deps,
+      limits: { heapBytesMax: HEAP_SHARE_BYTES, ...deps.limits },
       hosts: [first, ...others],
       port,
       reusePort,

@@ -2,12 +2,11 @@
 // and its quorums shrink with them. The lookups here are advisory: if one fails, the command that changed something
 // still succeeds.
 
+import { listAt, numberAt, textAt, textsAt, jsonObject, objectsAt, type JsonObject } from '../command/json-object.ts'
+import { counted, quote } from '../command/text.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 import { warn, type CommandIo } from './command-io.ts'
-import { counted } from './display.ts'
-import { listAt, numberAt, textAt, textsAt, jsonObject, objectsAt, type JsonObject } from './json-object.ts'
 import type { NodeClient } from './node-client.ts'
-import { quote } from './terminal-text.ts'
 
 const BUCKETS_NAMED_MAX = 10
 

@@ -4,13 +4,14 @@
 import { closeSync, openSync, readSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { Option, type Command } from 'commander'
+import { UsageError } from '../command/exit-status.ts'
 import { defaultMemoryBudget } from '../config/memory-default.ts'
 import { resolveConfig, type Configuration } from '../config/resolve.ts'
 import { SETTINGS, type Setting, type SettingKind, type SettingName } from '../config/settings.ts'
 import { decodeText } from '../config/text-file.ts'
 import { formatBytes } from '../config/units.ts'
+import { machineMemory } from '../io/machine-memory.ts'
 import { warn, type CommandIo } from './command-io.ts'
-import { UsageError } from './exit-status.ts'
 import { integer } from './flag-values.ts'
 import { nodeFlags } from './node-command.ts'
 import { hideValuesInUsageErrors } from './usage-errors.ts'
@@ -42,7 +43,7 @@ export function addSettingFlags(command: Command): Command {
     .option('--config <path>', 'a JSON file of settings [QUORATE_CONFIG]')
     .option(
       '--memory-shared-by <nodes>',
-      "nodes that share this container's memory limit; divides the default of --memory-bytes-max",
+      'nodes that share the memory of this machine or container; divides the default of --memory-bytes-max',
       integer(1, 1000),
     )
 }
@@ -66,7 +67,7 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
     configFile: config ?? (io.env['QUORATE_CONFIG'] || null),
     readText: (path, encoding) => (encoding === 'utf8' ? readBytes(path).toString() : decodeText(readBytes(path))),
     hostname: hostname(),
-    memoryLimit: { bytes: process.constrainedMemory(), nodes: memorySharedBy },
+    memoryLimit: { ...machineMemory(), nodes: memorySharedBy },
   })
   if (outcome.type === 'ok') {
     for (const warning of [...warnings, ...outcome.warnings]) warn(io, warning)
@@ -98,8 +99,8 @@ function readBytes(path: string): Buffer {
 
 function defaultOf({ name, default: value, kind }: Setting): string {
   if (name === 'memoryBytesMax') {
-    const { bytes, reason } = defaultMemoryBudget({ bytes: process.constrainedMemory(), nodes: 1 })
-    return ` (default: ${formatBytes(bytes)}, ${reason ?? 'or less in a container with a memory limit'})`
+    const { bytes, reason } = defaultMemoryBudget({ ...machineMemory(), nodes: 1 })
+    return ` (default: ${formatBytes(bytes)}, ${reason ?? 'or less on a small machine or in a container'})`
   }
   if (typeof value === 'number' && kind === 'bytes') return ` (default: ${formatBytes(value)})`
   if (typeof value === 'number' && kind === 'duration') return ` (default: ${value} ms)`

@@ -1,10 +1,10 @@
 // The warnings that a node logs at start about settings that work but are unsafe, or that its machine cannot honor.
 
-import { totalmem } from 'node:os'
 import type { Settings } from '../config/settings.ts'
 import { HTTP_LIMITS } from '../http/limits.ts'
 import type { PermissionReport } from '../io/data-directory.ts'
 import type { DescriptorBudget, Descriptors } from '../io/descriptor-budget.ts'
+import { machineMemory } from '../io/machine-memory.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { Endpoint } from './node-addresses.ts'
 
@@ -58,7 +58,7 @@ export function warnOfTokensInPlainText(
 export function warnOfMemoryShortage(logger: Logger, settings: Settings): void {
   // The settings of a supervised member hold its share of the budget.
   const memoryBytesMax = settings.memoryBytesMax * (settings.processes === 'auto' ? 1 : settings.processes)
-  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
+  const memoryBytes = machineMemory().bytes
   if (memoryBytesMax <= memoryBytes) return
   logger.warn(
     { memoryBytesMax, memoryBytes },

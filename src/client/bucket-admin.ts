@@ -3,7 +3,7 @@
 import { beforeWrite, checkName, checkOptions, invalid, shown } from './arguments.ts'
 import type { Call } from './call.ts'
 import { ConflictError, isConflict, QuorateError } from './errors.ts'
-import type { HttpRequest } from './http.ts'
+import { bucketPath, type HttpRequest } from './http.ts'
 import type { Fields } from './operations.ts'
 import type { Session } from './session.ts'
 import { canonicalSettings, checkAgainstExisting } from './settings.ts'
@@ -25,7 +25,7 @@ export async function createBucket(
   given: BucketChanges,
   options: CreateBucketOptions,
 ): Promise<BucketSettings> {
-  const path = bucketPath(name)
+  const path = checkedPath(name)
   checkOptions(options, ['keepExisting', ...WAIT])
   const { keepExisting = false } = options
   if (typeof keepExisting !== 'boolean')
@@ -61,7 +61,7 @@ export async function createBucket(
 }
 
 export async function bucketSettings(session: Session, name: string, options: WaitOptions): Promise<BucketSettings> {
-  const request = { method: 'GET', path: bucketPath(name) } as const
+  const request = { method: 'GET', path: checkedPath(name) } as const
   return (await ask(
     session,
     `reading the settings of bucket ${shown(name)}`,
@@ -78,7 +78,7 @@ export async function listBuckets(session: Session, options: ListBucketsOptions)
 }
 
 export async function deleteBucket(session: Session, name: string, options: WaitOptions): Promise<void> {
-  const request = { method: 'DELETE', path: bucketPath(name) } as const
+  const request = { method: 'DELETE', path: checkedPath(name) } as const
   try {
     await ask(session, `deleting bucket ${shown(name)}`, request, options)
   } catch (error) {
@@ -97,7 +97,7 @@ export async function clearBucket(
 ): Promise<void> {
   beforeWrite(() => checkOptions(options, WAIT))
   const what = `clearing bucket ${shown(name)}`
-  const request = { method: 'POST', path: `${bucketPath(name)}/clear` } as const
+  const request = { method: 'POST', path: `${checkedPath(name)}/clear` } as const
   try {
     await ask(session, what, request, { ...options, timeout: options.timeout ?? timeout })
   } catch (error) {
@@ -119,7 +119,7 @@ function ask(session: Session, what: string, request: HttpRequest, options: Wait
   )
 }
 
-function bucketPath(name: string): string {
+function checkedPath(name: string): string {
   checkName('bucket', name)
-  return `/v1/buckets/${encodeURIComponent(name)}`
+  return bucketPath(name)
 }

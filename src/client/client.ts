@@ -71,15 +71,17 @@ export function createClient(urls: Urls, options: ClientOptions = {}): Client {
 
 function openSession(urls: Urls, options: ClientOptions): Session {
   checkOptions(options, CLIENT_OPTIONS)
-  const { token, tlsName, contextBytesMax } = options
+  const { tlsName, contextBytesMax } = options
+  // A token that was read from a file ends in a line break.
+  const token = typeof options.token === 'string' ? options.token.trim() : options.token
   // The message must not show the token.
   if (token !== undefined && (typeof token !== 'string' || !/^[\x21-\x7e]+$/.test(token)))
-    throw invalid('token must be a string of printable ASCII characters without spaces or line breaks')
+    throw invalid("token must be a string with one word of printable ASCII characters; read a token file as 'utf8'")
   if (tlsName !== undefined && (typeof tlsName !== 'string' || tlsName === ''))
     throw invalid(`tlsName must be a host name (got ${shown(tlsName)})`)
   if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
     throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
-  return new Session(originsOf(urls), { ...options })
+  return new Session(originsOf(urls), { ...options, token })
 }
 
 async function anyEndpoint(session: Session, call: Call): Promise<Endpoint> {

@@ -21,6 +21,8 @@ const CONNECT_TIMEOUT_MS = 5000
 /** Below the minute after which load balancers close an idle connection. A shorter `Keep-Alive` hint takes precedence. */
 const IDLE_MS_MAX = 50_000
 const RESPONSE_BYTES_MAX = 256 << 20
+/** A stored content type can be as long as a batch, and Node's default of 16 KiB is less than even a PUT may send. */
+const HEADER_BYTES_MAX = 9 << 20
 
 export class ConnectionPool {
   readonly #agent: http.Agent
@@ -58,7 +60,14 @@ export class ConnectionPool {
       return undefined
     }
     this.#agent = agent
-    this.#target = { agent, protocol, host: hostOf(hostname), port, joinDuplicateHeaders: true }
+    this.#target = {
+      agent,
+      protocol,
+      host: hostOf(hostname),
+      port,
+      joinDuplicateHeaders: true,
+      maxHeaderSize: HEADER_BYTES_MAX,
+    }
   }
 
   get connections(): number {

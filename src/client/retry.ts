@@ -123,5 +123,6 @@ async function untilUsable(topology: Topology, call: Call, now: number): Promise
   const leftMs = call.deadline - now - MARGIN_MS
   const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
   if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()
+  if (now >= call.deadline) throw call.timedOut()
   await call.pause(Math.ceil(Math.min(waitMs, call.timeoutMs)), probes)
 }

@@ -219,7 +219,11 @@ function siblingIn(item: Fields, isCopy: boolean): StoredSibling | null {
   if (!isCopy) return siblingOf(item, bytes, meta)
   // A node shows both the UTF-8 and the Latin-1 bytes of "é" as "é".
   const isAmbiguous = Object.values(meta).some((text) => /[\x80-\xff]/.test(text) && !/[\u0100-\uffff]/.test(text))
-  return isAmbiguous ? null : siblingOf(item, bytes, mapValues(meta, encodeHeader))
+  // Headers would lose surrounding whitespace. Only a batch can store that, and its metadata is UTF-8.
+  const isFromBatch = (): boolean =>
+    !item['metaBase64'] &&
+    [String(item['contentType']), ...Object.values(meta)].some((text) => /^[ \t]|[ \t]$/.test(text))
+  return isAmbiguous && !isFromBatch() ? null : siblingOf(item, bytes, mapValues(meta, encodeHeader))
 }
 
 function bytesOf({ bytes, text, base64 }: Fields): Uint8Array | null {

@@ -7,7 +7,7 @@ export type Level = number | 'one' | 'quorum' | 'all'
 export type Duration = number | string
 
 export interface ClientOptions {
-  /** Sent as `Authorization: Bearer`. */
+  /** Sent as `Authorization: Bearer`, without the white space around it. */
   readonly token?: string | undefined
   /** PEM certificates to trust for `https` URLs, instead of Node's own. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined

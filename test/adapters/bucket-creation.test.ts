@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import type { ConnectionOptions } from '../../src/adapters/connection.ts'
 import { KeyvQuorate } from '../../src/adapters/keyv.ts'
 import { QuorateStore } from '../../src/adapters/session.ts'
@@ -50,7 +51,7 @@ beforeAll(async () => {
     { name: 'app', hash: hashToken(APP_TOKEN), scopes: ['write:app-*'], createdAt: null },
   ]
   writeFileSync(authFile, formatAuthFile(entries), { mode: 0o600 })
-  const args = ['--partitions', '16', '--auth-file', authFile]
+  const args = ['--partitions', '16', ...SLOW_FAILURE_DETECTION, '--auth-file', authFile]
   cluster = resources.use(await startCluster({ args, token: ADMIN_TOKEN }))
   admin = resources.use(await connect(cluster.urls, { token: ADMIN_TOKEN, timeout: '60s' }))
 })

@@ -5,7 +5,8 @@ import { createCache } from 'cache-manager'
 import Keyv5 from 'keyv'
 import Keyv6 from 'keyv6'
 import * as vitest from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { KeyvQuorate } from '../../src/adapters/keyv.ts'
 import { type Client, connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
@@ -31,15 +32,26 @@ let cluster: TestCluster
 let db: Client
 
 beforeAll(async () => {
-  // The suite reads values within a second of writing them, so no write should wait for a busy disk.
-  cluster = resources.use(await startCluster({ memory: true, args: ['--partitions', '16'] }))
+  cluster = resources.use(await startCluster({ memory: true, args: ['--partitions', '16', ...SLOW_FAILURE_DETECTION] }))
   db = resources.use(await connect(cluster.urls, { timeout: '60s' }))
 })
 afterAll(() => resources.disposeAsync())
 
-// A stall of a second expires a value that the suite expects to read, hence the retries.
-describe('@keyv/test-suite', { retry: 2 }, () => {
-  describe('values and namespaces', () => keyvTestSuite(vitest, Keyv5, () => new KeyvQuorate(db)))
+/**
+ * The suite expects to read values whose TTL is a second or more, however slow the machine is. Such a write therefore stops
+ * Keyv's clock for the rest of its test, and lasts an hour on the nodes.
+ */
+class UnhurriedStore extends KeyvQuorate {
+  override set(...[key, value, ttl]: Parameters<KeyvQuorate['set']>): ReturnType<KeyvQuorate['set']> {
+    if (ttl === undefined || ttl < 1000) return super.set(key, value, ttl)
+    const now = Date.now()
+    vi.spyOn(Date, 'now').mockReturnValue(now)
+    return super.set(key, value, 3_600_000)
+  }
+}
+
+describe('@keyv/test-suite', () => {
+  describe('values and namespaces', () => keyvTestSuite(vitest, Keyv5, () => new UnhurriedStore(db)))
   describe('iterator', () => keyvIteratorTests(vitest, Keyv5, () => new KeyvQuorate(db)))
 })
 

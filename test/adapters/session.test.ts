@@ -4,7 +4,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { QuorateStore, type QuorateStoreOptions } from '../../src/adapters/session.ts'
 import { type Client, connect, type Entry } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'

@@ -2,7 +2,7 @@
 
 import { createStorage, type Storage } from 'unstorage'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import quorateDriver, { type QuorateDriverOptions } from '../../src/adapters/unstorage.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 

@@ -64,7 +64,7 @@ it('stops before measuring when the first writes fail', async () => {
 })
 
 it("lists a clone's benchmarks, and refuses options that it would ignore or misread", async () => {
-  expect((await runCli(['bench'])).stdout.split('\n')).toEqual(expect.arrayContaining(['requests', 'placement']))
-  for (const args of [['nonsense'], ['--keys', '5', 'placement'], ['--reads', '0.9'], ['--concurrency', '0']])
+  expect((await runCli(['bench'])).stdout.split('\n')).toEqual(expect.arrayContaining(['requests', 'eviction']))
+  for (const args of [['nonsense'], ['--keys', '5', 'eviction'], ['--reads', '0.9'], ['--concurrency', '0']])
     expect((await runCli(['bench', ...args])).status, args.join(' ')).toBe(2)
 })

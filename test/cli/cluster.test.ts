@@ -60,6 +60,17 @@ test('replace --wait polls until the replacement has joined', async () => {
   expect(JSON.parse(node.seen[1]!.body.toString())).toEqual({ with: 'd', force: false })
 })
 
+test('--wait prints once what a member lacks space for', async () => {
+  const stalled = { ...settled, change, warnings: ['d has no disk space.'] }
+  const states = [stalled, stalled]
+  node = await fakeNode(({ url }) => ({
+    status: 200,
+    body: url === '/v1/cluster' ? { ...settled, id: 'x', members: [], change } : (states.pop() ?? settled),
+  }))
+  const { status, stderr } = await runCli(['cluster', '--wait', '--url', node.url])
+  expect([status, stderr.match(/d has no disk space/g)?.length]).toEqual([0, 1])
+})
+
 test('leave --wait succeeds when the leaving node exits', async () => {
   const leaver = await fakeNode(({ method, url }) => {
     if (url === '/v1/transfers') setImmediate(() => void leaver.close())

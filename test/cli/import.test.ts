@@ -1,4 +1,4 @@
-// `quorate import` against a fake node: retrying, counting and stopping. `transfer/input.test.ts` covers the readers,
+// `quorate import` against a fake node: retrying, counting and stopping. `test/transfer/input.test.ts` covers the readers,
 // and `test/integration/transfer.test.ts` what ends up in a real cluster.
 
 import { Packr } from 'msgpackr'
@@ -82,7 +82,7 @@ test('a value that expires on its way to the node counts as expired, and its sib
   const ops: { bytes: Buffer; ifNoneMatch?: string }[] = []
   const node = await fakeNode(({ url, body }) => {
     const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
-    if (url !== '/v1/batch')
+    if (!url.startsWith('/v1/batch'))
       return { status: 200, body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], ...settings } }
     const batch = (packr.unpack(body) as { ops: typeof ops }).ops
     ops.push(...batch)
@@ -110,4 +110,20 @@ test('a value that expires on its way to the node counts as expired, and its sib
     '*',
     '*',
   ])
+})
+
+test('a write in doubt without an idempotency key is written again although a read finds it', async () => {
+  const puts: Seen['headers'][] = []
+  const node = await fakeNode(({ method, url, headers }) => {
+    if (url.startsWith('/v1/batch')) return problem(404, 'unknown-route')
+    if (method === 'PUT')
+      return puts.push(headers) === 1 ? problem(503, 'quorum-not-met', { outcome: 'unknown' }) : created()
+    if (url.startsWith('/v1/kv/'))
+      return { status: 200, headers: { 'content-type': 'text/plain', etag: '"e"' }, body: 'v' }
+    return { status: 200, body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], n: 1, conflict: 'lww' } }
+  })
+  onTestFinished(() => node.close())
+  const stdin = '{"key":"k","text":"v","contentType":"text/plain"}'
+  expect(await runCli(['import', '-', '--bucket', 'b', '--url', node.url], { stdin })).toMatchObject({ status: 0 })
+  expect(puts).toMatchObject([{ 'if-none-match': '*' }, { 'if-match': '"e"' }])
 })

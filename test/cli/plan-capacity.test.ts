@@ -2,14 +2,14 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Span } from '../../src/capacity/loss.ts'
-import type { Plan } from '../../src/capacity/plan.ts'
+import type { CapacityPlan } from '../../src/capacity/plan.ts'
 import { runCli } from './fake-node.ts'
 
 const CARTS = '--items 3M --value-size 8KB --writes 2000 --reads 10000 --growth 5%'.split(' ')
 const plan = (...more: string[]) => runCli(['plan-capacity', ...more])
 
 interface Printed {
-  readonly plan: Plan
+  readonly plan: CapacityPlan
   readonly alternatives: readonly unknown[]
   readonly loss: { readonly refillSeconds: Span }
 }
@@ -83,7 +83,7 @@ describe('quorate plan-capacity', () => {
   it.each(['', '--items 300M --value-size 63', '--items 30M --durability memory', '--items 30M --fit 100%'])(
     'keeps values in memory if they fit or cannot move: %s',
     async (options) => {
-      const planned = async (values: string): Promise<Plan> =>
+      const planned = async (values: string): Promise<CapacityPlan> =>
         (
           JSON.parse(
             (await plan(...options.split(' ').filter(Boolean), '--values', values, '--json')).stdout,

@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { planHost, processCount } from '../../src/cli/processes/plan.ts'
 import { resolveConfig } from '../../src/config/resolve.ts'
 import { scratchDirectory } from './started-node.ts'
@@ -35,6 +35,7 @@ test('the zone defaults to the name only if the number of processes is given', (
 })
 
 test('auto follows the cores and the memory, and never drops a member that has data', () => {
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('linux')
   const data = scratchDirectory()
   const auto = (memoryBytesMax: string): number => processCount(settingsOf({ processes: 'auto', data, memoryBytesMax }))
   expect([auto('1024GiB'), auto('600MiB')]).toEqual([Math.min(64, availableParallelism()), 1])

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import { createServer } from 'node:net'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { freeBasePort } from '../../scripts/torture/ports.ts'
+import { freeBasePort } from '../../scripts/harness/ports.ts'
 import { warnOfWeakSecret } from '../../src/cli/start-warnings.ts'
 import { explainingListen, isLoopback, isWildcard } from '../../src/io/listen-address.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
@@ -26,7 +26,8 @@ test.skipIf(IPV6_LOOPBACK === undefined)('nodes form a cluster over IPv6, with o
   ]
   const urls = await Promise.all(nodes.map((node) => node.ready()))
   expect(urls).toEqual([0, 10, 20].map((offset) => `http://[::1]:${base + offset}`))
-  await vi.waitUntil(async () => (await put(urls[0] ?? '', 'k', 'v', { 'quorate-w': 'all' })) === 201, WITHIN_MS)
+  // An attempt that misses its quorum may still create the key.
+  await vi.waitUntil(async () => (await put(urls[0] ?? '', 'k', 'v', { 'quorate-w': 'all' })) < 300, WITHIN_MS)
   const cluster = await (await fetch(`${urls[2]}/v1/cluster`)).text()
   for (const offset of [0, 1, 10, 11, 20, 21]) expect(cluster).toContain(`"[::1]:${base + offset}"`)
   for (const node of nodes) expect(node.stderr).not.toContain('beyond loopback')

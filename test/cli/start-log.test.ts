@@ -25,7 +25,7 @@ test('logs its start, its recovery, that it serves, why it stops, and that it st
   expect(reported).toEqual(['starting', 'a new storage', 'cluster known', 'serving', 'draining', 'stopped'])
   expect(first[0]).toMatchObject({ name: 'n', data, join: [] })
   for (const field of ['version', 'clients', 'peers']) expect(first[0]?.[field], field).toMatch(/[:.]\d/)
-  expect(first.at(-2)).toMatchObject({ why: 'SIGTERM' })
+  expect(first.find(({ msg }) => msg === 'draining')).toMatchObject({ why: 'SIGTERM' })
   const second = await logOfOneRun(data)
   const recovered = second.find(({ msg }) => msg === 'recovered, closed cleanly')
   expect(recovered).toMatchObject({ keys: 0, hints: 0, tornBytes: 0 })

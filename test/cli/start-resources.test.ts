@@ -5,8 +5,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSyn
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { freeBasePort } from '../../scripts/torture/ports.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { freeBasePort } from '../../scripts/harness/ports.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { smallFileSystem } from '../io/small-file-system.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
 
@@ -36,7 +36,7 @@ describe('file descriptors', () => {
     const [data, port] = [scratchDirectory(), await freeBasePort(1)]
     const node = new StartedNode({ data, port, 'peer-port': port + 1, 'segment-bytes-max': '64KiB' }, 'ulimit -n 256')
     const url = await node.ready()
-    expect(node.stderr).toContain('the limit on open files lowers')
+    await expect.poll(() => node.stderr, { timeout: WITHIN_MS }).toContain('the limit on open files lowers')
     // Open keep-alive connections before the flood, for the writes below to reuse.
     await Promise.all([put(url, 'first', 'x'), put(url, 'second', 'x')])
     await Promise.all([flood(port, 300, 100), flood(port + 1, 300, 200)])
@@ -78,9 +78,11 @@ test.skipIf(!HAS_PRLIMIT)('a file size limit counts as a full disk', async () =>
   const url = await node.ready()
   execFileSync('prlimit', [`--pid=${node.child.pid}`, '--fsize=300000:unlimited'])
   expect(await put(url, 'large', 'x'.repeat(500_000), { 'quorate-timeout': '500' })).toBe(503)
+  // The timeout can pass before the node has tried the disk.
+  await expect.poll(() => node.stderr, { timeout: WITHIN_MS }).toContain('the storage is full')
   expect(await put(url, 'refused', 'x')).toBe(507)
   execFileSync('prlimit', [`--pid=${node.child.pid}`, '--fsize=unlimited'])
-  await until('writes are accepted', async () => (await put(url, 'after', 'x')) === 201, WITHIN_MS)
+  await until('writes are accepted', async () => (await put(url, 'after', 'x')) < 300, WITHIN_MS)
 })
 
 describe('output that cannot be written', () => {

@@ -8,7 +8,7 @@ import { devNull, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { onTestFinished } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { ChildNode, withoutSettings } from '../../src/cli/child-node.ts'
 
 export const WITHIN_MS = 60_000

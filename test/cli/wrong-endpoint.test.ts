@@ -78,7 +78,7 @@ test('import goes on while one of its nodes answers, and names the others', asyn
 test('import retries a proxy behind which a node has answered before', async () => {
   const node = await fakeCluster(() => ({ status: 502 }))
   onTestFinished(() => node.close())
-  const flags = ['--bucket', 'b', '--concurrency', '1', '--retry-for', '3s', '--failures-max', '1', '--json']
+  const flags = ['--bucket', 'b', '--concurrency', '1', '--retry-for', '200ms', '--failures-max', '1', '--json']
   const { status, stdout } = await runCli(['import', '-', ...flags, '--url', node.url], { stdin: '[1,2,3,4]' })
   expect(status).toBe(1)
   expect(JSON.parse(stdout)).toMatchObject({

@@ -8,7 +8,8 @@ import { promisify } from 'node:util'
 import { Keyv } from 'keyv'
 import { createStorage } from 'unstorage'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { MAIN, WITHOUT_SETTINGS } from '../../scripts/torture/node-process.ts'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import { MAIN, WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
 import { KeyvQuorate } from '../../src/adapters/keyv.ts'
 import { QuorateStore } from '../../src/adapters/session.ts'
 import quorateDriver from '../../src/adapters/unstorage.ts'
@@ -25,7 +26,7 @@ let db: Client
 let atomic: Bucket<unknown>
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, memory: true })
+  cluster = await startCluster({ nodes: 3, memory: true, args: ['--partitions', '32', ...SLOW_FAILURE_DETECTION] })
   db = await connect(cluster.urls, { timeout })
   await db.createBucket('atomic', { preset: 'locks' })
   atomic = db.bucket('atomic')
@@ -175,7 +176,7 @@ describe('locks', () => {
   })
 
   test('a lock renews itself, and notices that its key was taken', async () => {
-    const lock = await atomic.lock('renewed', { ttl: '15s' })
+    const lock = await atomic.lock('renewed', { ttl: '9s' })
     await expect.poll(async () => (await atomic.getEntry('renewed')).revision, POLL).toBeGreaterThan(lock.fencingToken)
     await atomic.set('renewed', 'taken')
     await expect.poll((): unknown => lock.signal.reason, POLL).toBeInstanceOf(LockLostError)

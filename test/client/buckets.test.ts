@@ -1,9 +1,9 @@
 // The client's calls on whole buckets, and its writes to a bucket that another client has deleted.
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
+import { checkOut, featureLevelOf, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
-import { Cluster } from '../../scripts/torture/cluster.ts'
+import { Cluster } from '../../scripts/harness/cluster.ts'
 import { KeyvQuorate } from '../../src/adapters/keyv.ts'
 import { type BucketChanges, type Client, connect } from '../../src/client/index.ts'
 import { FIXED_BY_PRESET, SETTING_NAMES } from '../../src/client/settings.ts'
@@ -133,7 +133,7 @@ test.for(releases())('the client and an adapter work with a node of release $ver
   if (why !== null) skip(why)
   using release = checkOut(commit)
   await using old = await Cluster.start({ nodes: 1, main: release.main })
-  // The first write of each client meets the node's refusal of the expected mode: alone, and in a batch.
+  // Before 0.3.0, each client's first write meets the node's refusal of the expected mode: alone, and in a batch.
   for (const keys of [['lone'], ['a', 'b']]) {
     await using client = await connect(old.node(0).url, { timeout })
     const settings = await client.createBucket('b', { conflict: 'lww', ttl: `${keys.length}h` }, { keepExisting: true })
@@ -144,6 +144,7 @@ test.for(releases())('the client and an adapter work with a node of release $ver
     const keyv = new KeyvQuorate(client)
     expect([await keyv.set('k', 'v'), await keyv.get('k')]).toEqual([true, 'v'])
     expect(await client.bucketSettings('keyv')).toMatchObject({ conflict: 'lww' })
-    await expect(bucket.clear()).rejects.toMatchObject({ code: 'upgrade-required' })
+    if (featureLevelOf(release.main) >= 2) await bucket.clear()
+    else await expect(bucket.clear()).rejects.toMatchObject({ code: 'upgrade-required' })
   }
 })

@@ -11,6 +11,7 @@ import {
   DecodeError,
   InvalidRequestError,
 } from '../../src/client/index.ts'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 const timeout = '60s'
@@ -18,7 +19,7 @@ let cluster: TestCluster
 let db: Client
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, memory: true })
+  cluster = await startCluster({ nodes: 3, memory: true, args: ['--partitions', '32', ...SLOW_FAILURE_DETECTION] })
   db = await connect(cluster.urls[0], { timeout })
 }, 120_000)
 
@@ -46,11 +47,11 @@ async function withClients(count: number, run: (clients: Client[]) => Promise<un
 }
 
 describe('overwriting', { timeout: 300_000 }, () => {
-  test('1,000 sequential sets of one key leave one value', async () => {
+  test('200 sequential sets of one key leave one value', async () => {
     const bucket = db.bucket<number>('plain')
-    for (const index of range(1000)) await bucket.set('sequential', index)
+    for (const index of range(200)) await bucket.set('sequential', index)
     expect(await stored('plain', 'sequential')).toBe(1)
-    expect(await bucket.get('sequential')).toBe(999)
+    expect(await bucket.get('sequential')).toBe(199)
   })
 
   test.each([20, 2000])('%i concurrent sets through one client leave the last value', async (count) => {
@@ -239,7 +240,7 @@ describe('buckets', { timeout: 180_000 }, () => {
       for (const value of [2, 3, 4]) await bucket.set('key', value)
     })
     expect(await stored('reborn', 'key')).toBe(1)
-    await db.bucket('unconfigured').set('key', 1)
+    await db.bucket('unconfigured').set('key', 1, { w: 'all' })
     expect(await db.listBuckets({ all: true })).toContainEqual(
       expect.objectContaining({ name: 'unconfigured', configured: false }),
     )

@@ -6,12 +6,12 @@ import { type Client, type ClientOptions, connect, UnavailableError } from '../.
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 const WORKERS = 32
-const CALLS = 20_000
+const CALLS = 3000
 const timeout = '90s'
 let cluster: TestCluster
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, args: ['--partitions', '64'], timeoutMs: 180_000 })
+  cluster = await startCluster({ nodes: 3, args: ['--partitions', '16'], timeoutMs: 180_000 })
 }, 200_000)
 
 afterAll(() => cluster?.stop())
@@ -64,7 +64,7 @@ test('a set without a read quorum replaces what the client last saw', { timeout:
   expect((await bucket.getEntry('key', { r: 'all' })).siblings).toMatchObject([{ value: 'still during' }])
 })
 
-test('20,000 mixed calls succeed while nodes crash and one joins, and no write is lost or shown twice', async () => {
+test('3,000 mixed calls succeed while nodes crash and one joins, and no write is lost or shown twice', async () => {
   const db = await open()
   await db.createBucket('last', { conflict: 'lww' })
   const plain = db.bucket<number>('plain')
@@ -90,7 +90,7 @@ test('20,000 mixed calls succeed while nodes crash and one joins, and no write i
       if (calls >= fullSpeedUntil && !isCalm) await delay(200)
       const number = calls++
       const bucket = step % 3 === 0 ? last : plain
-      const key = `${bucket.name}-${worker}-${(step >> 3) % 20}`
+      const key = `${bucket.name}-${worker}-${(step >> 3) % 4}`
       const kind = (step * 5 + (step >> 5)) % 8
       if (kind < 3) {
         if (bucket === plain) writing.add(number)

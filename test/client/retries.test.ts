@@ -193,6 +193,16 @@ describe('errors', () => {
     expect(node.received).toMatchObject([{ headers: { authorization: 'Bearer secret' } }])
   })
 
+  test.each(['secret\n', '\uFEFFsecret\r\n'])('the token file %j is sent without its white space', async (token) => {
+    const node = await stubNode(problem(403, 'forbidden'))
+    await expect(bucketAt(node, { token }).set('k', 1)).rejects.toThrow(AuthError)
+    expect(node.received).toMatchObject([{ headers: { authorization: 'Bearer secret' } }])
+  })
+
+  test.each(['\n', 'one\ntwo\n'])('the token file %j is refused', (token) => {
+    expect(() => createClient('http://127.0.0.1:1', { token })).toThrow('token must be a string with one word')
+  })
+
   test('a refusal after an attempt with an unknown outcome is unknown too', async () => {
     const node = await stubNode('reset', problem(412, 'precondition-failed'))
     await expect(bucketAt(node).set('k', 1, { ifNoneMatch: '*' })).rejects.toMatchObject({ outcome: 'unknown' })

@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
-import { Cluster } from '../../scripts/torture/cluster.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { ChildNode, loopbackFlags } from '../../src/cli/child-node.ts'
 import { type Client, type ClientOptions, connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
@@ -20,7 +20,7 @@ const patiently = { timeout: 60_000 }
 let cluster: TestCluster
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, args: ['--partitions', '64'] })
+  cluster = await startCluster({ nodes: 3, args: ['--partitions', '64', ...SLOW_FAILURE_DETECTION] })
 }, 120_000)
 
 afterAll(() => cluster?.stop())

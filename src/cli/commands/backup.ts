@@ -1,10 +1,11 @@
 // `quorate backup`: writes all buckets and their settings to one compressed file with a checksum.
 
 import type { Command } from 'commander'
+import { UsageError } from '../../command/exit-status.ts'
 import type { CommandIo } from '../command-io.ts'
 import { collect } from '../flag-values.ts'
 import { addNodeFlags } from '../node-command.ts'
-import { addReadFlags } from '../transfer/flags.ts'
+import { addReadFlags, environmentOf } from '../transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -12,7 +13,9 @@ export function register(command: Command, io: CommandIo): void {
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
     .addHelpText('after', '\nA backup includes every strict write that was acknowledged before it began.')
   addReadFlags(command).action(async (file: string) => {
-    const { runBackup } = await import('../transfer/dump.ts')
-    await runBackup(file, command.optsWithGlobals(), io)
+    if (file === '-' && io.stdout.isTTY)
+      throw new UsageError('a backup is compressed and is not shown on a terminal; name a file')
+    const { runBackup } = await import('../../transfer/dump.ts')
+    await runBackup(file, command.optsWithGlobals(), environmentOf(command, io))
   })
 }

@@ -3,11 +3,11 @@
 
 import { readdirSync } from 'node:fs'
 import type { Command } from 'commander'
+import { UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../config/messages.ts'
-import { IS_CLONE, PROJECT_FOLDER } from '../clone.ts'
 import { runCloneScript } from '../clone-script.ts'
+import { IS_CLONE, PROJECT_FOLDER } from '../clone.ts'
 import { print, printStatus, type CommandIo } from '../command-io.ts'
-import { UsageError } from '../exit-status.ts'
 import { addLoadFlags, runLoad } from '../load-command.ts'
 import { nodeFlags } from '../node-command.ts'
 

@@ -3,19 +3,19 @@
 
 import type { Command } from 'commander'
 import { bucketPath } from '../../client/http.ts'
+import { failure } from '../../command/answers.ts'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { quote } from '../../command/text.ts'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../config/units.ts'
 import { type BucketSettings, DEFAULT_BUCKET, placeOfValues, PRESETS } from '../../core/membership/bucket-settings.ts'
-import { failure } from '../answers.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { printFacts, printTable, type Cell } from '../display.ts'
-import { CommandError, UsageError } from '../exit-status.ts'
 import { oneOf } from '../flag-values.ts'
-import { type JsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
 import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
-import { quote } from '../terminal-text.ts'
 
 const PROPERTIES = [...Object.keys(DEFAULT_BUCKET), 'preset']
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const

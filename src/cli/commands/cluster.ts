@@ -1,19 +1,19 @@
 // `quorate cluster`: shows the members as one node sees them, and plans or makes membership changes.
 
 import type { Command } from 'commander'
+import { CommandError, NoAnswerError, UsageError } from '../../command/exit-status.ts'
+import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
+import { counted, escapeText, quote } from '../../command/text.ts'
 import { unquote } from '../../config/units.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
-import { counted, formatAge, printTable, type Cell } from '../display.ts'
-import { CommandError, NoAnswerError, UsageError } from '../exit-status.ts'
+import { formatAge, printTable, type Cell } from '../display.ts'
 import { followChange } from '../follow-change.ts'
-import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../json-object.ts'
 import { findMember, isReachable } from '../members.ts'
 import { locateMembers, readCluster, warnOfSiblings } from '../named-members.ts'
-import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import type { NodeClient } from '../node-client.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { warnAfterChange } from '../replica-shortage.ts'
-import { escapeText, quote } from '../terminal-text.ts'
 
 export function register(command: Command, io: CommandIo): void {
   const subcommand = (name: string, description: string): Command =>

@@ -1,7 +1,7 @@
 // `quorate delete`: deletes the versions that a context covers or, by default, those that a read finds now.
 
 import type { Command } from 'commander'
-import { receiptOf } from '../answers.ts'
+import { receiptOf } from '../../command/answers.ts'
 import { printJson, printStatus, type CommandIo } from '../command-io.ts'
 import { context, entityTag } from '../flag-values.ts'
 import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'

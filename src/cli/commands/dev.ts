@@ -6,16 +6,17 @@ import { tmpdir } from 'node:os'
 import { extname, join, relative, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { InvalidArgumentError, type Command } from 'commander'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { formatAddress, parseAddress } from '../../config/address.ts'
 import { defaultMemoryBudget } from '../../config/memory-default.ts'
 import { MASK } from '../../config/messages.ts'
 import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { messageOf } from '../../errors.ts'
+import { machineMemory } from '../../io/machine-memory.ts'
 import { ChildNode, type ChildNodePlan, type Exit, HOST, loopbackFlags } from '../child-node.ts'
 import { print, printStatus, styled, warn, type CommandIo } from '../command-io.ts'
-import { CommandError, UsageError } from '../exit-status.ts'
-import { portsInUse } from '../free-ports.ts'
 import { integer } from '../flag-values.ts'
+import { portsInUse } from '../free-ports.ts'
 import { onNpmGone } from '../npm-parent.ts'
 import { readableLog } from '../readable-log.ts'
 import { hideValuesInUsageErrors } from '../usage-errors.ts'
@@ -99,9 +100,9 @@ function seconds(text: string): number {
 }
 
 function warnOfLittleMemory(nodes: number, io: CommandIo): void {
-  const limit = process.constrainedMemory()
-  if (limit <= 0 || limit >= nodes * NODE_OVERHEAD_BYTES) return
-  const warning = `this container has ${Math.floor(limit / 2 ** 20)} MiB of memory and each node needs about ${NODE_OVERHEAD_BYTES / 2 ** 20} MiB; the system may kill a node, so raise the limit or lower --nodes`
+  const { bytes, owner } = machineMemory()
+  if (bytes >= nodes * NODE_OVERHEAD_BYTES) return
+  const warning = `this ${owner} has ${Math.floor(bytes / 2 ** 20)} MiB of memory and each node needs about ${NODE_OVERHEAD_BYTES / 2 ** 20} MiB; the system may kill a node, so give it more memory or lower --nodes`
   warn(io, warning)
 }
 
@@ -122,8 +123,7 @@ function plans(folder: string, flags: DevFlags, startOptions: readonly string[])
   mkdirSync(folder, { recursive: true, mode: 0o700 })
   const ports = Array.from({ length: flags.nodes }, (_, index) => flags.basePort + PORT_STEP * index)
   const peerHost = peerHostOf(startOptions)
-  const isMemoryLimited =
-    defaultMemoryBudget({ bytes: process.constrainedMemory(), nodes: flags.nodes }).reason !== null
+  const isMemoryLimited = defaultMemoryBudget({ ...machineMemory(), nodes: flags.nodes }).reason !== null
   const sharing = isMemoryLimited ? ['--memory-shared-by', String(flags.nodes)] : []
   return ports.map((port, index) => {
     const name = `node-${index}`
@@ -175,7 +175,12 @@ async function runCluster(nodePlans: readonly DevPlan[], io: CommandIo, flags: D
     const lines = await Promise.race([allReady, asked.promise, late])
     if (lines === undefined) return
     if (lines === 'late') {
-      throw new CommandError(`the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}`)
+      const longer = Math.min(Math.max(300, 2 * flags.readyWithin), READY_WITHIN_MS_MAX / 1000)
+      const command = io.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'quorate dev'
+      // The advice comes last, because the logs may fill the screen.
+      throw new CommandError(
+        `the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}\nOn a slow machine, allow more time: ${command} --ready-within ${longer}`,
+      )
     }
     for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
@@ -244,7 +249,7 @@ function tryNext(
       : '  # with three or more nodes, you can kill one and keep reading and writing\n'
   return (
     `\n${nodes.length === 1 ? 'One node serves' : `${nodes.length} nodes serve`}, data ${kept}. Try:\n` +
-    `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day'\n` +
+    `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day' -H 'Quorate-Context: latest'\n` +
     `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
     `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
     `  ${redis} -p ${basePort + 2} incr visits   # the Redis protocol\n` +

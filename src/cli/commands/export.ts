@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { addNodeFlags } from '../node-command.ts'
-import { addReadFlags } from '../transfer/flags.ts'
+import { addReadFlags, environmentOf } from '../transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -11,7 +11,7 @@ export function register(command: Command, io: CommandIo): void {
     .requiredOption('--bucket <bucket>', 'the bucket to read')
     .option('--prefix <text>', 'only the keys that start with this')
   addReadFlags(command).action(async (file: string | undefined) => {
-    const { runExport } = await import('../transfer/dump.ts')
-    await runExport(file ?? '-', command.optsWithGlobals(), io)
+    const { runExport } = await import('../../transfer/dump.ts')
+    await runExport(file ?? '-', command.optsWithGlobals(), environmentOf(command, io))
   })
 }

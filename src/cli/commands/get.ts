@@ -2,14 +2,14 @@
 
 import type { Command } from 'commander'
 import { decodeHeader } from '../../client/http.ts'
-import { type Answer, jsonBody } from '../answers.ts'
+import { type Answer, jsonBody } from '../../command/answers.ts'
+import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../../command/json-object.ts'
+import { quote } from '../../command/text.ts'
 import { printJson, printValue, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatSize, printTable } from '../display.ts'
 import { context } from '../flag-values.ts'
-import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../json-object.ts'
 import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
 import { answerFacts, printAnswer, valueFields } from '../key-report.ts'
-import { quote } from '../terminal-text.ts'
 
 interface GetFlags extends KeyFlags {
   readonly sibling?: string

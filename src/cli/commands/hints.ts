@@ -1,9 +1,9 @@
 // `quorate hints`: shows the hinted writes that a node holds for replicas that were unreachable.
 
 import type { Command } from 'commander'
+import { flagAt, type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import { printStatus, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printTable } from '../display.ts'
-import { flagAt, type JsonObject, numberAt, objectsAt, textAt } from '../json-object.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {

@@ -1,12 +1,12 @@
 // `quorate hot-keys`: shows the most requested keys of the cluster.
 
 import type { Command } from 'commander'
+import { type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import { quoteIfNeeded } from '../../command/text.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { printTable } from '../display.ts'
 import { integer } from '../flag-values.ts'
-import { type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
-import { quoteIfNeeded } from '../terminal-text.ts'
 
 const LIMIT_MAX = 500
 

@@ -4,7 +4,7 @@ import { InvalidArgumentError, type Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { integer, oneOf, ttl } from '../flag-values.ts'
 import { addNodeFlags } from '../node-command.ts'
-import { addWriteFlags } from '../transfer/flags.ts'
+import { addWriteFlags, environmentOf } from '../transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -24,11 +24,12 @@ export function register(command: Command, io: CommandIo): void {
     .option('--delimiter <character>', 'CSV: what separates the cells, or "tab" (default: detected)', delimiter)
     .option('--header-line <number>', 'CSV: the line of the header (default: detected)', integer(1, 10_000))
     .option('--columns <names>', "CSV: the columns' names; without --header-line, the file has no header", names)
+    .option('--partial-keys', 'accept rows in which some of several key columns are empty')
     .option('--short-rows', 'CSV: read cells that are missing at the end of a row as empty')
     .option('--run <id>', 'a name for this run in the JSON summary; any run resumes an earlier one', runId)
   addWriteFlags(command).action(async (file: string) => {
-    const { runImport } = await import('../transfer/import.ts')
-    await runImport(file, command.optsWithGlobals(), io)
+    const { runImport } = await import('../../transfer/import.ts')
+    await runImport(file, command.optsWithGlobals(), environmentOf(command, io))
   })
 }
 

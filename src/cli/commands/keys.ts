@@ -1,14 +1,13 @@
 // `quorate keys`: prints the keys of a bucket, one per line. Only one page is in memory at a time.
 
 import type { Command } from 'commander'
-import { expectJson } from '../answers.ts'
+import { expectJson } from '../../command/answers.ts'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { flagAt, textAt, textsAt } from '../../command/json-object.ts'
+import { counted, quote, quoteIfNeeded } from '../../command/text.ts'
 import { print, printStatus, warn, type CommandIo } from '../command-io.ts'
-import { counted } from '../display.ts'
-import { CommandError, UsageError } from '../exit-status.ts'
 import { integer, oneOf } from '../flag-values.ts'
-import { flagAt, textAt, textsAt } from '../json-object.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
-import { quote, quoteIfNeeded } from '../terminal-text.ts'
 
 interface KeysFlags {
   readonly prefix?: string

@@ -2,17 +2,15 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import { lockTtlWarning } from '../../client/arguments.ts'
-import { bucketPath } from '../../client/http.ts'
-import { createClient, InvalidRequestError, type Lock, QuorateError } from '../../client/index.ts'
 import { messageOf } from '../../client/errors.ts'
+import { InvalidRequestError, type Lock, QuorateError } from '../../client/index.ts'
+import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { escapeText } from '../../command/text.ts'
 import { parseDuration } from '../../config/units.ts'
 import { type CommandIo, printStatus, warn } from '../command-io.ts'
-import { credentialsOf } from '../credentials.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
 import { secondsUpTo } from '../flag-values.ts'
 import { GuardedCommand, onSignals, statusOfSignal } from '../guarded-command.ts'
-import { addNodeFlags, type NodeFlags, nodeFlags, originsOf, withNode } from '../node-command.ts'
-import { escapeText } from '../terminal-text.ts'
+import { addNodeFlags, clientFor, nodeFlags, type NodeFlags } from '../node-command.ts'
 
 interface LockFlags {
   readonly ttl?: string
@@ -67,13 +65,7 @@ function waitMs(text: string): number {
 }
 
 async function runLocked(job: Job, flags: NodeFlags, io: CommandIo): Promise<void> {
-  const origins = originsOf(flags, io)
-  // The client would retry a wrong address until its timeout, so send one plain request to report the problem now.
-  if (origins.length === 1)
-    await withNode({ ...flags, url: origins.join() }, io, (node) =>
-      node.askJson('GET', bucketPath(job.bucket), 'conflict'),
-    )
-  const client = createClient(origins, credentialsOf(flags, io))
+  const client = await clientFor(job.bucket, flags, io)
   const interrupted = new AbortController()
   let child: GuardedCommand | null = null
   const stopListening = onSignals(io, (signal) => (child === null ? interrupted.abort(signal) : child.forward(signal)))

@@ -13,6 +13,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--once', 'exit when the target has caught up')
     .option('--prune', 'also delete the keys that only the target has')
     .option('--from-start', 'ignore the stored cursor, and compare all keys again')
+    .option('--new-source <cluster-id>', 'confirm that this source may change what was mirrored from another cluster')
     .option('--cursor-bucket <bucket>', 'the bucket of the target that holds the cursor', 'quorate-mirror')
     .option('--metrics-port <port>', 'serve Prometheus metrics at /metrics on this port', integer(0, 65_535))
     .option('--metrics-host <host>', 'the address that serves the metrics', '127.0.0.1')
@@ -32,7 +33,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('-q, --quiet', 'show no progress')
     .option('--json', 'print the summary as JSON')
     .action(async () => {
-      const { runMirror } = await import('../transfer/mirror.ts')
+      const { runMirror } = await import('../mirror-command.ts')
       await runMirror(command.optsWithGlobals(), io)
     })
 }

@@ -7,17 +7,17 @@ import { lossOfOne } from '../../capacity/loss.ts'
 import {
   keyWritesPerSecondMax,
   NODES_MAX,
-  type Plan,
+  type CapacityPlan,
   planFor,
   type CapacityQuery,
   shareOf,
 } from '../../capacity/plan.ts'
+import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { alternativesTo } from '../capacity-alternatives.ts'
 import { lossJson, planJson, questionJson } from '../capacity-json.ts'
 import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../capacity-query.ts'
 import { lossesOf, percent, printPlan, RESOURCE_NAMES, whole } from '../capacity-report.ts'
 import { printJson, printStatus, type CommandIo } from '../command-io.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
 import { nodeFlags } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
@@ -70,9 +70,9 @@ function whyNoNodes(query: CapacityQuery): string {
     }
   }
   if (hotKey && planFor({ ...query, hotKey: undefined }).type === 'plan')
-    return `No cluster of up to ${NODES_MAX} nodes serves the hottest key's reads. Plan with --r 1 and a longer --local-cache, a faster --network or a smaller value.`
+    return `No cluster of up to ${NODES_MAX} nodes serves the hottest key's reads. CapacityPlan with --r 1 and a longer --local-cache, a faster --network or a smaller value.`
   const advice = eviction && eviction.fitShareMin > 0 ? 'a smaller --fit, or a larger budget' : 'larger machines'
-  return `The workload needs more than ${NODES_MAX} nodes, which is untested. Plan with ${advice}.`
+  return `The workload needs more than ${NODES_MAX} nodes, which is untested. CapacityPlan with ${advice}.`
 }
 
 function whyNoCopies(query: CapacityQuery): string {
@@ -84,7 +84,7 @@ function whyNoCopies(query: CapacityQuery): string {
 }
 
 /** Returns null if the plan meets all requirements. */
-function shortcomingOf(query: CapacityQuery, plan: Plan): string | null {
+function shortcomingOf(query: CapacityQuery, plan: CapacityPlan): string | null {
   const { fleet, fits, keepsQuorums, load, limits, tightest } = plan
   const fewest = planFor({ ...query, nodes: null })
   const takes = fewest.type === 'plan' ? `; it takes ${fewest.plan.fleet.nodes} nodes` : ''

@@ -3,14 +3,14 @@
 import { extname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { InvalidArgumentError, type Command } from 'commander'
-import { jsonBody } from '../answers.ts'
+import { jsonBody } from '../../command/answers.ts'
+import { UsageError } from '../../command/exit-status.ts'
+import { readNamedFile } from '../../command/file-errors.ts'
+import { quote } from '../../command/text.ts'
 import { printJson, printValue, warn, type CommandIo } from '../command-io.ts'
-import { UsageError } from '../exit-status.ts'
-import { readNamedFile } from '../file-errors.ts'
 import { context, entityTag, headerText, ttl } from '../flag-values.ts'
 import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
 import { answerFacts, valueFields } from '../key-report.ts'
-import { quote } from '../terminal-text.ts'
 
 interface PutFlags extends KeyFlags {
   readonly file?: string

@@ -1,29 +1,44 @@
 // `quorate repair`: makes a node run anti-entropy with every reachable member now; `--status` only reports. Fails if
-// that round failed or no other member was reachable, but not because of earlier rounds.
+// that round failed or no other member was reachable, but not because of earlier rounds. With `--wait` it also fails if
+// the scrub of the values on disk leaves damage.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
+import { CommandError } from '../../command/exit-status.ts'
+import { flagAt, jsonObject, numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
+import { counted, escapeText } from '../../command/text.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printFacts, printTable } from '../display.ts'
-import { CommandError } from '../exit-status.ts'
-import { flagAt, numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../json-object.ts'
 import { isConnected } from '../members.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
-import { escapeText } from '../terminal-text.ts'
+import { awaitScrub, readValueStats, type ScrubResult } from '../scrub-wait.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .option('--status', 'show the anti-entropy status without starting a round')
-    .action(({ status }: { readonly status?: boolean }) =>
+    .addOption(new Option('--wait', 'also wait until the values on disk are scrubbed and repaired').conflicts('status'))
+    .action(({ status, wait }: { readonly status?: boolean; readonly wait?: boolean }) =>
       withNode(nodeFlags(command), io, async (node) => {
         // The answer to a repair does not list the members that the round skipped.
         const cluster = status ? null : await node.lookUp('/v1/cluster', 'members')
+        const before = wait ? await readValueStats(node) : null
         const repair = await node.askJson(status ? 'GET' : 'POST', '/v1/repair', 'rounds', { timeoutMs: 0 })
-        await present(node, io, repair, showRepair)
+        const scrub = before && (await awaitScrub(node, io, before))
+        await present(node, io, scrub ? new Map(repair).set('scrub', scrub) : repair, showRepair)
         if (cluster !== null) reportSkipped(io, node.origin, objectsAt(cluster, 'members'))
         const failed = textsAt(repair, 'failed')
         if (failed.length > 0) throw new CommandError(`this round failed with ${escapeText(failed.join('; '))}`)
+        if (scrub) checkScrub(scrub)
       }),
     )
+}
+
+function checkScrub({ unreadable, damagedFiles }: ScrubResult): void {
+  if (damagedFiles === 0) return
+  throw new CommandError(
+    unreadable > 0
+      ? `no reachable replica has an intact copy of ${counted(unreadable, 'value')}; bring back the members that are down, or restore a backup`
+      : `${counted(damagedFiles, 'damaged value file')} could not be rewritten yet; check that the node has disk space, and repair again`,
+  )
 }
 
 /** Throws if the node has peers and reaches none of them. */
@@ -42,6 +57,12 @@ function reportSkipped(io: CommandIo, origin: string, members: readonly JsonObje
 
 async function showRepair(io: CommandIo, repair: JsonObject): Promise<void> {
   const count = (name: string): number => numberAt(repair, name) ?? 0
+  const scrub = jsonObject(repair.get('scrub'))
+  const scrubFacts = [
+    ['scrubbed', formatSize(numberAt(scrub, 'scrubbedBytes') ?? 0)],
+    ['values repaired', numberAt(scrub, 'repaired')],
+    ['values unreadable', numberAt(scrub, 'unreadable')],
+  ] as const
   await printFacts(io, [
     ['running', flagAt(repair, 'running')],
     ['rounds', count('rounds')],
@@ -54,6 +75,7 @@ async function showRepair(io: CommandIo, repair: JsonObject): Promise<void> {
     ['bytes sent', formatSize(count('bytesSent'))],
     ['bytes received', formatSize(count('bytesReceived'))],
     ['oldest sync', formatAge(numberAt(repair, 'oldestComparisonMs'))],
+    ...(scrub.size > 0 ? scrubFacts : []),
   ])
   const peers = objectsAt(repair, 'peers')
   if (peers.length > 0) {

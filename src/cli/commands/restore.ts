@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { collect } from '../flag-values.ts'
 import { addNodeFlags } from '../node-command.ts'
-import { addWriteFlags } from '../transfer/flags.ts'
+import { addWriteFlags, environmentOf } from '../transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -15,7 +15,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--keep-settings', 'configure no bucket, and restore into the buckets as they are')
     .addHelpText('after', '\nTo resume an interrupted restore, run it again: stored keys are not written twice.')
   addWriteFlags(command).action(async (file: string) => {
-    const { runRestore } = await import('../transfer/restore.ts')
-    await runRestore(file, command.optsWithGlobals(), io)
+    const { runRestore } = await import('../../transfer/restore.ts')
+    await runRestore(file, command.optsWithGlobals(), environmentOf(command, io))
   })
 }

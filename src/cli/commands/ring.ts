@@ -1,10 +1,10 @@
 // `quorate ring`: shows each member's share of the ring or, given a key, its preference list.
 
 import type { Command } from 'commander'
+import { UsageError } from '../../command/exit-status.ts'
+import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
 import { printStatus, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable } from '../display.ts'
-import { UsageError } from '../exit-status.ts'
-import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../json-object.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {

@@ -1,6 +1,8 @@
 // `quorate token`: creates, lists and revokes the tokens in an auth file. It works on the file and contacts no node.
 
 import { type Command, InvalidArgumentError } from 'commander'
+import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
+import { escapeText, quote } from '../../command/text.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { readSmallFile, WATCHED_FILE_BYTES_MAX } from '../../io/watched-files.ts'
 import { isScope, SCOPE_RULE } from '../../service/scopes.ts'
@@ -18,8 +20,6 @@ import {
 } from '../auth-file.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
 import { printTable } from '../display.ts'
-import { CommandError, EXIT, UsageError } from '../exit-status.ts'
-import { escapeText, quote } from '../terminal-text.ts'
 
 interface TokenFlags {
   readonly authFile?: string

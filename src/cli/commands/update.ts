@@ -1,10 +1,10 @@
 // `quorate update`: changes a set or a map, and prints the new value.
 
 import { type Command, InvalidArgumentError } from 'commander'
+import { parseJson } from '../../command/json-object.ts'
 import { addChangeFlags, sendChange } from '../change-command.ts'
 import type { CommandIo } from '../command-io.ts'
 import { collect, context } from '../flag-values.ts'
-import { parseJson } from '../json-object.ts'
 
 interface UpdateFlags {
   readonly add?: readonly string[]

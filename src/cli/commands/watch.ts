@@ -2,27 +2,28 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { Command } from 'commander'
-import { bucketPath } from '../../client/http.ts'
-import { type Bucket, createClient, type FollowOptions, type ListedEntry, QuorateError } from '../../client/index.ts'
+import { type Bucket, type FollowOptions, type ListedEntry, QuorateError } from '../../client/index.ts'
+import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
+import { escapeText, quote, quoteIfNeeded } from '../../command/text.ts'
 import { type CommandIo, print, warn } from '../command-io.ts'
-import { credentialsOf } from '../credentials.ts'
 import { formatSize } from '../display.ts'
-import { CommandError, EXIT, UsageError } from '../exit-status.ts'
 import { integer, shard, SHARD_HELP } from '../flag-values.ts'
 import { onSignals } from '../guarded-command.ts'
 import { valueFields } from '../key-report.ts'
-import { addNodeFlags, type NodeFlags, originsOf, withNode } from '../node-command.ts'
-import { escapeText, quote, quoteIfNeeded } from '../terminal-text.ts'
+import { addNodeFlags, clientFor, type NodeFlags } from '../node-command.ts'
 
 interface WatchFlags extends NodeFlags {
   readonly prefix?: string
   readonly cursor?: string
+  readonly printCursor?: boolean
   readonly shard?: string
   readonly limit?: number
 }
 
 /** `siblings` is absent if the key has no value. */
 type State = Pick<ListedEntry<Uint8Array>, 'key'> & Partial<Pick<ListedEntry<Uint8Array>, 'siblings' | 'context'>>
+
+const PAGE_SIZE_MAX = 1000
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -31,28 +32,34 @@ export function register(command: Command, io: CommandIo): void {
     .option('--prefix <text>', 'only keys that begin with this')
     .option(
       '--cursor <cursor>',
-      '"now" skips the existing keys; a cursor from the HTTP API or the client resumes there',
+      '"now" skips the existing keys; a cursor from --print-cursor, the HTTP API or the client resumes there',
     )
+    .option('--print-cursor', 'after each page of changes, print the cursor from which --cursor resumes')
     .option('--shard <index/count>', SHARD_HELP, shard)
-    .option('--limit <count>', 'stop after this many lines', integer(1, Number.MAX_SAFE_INTEGER))
+    .option('--limit <count>', 'stop after this many lines, not counting cursors', integer(1, Number.MAX_SAFE_INTEGER))
     .action((bucket: string, key?: string) => watch(bucket, key, command.optsWithGlobals(), io))
 }
 
 async function watch(bucket: string, key: string | undefined, flags: WatchFlags, io: CommandIo): Promise<void> {
-  if (key !== undefined && (flags.prefix ?? flags.cursor ?? flags.shard) !== undefined)
-    throw new UsageError('--prefix, --cursor and --shard apply to a whole bucket; leave them out, or the key')
-  const origins = originsOf(flags, io)
-  // The client would retry a wrong address forever, so send one plain request to report the problem now.
-  if (origins.length === 1)
-    await withNode({ ...flags, url: origins.join() }, io, (node) => node.askJson('GET', bucketPath(bucket), 'conflict'))
-  await using client = createClient(origins, credentialsOf(flags, io))
+  if (key !== undefined && (flags.prefix ?? flags.cursor ?? flags.printCursor ?? flags.shard) !== undefined)
+    throw new UsageError(
+      '--prefix, --cursor, --print-cursor and --shard apply to a whole bucket; leave them out, or the key',
+    )
+  await using client = await clientFor(bucket, flags, io)
   const stopListening = onSignals(io, () => void client.close())
   const onError = ({ message }: Error): void => warn(io, `still trying: ${message.replace(/\n */g, ' ')}`)
   let left = flags.limit ?? Infinity
+  let printed: string | undefined
   try {
-    for await (const state of states(client.bucket(bucket, { codec: 'bytes' }), key, flags, { onError })) {
-      await print(io, `${flags.json ? JSON.stringify(jsonOf(state)) : lineOf(state)}\n`)
-      if (--left === 0) break
+    for await (const { changes, cursor } of pages(client.bucket(bucket, { codec: 'bytes' }), key, flags, { onError })) {
+      for (const state of changes.slice(0, left))
+        await print(io, `${flags.json ? JSON.stringify(jsonOf(state)) : lineOf(state)}\n`)
+      left -= changes.length
+      // The cursor of a page that --limit has cut short would skip the rest of it.
+      if (flags.printCursor && left >= 0 && (changes.length > 0 || cursor !== printed))
+        await print(io, `${flags.json ? JSON.stringify({ cursor }) : `cursor ${cursor}`}\n`)
+      printed = cursor
+      if (left <= 0) break
     }
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
@@ -64,15 +71,16 @@ async function watch(bucket: string, key: string | undefined, flags: WatchFlags,
   }
 }
 
-async function* states(
+async function* pages(
   bucket: Bucket<Uint8Array>,
   key: string | undefined,
   flags: WatchFlags,
   options: FollowOptions,
-): AsyncGenerator<State> {
-  const feed = { ...options, prefix: flags.prefix, cursor: flags.cursor, shard: flags.shard }
-  if (key === undefined) for await (const page of bucket.changes(feed)) yield* page.changes
-  else yield* bucket.watch(key, options)
+): AsyncGenerator<{ readonly changes: readonly State[]; readonly cursor?: string }> {
+  const { prefix, cursor, shard: part, limit = Infinity } = flags
+  const pageSize = Math.min(limit, PAGE_SIZE_MAX)
+  if (key === undefined) yield* bucket.changes({ ...options, prefix, cursor, shard: part, pageSize })
+  else for await (const state of bucket.watch(key, options)) yield { changes: [state] }
 }
 
 /** Values are always quoted, so that none can be mistaken for a deletion or start a new line. */

@@ -3,10 +3,11 @@
 
 import { spawn } from 'node:child_process'
 import { extname } from 'node:path'
-import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { escapeText } from '../../command/text.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { CommandIo } from '../command-io.ts'
+import { onLines } from '../log-lines.ts'
 import { serverEnvironment, serverFlags } from '../runtime.ts'
 
 export interface SharedPorts {
@@ -56,7 +57,7 @@ export function spawnMember(
     child.on('error', ({ message }) => child.pid === undefined && resolve({ code: 1, how: message }))
   })
   // There is no pipe if the process could not be spawned for lack of descriptors.
-  if (child.stderr) createInterface({ input: child.stderr }).on('line', on.line)
+  if (child.stderr) onLines(child.stderr, (line) => on.line(escapeText(line)))
   child.on('message', (report: MemberReport) => {
     if (report === 'loaded') child.send(orders, () => {})
     else on.report(report)

@@ -1,0 +1,26 @@
+// What a transfer needs from the program that runs it.
+
+import type { Readable } from 'node:stream'
+import type { Connection } from './connection.ts'
+
+export interface Progress {
+  /** `fraction` is from 0 to 1, or null if the total is unknown. `text` is a short status. */
+  update(fraction: number | null, text: string): void
+  stop(): void
+}
+
+export type Warn = (line: string) => void
+
+export interface Environment {
+  readonly connect: () => Promise<Connection>
+  /** What the file name "-" reads. */
+  readonly input: Readable
+  /** What the file name "-" writes to. It waits for a slow reader. */
+  readonly output: (data: Buffer) => Promise<void>
+  readonly warn: Warn
+  /** Gets a line that is neither a warning nor a result. */
+  readonly note: (line: string) => void
+  /** Gets the result in two forms. Here and below, `usesOutput` says that the records themselves go to `output`. */
+  readonly summarize: (json: object, text: string, usesOutput?: boolean) => Promise<void>
+  readonly startProgress: (usesOutput?: boolean) => Promise<Progress>
+}

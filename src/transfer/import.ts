@@ -1,0 +1,216 @@
+// Runs `quorate import`: feeds the records of a file to a `BucketWriter`, only as fast as the cluster takes them, and
+// reports what could not be read or written.
+
+import { randomBytes } from 'node:crypto'
+import { accessSync, constants, createReadStream, statSync } from 'node:fs'
+import type { Readable } from 'node:stream'
+import { CommandError, UsageError } from '../command/exit-status.ts'
+import { unreadableFile } from '../command/file-errors.ts'
+import { counted, escapeText, quote } from '../command/text.ts'
+import { messageOf } from '../errors.ts'
+import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
+import { type Bucket, lookUpBucket } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import type { Environment } from './environment.ts'
+import { BrokenInput } from './input/item.ts'
+import { type InputOptions, readRecords } from './input/read-records.ts'
+import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
+import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
+import type { KeyRecord } from './record.ts'
+import { Stopwatch, Tally } from './summary.ts'
+
+export interface ImportOptions extends Pick<WriterOptions, 'concurrency' | 'w'>, Omit<InputOptions, 'name' | 'rule'> {
+  readonly bucket: string
+  readonly keyField?: string
+  readonly keyTemplate?: string
+  readonly ttl?: string
+  readonly overwrite?: boolean
+  readonly failuresMax: number
+  readonly run?: string
+}
+
+/** The most that are listed; the rest are only counted. */
+const DUPLICATES_NAMED_MAX = 20
+const NOTICES_MAX = 100
+
+export async function runImport(file: string, options: ImportOptions, env: Environment): Promise<void> {
+  const input = { ...options, name: file, rule: keyRule(options, env) }
+  const source = open(file, env)
+  try {
+    await using connection = await env.connect()
+    const importing = new Import(connection, await lookUpBucket(connection, options.bucket), source, options, env)
+    await importing.run(input)
+    await importing.conclude()
+  } finally {
+    source.chunks.destroy()
+  }
+}
+
+interface Source {
+  readonly chunks: Readable
+  /** 0 if the size is unknown. */
+  readonly bytes: number
+}
+
+function open(file: string, env: Environment): Source {
+  if (file === '-') return { chunks: env.input, bytes: 0 }
+  try {
+    const stat = statSync(file)
+    if (stat.isDirectory()) throw new Error('it is a directory')
+    accessSync(file, constants.R_OK)
+    // The iteration reports an error, also one that comes before it starts.
+    return { chunks: createReadStream(file).on('error', () => {}), bytes: stat.size }
+  } catch (error) {
+    throw unreadableFile(file, error)
+  }
+}
+
+function keyRule({ keyField, keyTemplate, entries }: ImportOptions, env: Environment): KeyRule {
+  if (keyField !== undefined && keyTemplate !== undefined)
+    throw new UsageError('give --key-field or --key-template, not both')
+  if (entries === true && (keyField ?? keyTemplate) !== undefined)
+    throw new UsageError("--entries takes the keys from the object's names; leave out the key option")
+  const rule =
+    keyTemplate !== undefined
+      ? ruleOfTemplate(keyTemplate)
+      : keyField !== undefined
+        ? ruleOfFields(keyField.split(','))
+        : null
+  if (rule?.length === 1) env.warn('--key-template has no {field}, so every item gets the same key')
+  return rule
+}
+
+class Import {
+  readonly #connection: Connection
+  readonly #bucket: Bucket
+  readonly #source: Source
+  readonly #options: ImportOptions
+  readonly #env: Environment
+  readonly #tally: Tally
+  readonly #stopwatch = new Stopwatch()
+  readonly #seen = new SeenKeys()
+  #items = 0
+  #duplicates = 0
+  #collapsed = 0
+  #notices = 0
+  #bytesRead = 0
+  #broken: string | null = null
+
+  constructor(connection: Connection, bucket: Bucket, source: Source, options: ImportOptions, env: Environment) {
+    this.#connection = connection
+    this.#bucket = bucket
+    this.#source = source
+    this.#options = options
+    this.#env = env
+    this.#tally = new Tally(env, options.failuresMax)
+  }
+
+  async run(input: InputOptions): Promise<void> {
+    const { overwrite, concurrency, w, ttl } = this.#options
+    const tally = this.#tally
+    const progress = await this.#env.startProgress()
+    const writer = new BucketWriter(this.#connection, this.#bucket, {
+      policy: overwrite === true ? 'replace' : 'add',
+      concurrency,
+      w,
+      ttl,
+      // With a sloppy quorum, a write succeeds with fewer primary replicas than a quorum read needs.
+      readLevels: overwrite === true ? this.#bucket.readLevels : [...this.#bucket.readLevels, 1],
+      onConversion: this.#env.warn,
+      onOutcome: (outcome, key, label) => {
+        tally.add(outcome, () => `${label}, key ${quote(key)}`)
+        const fraction = this.#source.bytes === 0 ? null : this.#bytesRead / this.#source.bytes
+        progress.update(fraction, `${tally.stored} imported, ${this.#stopwatch.rate(tally.stored)}/s`)
+        if (!tally.mustStop) return
+        writer.stop()
+        // The reader may be waiting for input.
+        this.#source.chunks.destroy()
+      },
+    })
+    try {
+      await this.#feed(writer, input)
+      await writer.finish()
+      if (tally.failed === 0) await this.#connection.confirm()
+    } finally {
+      writer.stop()
+      progress.stop()
+    }
+  }
+
+  /** Items that were read before a break in the input are still stored. */
+  async #feed(writer: BucketWriter, input: InputOptions): Promise<void> {
+    const notify = (notice: string): void => void (this.#notices++ < NOTICES_MAX && this.#env.warn(notice))
+    try {
+      for await (const entry of readRecords(this.#chunks(), input, notify)) {
+        if (this.#tally.mustStop) return
+        this.#items++
+        const label = `line ${entry.line}${entry.line <= entry.position ? `, item ${entry.position}` : ''}`
+        if (entry.type === 'bad') this.#tally.add({ type: 'failed', reason: entry.reason }, () => label)
+        else {
+          this.#inspect(entry.record, entry.line)
+          await writer.add(entry.record, label)
+        }
+        if (this.#tally.mustStop) return
+      }
+    } catch (error) {
+      if (!(error instanceof BrokenInput)) throw error
+      if (!this.#tally.mustStop) this.#broken = error.message
+    }
+  }
+
+  async *#chunks(): AsyncGenerator<Uint8Array> {
+    try {
+      for await (const chunk of this.#source.chunks as AsyncIterable<Uint8Array>) {
+        this.#bytesRead += chunk.byteLength
+        yield chunk
+      }
+    } catch (error) {
+      throw new BrokenInput(`reading it failed: ${messageOf(error)}`)
+    }
+  }
+
+  #inspect({ key, values }: KeyRecord, line: number): void {
+    if (values.length > 1 && !this.#bucket.hasSiblings) this.#collapsed++
+    const wasFull = this.#seen.isFull
+    const earlier = this.#seen.add(key, line)
+    if (this.#seen.isFull && !wasFull)
+      this.#env.warn(`from line ${line} on, only duplicates of the first ${SEEN_KEYS_MAX} keys are reported`)
+    if (earlier === null || ++this.#duplicates > DUPLICATES_NAMED_MAX) return
+    const lastWins = this.#options.overwrite === true || !this.#bucket.hasSiblings
+    const effect = lastWins
+      ? 'the last value wins'
+      : 'different values become siblings; with --overwrite the last one wins'
+    this.#env.warn(`line ${line}: duplicate key ${quote(key)}, first on line ${earlier}; ${effect}`)
+  }
+
+  /** Prints the summary. Throws if any item was not stored. */
+  async conclude(): Promise<void> {
+    const { bucket, run = randomBytes(6).toString('hex') } = this.#options
+    const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
+    const { retries } = this.#connection
+    const [items, duplicates] = [this.#items, this.#duplicates]
+    if (items === 0 && this.#broken === null) this.#env.warn('the input holds no items')
+    if (this.#collapsed > 0)
+      this.#env.warn(
+        `${quote(bucket)} keeps no siblings, so ${counted(this.#collapsed, 'key')} got only the newest one`,
+      )
+    const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, retries }
+    const failures = Object.fromEntries(reasons)
+    const json = { bucket, run, ...counts, ...this.#stopwatch.json(stored), failures }
+    const details = [
+      `${created} new`,
+      `${stored - created} existing${unchanged > 0 ? ` (${unchanged} unchanged)` : ''}`,
+      `${withSiblings} with siblings`,
+      ...(duplicates > 0 ? [counted(duplicates, 'duplicate key')] : []),
+      ...(expired > 0 ? [`${expired} expired`] : []),
+      `${retries} retries`,
+      `${failed} failed`,
+    ]
+    const done = `${stored} of ${items} items imported into ${escapeText(bucket)} ${this.#stopwatch.describe(stored)}`
+    await this.#env.summarize(json, `${done}: ${details.join(', ')}`)
+    if (failed === 0 && this.#broken === null) return
+    this.#tally.printReasons()
+    if (this.#broken !== null) this.#env.note(`  the input is broken: ${this.#broken}`)
+    throw new CommandError('import incomplete; fix the cause and run it again: stored items are not written twice')
+  }
+}

@@ -1,0 +1,157 @@
+// Works out from the start of a CSV or TSV file what its delimiter is, which row is the header, and what the columns
+// are called. The row that names the key's columns is the strongest evidence; without one, the widths of the rows
+// decide. Where two readings are equally good, the user is asked for an option.
+
+import { isUtf8 } from 'node:buffer'
+import { quote } from '../../command/text.ts'
+import { needsOption, NOT_DECODABLE, type Notify } from './item.ts'
+import { type Dialect, type Row, sampleRows } from './table-rows.ts'
+
+export interface TableOptions {
+  readonly delimiter?: string | undefined
+  /** Wins if other delimiters fit equally well. */
+  readonly likelyDelimiter?: string | undefined
+  readonly headerLine?: number | undefined
+  /** Names that replace the header's. Without `headerLine`, the file has no header. */
+  readonly columns?: readonly string[] | undefined
+  /** The columns that form the key. Null: the column `key`, if there is one. */
+  readonly keyColumns: readonly string[] | null
+  /** Whether cells that are missing at the end of a row count as empty. */
+  readonly shortRows?: boolean | undefined
+}
+
+export interface TableLayout {
+  readonly dialect: Dialect
+  /** Null if the file has no header. */
+  readonly header: Row | null
+  /** The name of each column up to the last named one; empty for a column without a name. */
+  readonly names: readonly string[]
+}
+
+const DELIMITERS = [',', ';', '\t', '|']
+/** The header is among this many rows that are not empty. */
+const TITLE_ROWS_MAX = 20
+const NUMBER = /^[-+]?\d[\d.,]*$/
+
+interface Reading {
+  readonly delimiter: string
+  /** The rows that are not empty. */
+  readonly rows: readonly Row[]
+  /** The most common number of cells in a row. */
+  readonly width: number
+  /** How many rows have that many cells. */
+  readonly regular: number
+  /** The first row that names the key's columns. */
+  readonly keyed: Row | undefined
+}
+
+/** Whether the sample has rows of several cells under some delimiter. */
+export async function looksLikeTable(sample: Buffer): Promise<boolean> {
+  const readings = await Promise.all(DELIMITERS.map((one) => readingOf(sample, 1, one, { keyColumns: null })))
+  return readings.some(({ width, keyed }) => width > 1 || keyed !== undefined)
+}
+
+/** `sample` starts at `line` and ends with a whole line. Returns null if it has no rows. */
+export async function layoutOf(
+  sample: Buffer,
+  line: number,
+  options: TableOptions,
+  notify: Notify,
+): Promise<TableLayout | null> {
+  const delimiters = options.delimiter === undefined ? DELIMITERS : [options.delimiter]
+  const reading = bestOf(await Promise.all(delimiters.map((one) => readingOf(sample, line, one, options))), options)
+  if (reading.rows.length === 0) return null
+  const header = headerOf(reading, options)
+  if (header !== null && options.headerLine === undefined && header !== reading.rows[0])
+    notify(`the header is taken from line ${header.line}, and the text above it is skipped; --header-line changes that`)
+  if (header !== null && options.columns === undefined && !isUtf8(header.bytes))
+    throw needsOption(`line ${header.line}, the header: ${NOT_DECODABLE}`)
+  const names = options.columns ?? header?.cells.slice(0, usedWidth(header)).map((cell) => cell.trim()) ?? []
+  const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at)
+  if (twice !== undefined) {
+    const where = options.columns === undefined ? `the header on line ${header?.line}` : '--columns'
+    const advice = `rename one, or name all columns with --columns a,b,… --header-line ${header?.line ?? 1}`
+    throw needsOption(`${where} has the duplicate column ${quote(twice)}; ${advice}`)
+  }
+  // A header written as "a, b, c" shows that the spaces around delimiters are layout.
+  const gaps = header?.bytes.toString().trim().split(reading.delimiter).slice(1, names.length) ?? []
+  const isPadded = gaps.length > 0 && gaps.every((gap) => gap.startsWith(' '))
+  return { dialect: { delimiter: reading.delimiter, isPadded }, header, names }
+}
+
+/** The position of a column: by its exact name, or else the only one that differs in case. -1 if there is none. */
+export function columnOf(names: readonly string[], wanted: string): number {
+  if (names.includes(wanted)) return names.indexOf(wanted)
+  const folded = names.map((name) => name.toLowerCase())
+  const at = folded.indexOf(wanted.trim().toLowerCase())
+  return at === folded.lastIndexOf(wanted.trim().toLowerCase()) ? at : -1
+}
+
+/** The number of cells up to the last one that is not blank. */
+export function usedWidth({ cells }: Row): number {
+  return cells.findLastIndex((cell) => cell.trim() !== '') + 1
+}
+
+async function readingOf(sample: Buffer, line: number, delimiter: string, options: TableOptions): Promise<Reading> {
+  const all = await sampleRows(sample, line, { delimiter, isPadded: true }, options.headerLine ?? 0)
+  const rows = all.filter((row) => usedWidth(row) > 0)
+  const wanted = options.keyColumns ?? ['key']
+  const keyed = rows.slice(0, options.headerLine === undefined ? TITLE_ROWS_MAX : 1).find(({ cells }) => {
+    const names = cells.map((cell) => cell.trim())
+    return wanted.length > 0 && wanted.every((name) => columnOf(names, name) >= 0)
+  })
+  const [width, regular] = mostCommon(rows.map(({ cells }) => cells.length))
+  return { delimiter, rows, width, regular, keyed }
+}
+
+/** Returns the value and how often it occurs. The greater value wins a tie. */
+function mostCommon(values: readonly number[]): readonly [number, number] {
+  const counts = [...Map.groupBy(values, (value) => value)].map(([value, all]) => [value, all.length] as const)
+  return counts.toSorted((a, b) => b[1] - a[1] || b[0] - a[0])[0] ?? [0, 0]
+}
+
+function bestOf(readings: readonly Reading[], { likelyDelimiter, columns }: TableOptions): Reading {
+  const score = ({ keyed, width, regular, rows }: Reading): number => {
+    const isNamed = columns === undefined ? (keyed?.cells.length ?? 0) > 1 : columns.length === width
+    // Under the wrong delimiter, a header is rarely as wide as the rows: names have no decimal commas.
+    const splits = width > 1 ? regular : (rows[0]?.cells.length ?? 0) > 1 ? 0.5 : 0
+    return (isNamed ? 1e6 : 0) + splits
+  }
+  const top = Math.max(...readings.map(score))
+  const best = readings.filter((reading) => score(reading) === top)
+  const likely = best.find(({ delimiter }) => delimiter === (likelyDelimiter ?? (top > 0 ? '\t' : ',')))
+  const [first, second] = likely === undefined ? best : [likely]
+  if (first === undefined) throw new Error('there is at least one delimiter')
+  if (second === undefined) return first
+  const both = `${quote(first.delimiter)} or ${quote(second.delimiter)}`
+  throw needsOption(`the delimiter of the table may be ${both}; name it, as in --delimiter '${second.delimiter}'`)
+}
+
+function headerOf({ rows, keyed }: Reading, { headerLine, columns, keyColumns }: TableOptions): Row | null {
+  const [first] = rows
+  if (headerLine !== undefined) {
+    if (first?.line === headerLine) return first
+    throw needsOption(`--header-line: no row with column names starts on line ${headerLine}`)
+  }
+  if (columns !== undefined || first === undefined) return null
+  const [width] = mostCommon(rows.map(usedWidth))
+  const filled = (row: Row): number => row.cells.filter((cell) => cell.trim() !== '').length
+  const isWide = (row: Row): boolean => usedWidth(row) >= width && (filled(row) > 1 || rows.every((r) => filled(r) < 2))
+  const at = Math.max(0, rows.slice(0, TITLE_ROWS_MAX).findIndex(isWide))
+  const header = rows[at] ?? first
+  const followsGap = (row: Row): boolean => row.line > (rows[rows.indexOf(row) - 1]?.line ?? 0) + 1
+  // Unless the user named it, a cell "key" further down is more likely to be data.
+  if (keyed !== undefined && (keyColumns !== null || keyed.line <= header.line || followsGap(keyed))) return keyed
+  if (keyed !== undefined && rows.indexOf(keyed) === at + 1 && keyed.cells[0]?.trim() === 'key') {
+    const advice = `name it with --header-line ${header.line} or --header-line ${keyed.line}`
+    throw needsOption(`the header may be line ${header.line}, or line ${keyed.line} below a title; ${advice}`)
+  }
+  if (rows.slice(0, at).some((row) => filled(row) > 1) && !followsGap(header)) {
+    const advice = `name the header with --header-line ${first.line} or --header-line ${header.line}`
+    throw needsOption(`line ${first.line} has fewer cells than the rows below it, so it may be a title; ${advice}`)
+  }
+  const number = header.cells.find((cell) => NUMBER.test(cell.trim()))
+  if (number === undefined) return header
+  const advice = `name the columns with --columns a,b,…, or the header with --header-line ${header.line}`
+  throw needsOption(`line ${header.line} holds the number ${quote(number)}, so it may not be a header; ${advice}`)
+}

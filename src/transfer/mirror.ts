@@ -1,0 +1,81 @@
+// Sets up a mirror: checks both buckets, and finds the stored position from which `mirror-loop.ts` continues.
+
+import { CommandError, UsageError } from '../command/exit-status.ts'
+import { escapeText, quote } from '../command/text.ts'
+import { holdsKeys } from './bucket-reader.ts'
+import { type Bucket, lookUpBucket } from './buckets.ts'
+import type { Warn } from './environment.ts'
+import { MirrorLoop, type MirrorOptions, type MirrorParts, type Side } from './mirror-loop.ts'
+import { type MirrorState, NO_STATE, StateStore } from './mirror-state.ts'
+import { MirrorTarget, prepareTarget } from './mirror-target.ts'
+
+export async function prepareMirror(from: Side, to: Side, options: MirrorOptions, warn: Warn): Promise<MirrorLoop> {
+  if (from.connection.clusterId === to.connection.clusterId)
+    throw new UsageError('--from and --to lead to the same cluster')
+  const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
+    const bucket = await lookUpSource(from, options.bucket)
+    return [bucket, await to.ask(prepareTarget(to.connection, bucket, warn))]
+  }
+  const [source, bucket] = await prepare()
+  const store = new StateStore(
+    to.connection,
+    options.cursorBucket,
+    source.name,
+    from.connection.clusterId,
+    options.shard ?? '0/1',
+  )
+  const parts = {
+    from,
+    to,
+    source,
+    target: new MirrorTarget(to.connection, bucket, warn),
+    store,
+    options,
+    warn,
+    prepare,
+  }
+  return new MirrorLoop(parts, await startingState(parts))
+}
+
+/** Refuses to apply one cluster's bucket to the copy of another's, which may be the last one, unless that is confirmed. */
+async function startingState({ from, to, source, store, options, warn }: MirrorParts): Promise<MirrorState> {
+  const [sourceId, targetId] = [from.connection.clusterId, to.connection.clusterId]
+  const heads = await to.ask(store.heads())
+  const foreign = heads.filter((head) => head.sourceId !== sourceId)
+  // An empty target may have been deleted since the cursors were stored, even if it reports no generation.
+  const isEmpty = !(await to.ask(holdsKeys(to.connection, { ...source, readLevels: ['quorum'] })))
+  const isConfirmed = isEmpty || options.newSource === sourceId
+  // A mirror of 0.3.0 may have stored a cursor for this source without any confirmation.
+  if (foreign[0] && !isConfirmed && (foreign.length === heads.length || options.prune))
+    throw new CommandError(
+      escapeText(
+        `${quote(source.name)} in the target was mirrored from the cluster ${foreign[0].sourceId}, but --from leads to a different cluster, so no key was changed. If the source has lost its data, mirror the other way first. To let it overwrite and delete the target's keys, add --new-source ${sourceId}`,
+      ),
+    )
+  const stored = await to.ask(store.load())
+  if (stored === 'damaged') warn('the stored cursor is damaged, so all keys are compared again')
+  let state = stored !== 'damaged' && stored ? stored : NO_STATE
+  if ((state.targetId ?? targetId) !== targetId) {
+    warn('the stored cursor was written for a different target cluster, so all keys are compared again')
+    state = NO_STATE
+  }
+  if (isEmpty || options.fromStart) state = { ...state, cursor: null }
+  // The target must name a source at all times, so the new one is stored before the old one is deleted.
+  if (foreign.length > 0) await to.ask(store.save(state))
+  if (isConfirmed) await to.ask(store.forget(isEmpty ? heads : foreign))
+  return state
+}
+
+async function lookUpSource({ connection, ask }: Side, bucket: string): Promise<Bucket> {
+  const source = await ask(lookUpBucket(connection, bucket))
+  const name = quote(bucket)
+  if (source.dataType !== null)
+    throw new CommandError(
+      `${name} has conflict=${source.dataType}; only siblings, lww and atomic buckets can be mirrored`,
+    )
+  if (!source.settings['changesSeconds'])
+    throw new CommandError(
+      `${name} does not exist in the source, or has no change feed; if the name is right, run this there: quorate bucket ${name} changesSeconds=1d`,
+    )
+  return source
+}

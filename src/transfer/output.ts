@@ -1,0 +1,182 @@
+// Where an export or a backup is written. A file is written as FILE.partial and renamed once it is complete and on
+// disk, so FILE is never partial. FILE.partial.json records how far it is valid, for `--resume`.
+
+import { createHash, type Hash } from 'node:crypto'
+import { type FileHandle, open, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
+import { unwritableFile } from '../command/file-errors.ts'
+import { jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
+import { quote } from '../command/text.ts'
+import type { Environment } from './environment.ts'
+
+export interface Output extends AsyncDisposable {
+  /** The state of the checkpoint at which the output continues. Undefined for a new output. */
+  readonly resumed: unknown
+  /** Null for a stream, which cannot be resumed. */
+  readonly partialPath: string | null
+  readonly bytes: number
+  /** The SHA-256 of everything that has been written, in hexadecimal. */
+  digest(): string
+  write(data: Buffer): Promise<void>
+  /** Records a point at which the output can be resumed with `state`. */
+  checkpoint(state: unknown): Promise<void>
+  finish(): Promise<void>
+}
+
+const CHECKPOINT_INTERVAL_MS = 1000
+
+/** `job` describes what is being written. Only the same job can resume a file. */
+export async function openOutput(file: string, job: string, resume: boolean, env: Environment): Promise<Output> {
+  const found = file === '-' ? null : await stat(file).catch(() => null)
+  if (found?.isDirectory()) throw unwritableFile(file, new Error('it is a directory; name a file in it'), EXIT.usage)
+  const isStream = file === '-' || file === '/dev/stdout' || found?.isFile() === false
+  if (isStream && resume) throw new UsageError('--resume needs a regular file to continue')
+  try {
+    if (file === '-' || file === '/dev/stdout') return streamOutput(env.output, null)
+    if (!isStream) return await PartialFile.open(found === null ? file : await realpath(file), job, resume, env)
+    const handle = await open(file, 'w')
+    return streamOutput((data) => handle.writeFile(data), handle)
+  } catch (error) {
+    throw error instanceof CommandError ? error : unwritableFile(file, error, EXIT.usage)
+  }
+}
+
+function streamOutput(write: (data: Buffer) => Promise<void>, handle: FileHandle | null): Output {
+  const hash = createHash('sha256')
+  let bytes = 0
+  return {
+    resumed: undefined,
+    partialPath: null,
+    get bytes() {
+      return bytes
+    },
+    digest: () => hash.copy().digest('hex'),
+    async write(data) {
+      hash.update(data)
+      bytes += data.length
+      await write(data).catch((error: unknown) => Promise.reject(unwritableFile('the output', error, EXIT.failed)))
+    },
+    checkpoint: () => Promise.resolve(),
+    finish: () => Promise.resolve(),
+    [Symbol.asyncDispose]: async () => handle?.close(),
+  }
+}
+
+class PartialFile implements Output {
+  resumed: unknown
+  readonly partialPath: string
+  bytes = 0
+  readonly #path: string
+  readonly #job: string
+  readonly #handle: FileHandle
+  readonly #hash: Hash = createHash('sha256')
+  /** The latest checkpoint, if it is not on disk yet. */
+  #unsaved: string | null = null
+  #saveAt = 0
+
+  static async open(path: string, job: string, resume: boolean, env: Environment): Promise<PartialFile> {
+    const partial = `${path}.partial`
+    const exists = (await stat(partial).catch(() => null)) !== null
+    const saved = resume && exists ? await readFile(`${partial}.json`, 'utf8').catch(() => null) : null
+    if (saved !== null) {
+      const file = new PartialFile(path, job, await open(partial, 'a+'))
+      await file.#continue(saved).catch(async (error: unknown) => {
+        await file.#handle.close()
+        throw error
+      })
+      return file
+    }
+    if (resume) env.note(`there is nothing to resume in ${quote(partial)}; starting from the beginning`)
+    else if (exists) env.note(`discarding ${quote(partial)} from an earlier run; --resume would continue it`)
+    await Promise.all([rm(partial, { force: true }), rm(`${partial}.json`, { force: true })])
+    return new PartialFile(path, job, await open(partial, 'ax+', 0o600))
+  }
+
+  private constructor(path: string, job: string, handle: FileHandle) {
+    this.#path = path
+    this.partialPath = `${path}.partial`
+    this.#job = job
+    this.#handle = handle
+  }
+
+  async #continue(saved: string): Promise<void> {
+    const refuse = (why: string): CommandError =>
+      new CommandError(`cannot resume ${quote(this.partialPath)}: ${why}; leave out --resume to start again`)
+    const checkpoint = jsonObject(parseJson(saved))
+    const bytes = numberAt(checkpoint, 'bytes') ?? 0
+    if (bytes > 0 && textAt(checkpoint, 'job') !== this.#job)
+      throw refuse('it was started on another cluster, or with other options')
+    const start = { start: 0, end: Math.max(0, bytes - 1), autoClose: false }
+    if (bytes > 0) for await (const chunk of this.#handle.createReadStream(start)) this.#hash.update(chunk as Buffer)
+    if (this.digest() !== textAt(checkpoint, 'sha256')) throw refuse('it has changed since it was written')
+    await this.#handle.truncate(bytes)
+    this.bytes = bytes
+    this.resumed = bytes > 0 ? checkpoint.get('state') : undefined
+  }
+
+  digest(): string {
+    return this.#hash.copy().digest('hex')
+  }
+
+  async write(data: Buffer): Promise<void> {
+    await this.#writing(() => this.#handle.appendFile(data))
+    this.#hash.update(data)
+    this.bytes += data.length
+  }
+
+  async checkpoint(state: unknown): Promise<void> {
+    this.#unsaved = JSON.stringify({ job: this.#job, bytes: this.bytes, sha256: this.digest(), state })
+    if (performance.now() >= this.#saveAt) await this.#writing(() => this.#save())
+  }
+
+  async #save(): Promise<void> {
+    if (this.#unsaved === null) return
+    await this.#requireOwnFile()
+    await this.#handle.datasync()
+    await writeFile(`${this.partialPath}.new`, this.#unsaved, { mode: 0o600 })
+    await rename(`${this.partialPath}.new`, `${this.partialPath}.json`)
+    this.#unsaved = null
+    this.#saveAt = performance.now() + CHECKPOINT_INTERVAL_MS
+  }
+
+  finish(): Promise<void> {
+    return this.#writing(async () => {
+      await this.#handle.sync()
+      await this.#requireOwnFile()
+      await rename(this.partialPath, this.#path)
+      this.#unsaved = null
+      await Promise.all(['json', 'new'].map((suffix) => rm(`${this.partialPath}.${suffix}`, { force: true })))
+      // Not every platform can sync a directory.
+      await using directory = await open(dirname(this.#path), 'r').catch(() => null)
+      await directory?.sync().catch(() => {})
+    })
+  }
+
+  /** A second command with the same output replaces the partial file, or appends to it. */
+  async #requireOwnFile(): Promise<void> {
+    const [own, named] = await Promise.all([this.#handle.stat(), stat(this.partialPath)])
+    if (own.ino !== named.ino || own.size !== this.bytes) throw new Error('another process is writing the same file')
+  }
+
+  async #writing(work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      throw unwritableFile(this.partialPath, error, EXIT.failed)
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    // The previous checkpoint stays valid if this one cannot be saved.
+    await this.#save().catch(() => {})
+    const isUnused =
+      this.bytes === 0 &&
+      (await this.#requireOwnFile().then(
+        () => true,
+        () => false,
+      ))
+    if (isUnused) await Promise.all(['', '.json'].map((suffix) => rm(this.partialPath + suffix, { force: true })))
+    await this.#handle.close()
+  }
+}

@@ -1,0 +1,65 @@
+// A key with its values, and the line of JSON that stands for it in exports and backups.
+
+import { isUtf8 } from 'node:buffer'
+import { textOfHeader } from '../command/header-text.ts'
+
+/** The content type, encoding and metadata values are header values: each character is one byte. */
+export interface Value {
+  readonly bytes: Buffer
+  readonly contentType: string
+  readonly contentEncoding: string | null
+  readonly meta: readonly (readonly [name: string, value: string])[]
+  /** Null: the value never expires. Undefined: the writer or the bucket decides. */
+  readonly expiresAtMs: number | null | undefined
+}
+
+export interface KeyRecord {
+  readonly key: string
+  /** At least one, except for a key that a mirror deletes. Siblings are ordered from oldest to newest. */
+  readonly values: readonly Value[]
+}
+
+/** `input/to-record.ts` reads it back. */
+export function lineOf({ key, values }: KeyRecord): string {
+  const fields = values.map(fieldsOf)
+  return `${JSON.stringify(fields.length === 1 ? { key, ...fields[0] } : { key, siblings: fields })}\n`
+}
+
+function fieldsOf({ bytes, contentType, contentEncoding, meta, expiresAtMs }: Value): object {
+  return {
+    ...textOrBase64(bytes),
+    contentType: headerJson(contentType),
+    ...(contentEncoding !== null && { contentEncoding }),
+    ...(meta.length > 0 && { meta: Object.fromEntries(meta.map(([name, value]) => [name, headerJson(value)])) }),
+    expiresAt: typeof expiresAtMs === 'number' ? new Date(expiresAtMs).toISOString() : expiresAtMs,
+  }
+}
+
+/** Text from this size on is written in base64 if its escapes would be longer, which bounds the size of a line. */
+const LARGE_TEXT_BYTES = 64 * 1024
+
+function textOrBase64(bytes: Buffer): { readonly text: string } | { readonly base64: string } {
+  const text = isUtf8(bytes) ? bytes.toString() : null
+  const isText =
+    text !== null && (bytes.length < LARGE_TEXT_BYTES || Buffer.byteLength(JSON.stringify(text)) < bytes.length * 1.33)
+  return isText ? { text } : { base64: bytes.toString('base64') }
+}
+
+function headerJson(value: string): string | { readonly base64: string } {
+  return textOfHeader(value) ?? { base64: Buffer.from(value, 'latin1').toString('base64') }
+}
+
+export function sizeOf({ key, values }: KeyRecord): number {
+  return values.reduce(
+    (sum, { bytes, meta }) => sum + bytes.length + (meta.length && meta.flat().join('').length),
+    key.length,
+  )
+}
+
+/** False if a PUT's headers can certainly carry the content type and metadata unchanged. */
+export function mayNotFitHeaders({ contentType, meta }: Value): boolean {
+  const isPadded = (text: string): boolean => text.trim() !== text
+  return (
+    contentType.length > 8192 || meta.length > 512 || isPadded(contentType) || meta.some(([, text]) => isPadded(text))
+  )
+}

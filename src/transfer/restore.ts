@@ -1,0 +1,202 @@
+// Runs `quorate restore`. It reads the backup three times through one file descriptor: for its checksum, for the form
+// of its records, and only then to write them.
+
+import { createReadStream } from 'node:fs'
+import { type FileHandle, mkdtemp, open, rm, stat, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
+import { unreadableFile } from '../command/file-errors.ts'
+import { counted, escapeText, quote } from '../command/text.ts'
+import { BackupFile, type BackupHeader, SALVAGED } from './backup-format.ts'
+import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
+import type { Bucket } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import { dataTypeOf } from './data-types.ts'
+import type { Environment } from './environment.ts'
+import { BrokenInput } from './input/item.ts'
+import { prepareBuckets, type SettingsOptions } from './restore-buckets.ts'
+import { raiseRevisions } from './revisions.ts'
+import { Stopwatch, Tally } from './summary.ts'
+
+export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'>, SettingsOptions {
+  readonly failuresMax: number
+  readonly verify?: boolean
+  /** The buckets to restore; by default all. */
+  readonly bucket?: readonly string[]
+}
+
+interface Contents {
+  readonly header: BackupHeader
+  readonly sha256: string
+  /** By bucket. `expired` counts values. */
+  readonly counts: ReadonlyMap<string, { keys: number; values: number; expired: number }>
+}
+
+/** The most that are listed; the rest are only counted. */
+const KEPT_NAMED_MAX = 10
+
+export async function runRestore(file: string, options: RestoreOptions, env: Environment): Promise<void> {
+  await using handle = await openInput(file, env)
+  const backup = new BackupFile(handle, (await handle.stat()).size)
+  const contents = await verify(backup, file, options, env)
+  const wanted = options.bucket ?? [...contents.counts.keys()]
+  const absent = wanted.find((name) => !contents.counts.has(name))
+  if (absent !== undefined) {
+    const names = [...contents.counts.keys()].map(quote).join(', ') || 'none'
+    throw new CommandError(`the backup has no bucket ${quote(absent)}; it has ${names}`, EXIT.notFound)
+  }
+  if (contents.header.salvaged) env.warn(`the backup ${SALVAGED}`)
+  if (options.verify === true) return describe(contents, file, env)
+  await using connection = await env.connect()
+  const entries = contents.header.buckets.filter(({ name }) => wanted.includes(name))
+  const buckets = await prepareBuckets(connection, entries, options, env.warn)
+  if ([...buckets.values()].some(({ isAtomic }) => isAtomic))
+    await raiseRevisions(connection, contents.header, env.warn)
+  const keys = entries.reduce((sum, { name }) => sum + (contents.counts.get(name)?.keys ?? 0), 0)
+  for (const { name, hasSiblings } of buckets.values()) {
+    const count = contents.counts.get(name)
+    if (!hasSiblings && count !== undefined && count.values > count.keys)
+      env.warn(`${quote(name)} keeps no siblings, so each key gets only its newest value`)
+  }
+  const stopwatch = new Stopwatch()
+  const tally = await load(connection, backup, { buckets, keys, stopwatch }, options, env)
+  const { stored, created, unchanged, kept, expired, failed } = tally
+  const counts = { keys, stored, created, unchanged, kept, expired, failed, retries: connection.retries }
+  const failures = Object.fromEntries(tally.reasons)
+  const json = { file, buckets: buckets.size, ...counts, ...stopwatch.json(stored), failures }
+  const done = `${stored} of ${counted(keys, 'key')} restored into ${counted(buckets.size, 'bucket')}`
+  const details = `${stored - unchanged} written, ${unchanged} unchanged, ${kept} kept, ${expired} expired, ${failed} failed`
+  await env.summarize(json, `${done} ${stopwatch.describe(stored)}: ${details}`)
+  if (kept > 0) env.warn(`${counted(kept, 'key')} kept another value than the backup's; --overwrite replaces them`)
+  if (failed === 0) return
+  tally.printReasons()
+  throw new CommandError('restore incomplete; fix the cause and run it again: stored keys are not written twice')
+}
+
+/** A pipe can be read only once, so it is copied to a temporary file that has no name. */
+async function openInput(file: string, env: Environment): Promise<FileHandle> {
+  try {
+    const found = file === '-' ? null : await stat(file)
+    if (found?.isDirectory()) throw new Error('it is a directory')
+    if (found?.isFile()) return await open(file, 'r')
+    const folder = await mkdtemp(join(tmpdir(), 'quorate-restore-'))
+    const handle = await open(join(folder, 'backup'), 'wx+', 0o600)
+    await rm(folder, { recursive: true })
+    await writeFile(handle, found === null ? env.input : createReadStream(file))
+    return handle
+  } catch (error) {
+    const isPartial = (await stat(`${file}.partial`).catch(() => null)) !== null
+    const unreadable = unreadableFile(file, error)
+    if (!isPartial) throw unreadable
+    throw new UsageError(`${unreadable.message}; the backup is incomplete, and "quorate backup --resume" continues it`)
+  }
+}
+
+async function verify(backup: BackupFile, file: string, options: RestoreOptions, env: Environment): Promise<Contents> {
+  const progress = await env.startProgress()
+  try {
+    const sha256 = await backup.checkDigest((fraction) => progress.update(fraction, 'checking the checksum'))
+    const counts = new Map<string, { keys: number; values: number; expired: number }>()
+    const now = Date.now()
+    let header: BackupHeader = { startedAt: '', clusterId: '', buckets: [] }
+    let count = { keys: 0, values: 0, expired: 0 }
+    for await (const part of backup.parts((fraction) => progress.update(fraction, 'checking the records'))) {
+      if (part.type === 'header') header = part.header
+      else if (part.type === 'bucket') counts.set(part.name, (count = { keys: 0, values: 0, expired: 0 }))
+      else if (part.type === 'unusable') {
+        count.keys++
+        if (options.verify === true) env.warn(`${part.subject} cannot be restored: ${part.reason}`)
+      } else {
+        count.keys++
+        count.values += part.record.values.length
+        count.expired += part.record.values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) <= now).length
+      }
+    }
+    return { header, sha256, counts }
+  } catch (error) {
+    if (!(error instanceof BrokenInput)) throw error
+    const effect = options.verify === true ? '' : '\nnothing was restored'
+    throw new CommandError(`${quote(file)} is not a valid backup: ${escapeText(error.message)}${effect}`)
+  } finally {
+    progress.stop()
+  }
+}
+
+async function describe({ header, sha256, counts }: Contents, file: string, env: Environment): Promise<void> {
+  const { startedAt, clusterId } = header
+  const buckets = header.buckets.map((bucket) => ({
+    keys: 0,
+    values: 0,
+    expired: 0,
+    ...bucket,
+    ...counts.get(bucket.name),
+  }))
+  const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0)
+  const lines = [
+    `${quote(file)} is intact: ${counted(keys, 'key')} in ${counted(buckets.length, 'bucket')}, as of ${startedAt}`,
+    ...buckets.map(
+      (one) =>
+        `  ${one.name}: ${counted(one.keys, 'key')}, ${counted(one.values, 'value')}, ${one.expired} expired since`,
+    ),
+  ]
+  await env.summarize({ file, startedAt, clusterId, sha256, keys, buckets }, lines.map(escapeText).join('\n'))
+}
+
+interface Target {
+  readonly buckets: ReadonlyMap<string, Bucket>
+  readonly keys: number
+  readonly stopwatch: Stopwatch
+}
+
+async function load(
+  connection: Connection,
+  backup: BackupFile,
+  { buckets, keys, stopwatch }: Target,
+  { overwrite, concurrency, w, failuresMax }: RestoreOptions,
+  env: Environment,
+): Promise<Tally> {
+  const tally = new Tally(env, failuresMax)
+  const progress = await env.startProgress()
+  let writer: BucketWriter | null = null
+  let done = 0
+  const onOutcome: WriterOptions['onOutcome'] = (outcome, key, bucket) => {
+    const subject = (): string => `key ${quote(key)} in ${quote(bucket)}`
+    tally.add(outcome, subject)
+    if (outcome.type === 'kept' && tally.kept <= KEPT_NAMED_MAX)
+      env.warn(`${subject()} holds another value, which is kept`)
+    progress.update(++done / keys, `${bucket}: ${counted(done, 'key')}, ${stopwatch.rate(done)}/s`)
+    if (tally.mustStop) writer?.stop()
+  }
+  const policy = overwrite === true ? 'replace' : 'keep'
+  const writing = { policy, concurrency, w, onOutcome, onConversion: env.warn } as const
+  try {
+    let name = ''
+    let saved: BackupHeader['buckets'] = []
+    for await (const part of backup.parts(() => {})) {
+      if (tally.mustStop) break
+      if (part.type === 'record') await writer?.add(part.record, name)
+      else if (part.type === 'header') saved = part.header.buckets
+      else if (part.type === 'unusable') {
+        if (writer) tally.add({ type: 'failed', reason: part.reason }, () => `${part.subject} in ${quote(name)}`)
+      } else {
+        await writer?.finish()
+        name = part.name
+        const bucket = buckets.get(name)
+        const isPlain = dataTypeOf(String(saved.find((one) => one.name === name)?.settings['conflict'])) === null
+        writer = bucket
+          ? new BucketWriter(connection, bucket, { ...writing, isPlain, readLevels: bucket.readLevels })
+          : null
+      }
+    }
+    await writer?.finish()
+    if (tally.failed === 0) await connection.confirm()
+    return tally
+  } catch (error) {
+    if (!(error instanceof BrokenInput)) throw error
+    throw new CommandError(`restore incomplete, because the backup has changed: ${escapeText(error.message)}`)
+  } finally {
+    writer?.stop()
+    progress.stop()
+  }
+}
