@@ -1,12 +1,13 @@
 // Runs many seeds in worker processes and reports progress. Results are sorted by seed, so the report does not depend
 // on the order in which workers finish.
 
-import { fork } from 'node:child_process'
-import { join } from 'node:path'
+import { SIMULATE } from '../src/simulator/describe.ts'
 import { Report } from '../src/simulator/report.ts'
 import type { SeedResult } from '../src/simulator/run.ts'
-import { SIMULATE_THESE } from './mutants/copy.ts'
-import { flagsOf, type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
+import { flagsOf, type Workload } from '../src/simulator/workloads.ts'
+import { MUTANT_FLAGS } from './mutants/mutant.ts'
+import { seedPool, type SeedTask, type TimedResult } from './seed-worker.ts'
+import { inParallel } from './worker-pool.ts'
 
 export interface ManyOptions {
   readonly jobs: number
@@ -29,43 +30,15 @@ export interface SeedRange {
   readonly simulatedMs: number
 }
 
-interface Task {
-  readonly seed: number
-  readonly isUnwatched: boolean
-  readonly workload: Workload
-}
-
-interface SeedReport {
-  readonly task: Task
-  readonly result: SeedResult
-  /** User and system CPU time across all threads of the worker. */
-  readonly cpuMs: number
-}
-
 const PROGRESS_EVERY_MS = 10_000
-
-/** A worker takes one seed at a time. */
-export function work(): void {
-  process.on('message', (task: Task) => {
-    const before = process.cpuUsage()
-    void WORKLOADS[task.workload](task.seed, task).then((result) => {
-      const { user, system } = process.cpuUsage(before)
-      const reported: SeedReport = { task, result, cpuMs: (user + system) / 1000 }
-      process.send?.(reported)
-    })
-  })
-  process.on('disconnect', () => process.exit(0))
-}
 
 class SeedRuns {
   readonly #range: SeedRange
   readonly #options: ManyOptions
   readonly #results = new Map<number, SeedResult>()
-  readonly #again: number[] = []
   /** The hashes of seeds that are waiting for their second run. */
   readonly #hashes = new Map<number, string>()
   readonly #begun = performance.now()
-  #next: number
   #simulatedMs = 0
   #operations = 0
   #faults = 0
@@ -79,27 +52,23 @@ class SeedRuns {
   constructor(range: SeedRange, options: ManyOptions) {
     this.#range = range
     this.#options = options
-    this.#next = range.from
   }
 
   get isGood(): boolean {
     return this.#bad === 0 && this.#unlike === 0
   }
 
-  /** The next task, or undefined if there are no more. */
-  next(): Task | undefined {
-    if (this.#isStopped) return undefined
-    const { workload } = this.#options
-    const again = this.#again.shift()
-    if (again !== undefined) return { seed: again, isUnwatched: true, workload }
-    while (!this.#options.isWanted(this.#next)) this.#next++
-    if (this.#next >= this.#range.from + this.#range.count || this.#simulatedMs >= this.#range.simulatedMs)
-      return undefined
-    if (this.#options.verify) this.#again.push(this.#next)
-    return { seed: this.#next++, isUnwatched: false, workload }
+  *tasks(): Generator<SeedTask> {
+    const { from, count, simulatedMs } = this.#range
+    const { workload, isWanted, verify } = this.#options
+    for (let seed = from; seed < from + count && this.#simulatedMs < simulatedMs && !this.#isStopped; seed++) {
+      if (!isWanted(seed)) continue
+      yield { seed, workload }
+      if (verify) yield { seed, workload, isUnwatched: true }
+    }
   }
 
-  take({ task, result, cpuMs }: SeedReport): void {
+  take(task: SeedTask, { result, cpuMs }: TimedResult): void {
     this.#cpuMs += cpuMs
     this.#events += result.events
     if (this.#options.verify) this.#compare(result)
@@ -156,7 +125,7 @@ class SeedRuns {
 
 /** The prefix of replay commands. */
 export function commandOf(workload: Workload): string {
-  return [SIMULATE_THESE, ...flagsOf(workload)].join(' ')
+  return [SIMULATE, ...MUTANT_FLAGS, ...flagsOf(workload)].join(' ')
 }
 
 function hours(simulatedMs: number): string {
@@ -175,24 +144,8 @@ export async function runMany(range: SeedRange, options: ManyOptions): Promise<b
     runs.end()
     process.exit(130)
   })
-  await Promise.all(Array.from({ length: Math.min(options.jobs, range.count) }, () => worker(runs)))
+  await using pool = seedPool(options)
+  await inParallel(options.jobs, runs.tasks(), async (task) => runs.take(task, await pool.run(task)))
   runs.end()
   return runs.isGood
-}
-
-function worker(runs: SeedRuns): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const child = fork(join(import.meta.dirname, 'simulate.ts'), ['--worker'], { serialization: 'json' })
-    const more = (): void => {
-      const task = runs.next()
-      if (task === undefined) child.disconnect()
-      else child.send(task)
-    }
-    child.on('message', (reported: SeedReport) => {
-      runs.take(reported)
-      more()
-    })
-    child.on('exit', (status) => (status === 0 ? resolve() : reject(new Error(`a worker ended with status ${status}`))))
-    more()
-  })
 }

@@ -1,21 +1,17 @@
 // The simulator's command line. It runs seeds in worker processes and reports faults, violations and replay commands.
 // The exit status is 0 only if every seed ran and no guarantee was violated.
+//
+// The simulator is imported only after the options are read, because a mutant applies only to modules that load later.
 
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
-import { Report } from '../src/simulator/report.ts'
-import type { RunOptions } from '../src/simulator/run.ts'
-import { planOf } from '../src/simulator/full-plan.ts'
+import { useCompileCache } from '../src/cli/runtime.ts'
 import { GUARANTEES } from '../src/simulator/violation.ts'
-import { Wiretap } from '../src/simulator/wiretap.ts'
+import type { Workload } from '../src/simulator/workloads.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'
-import { CRASH_WORKLOADS, crashEverywhere, crashOnePoint, crashPointNamed } from './crash-points.ts'
-import { commandOf, runMany, type SeedRange, work } from './many-seeds.ts'
-import { simulateMerge } from './merge.ts'
-import { inMutant } from './mutants/copy.ts'
-import { MUTANTS } from './mutants/list.ts'
-import { drawSeed, isDetail, shrinkSeed } from './shrink.ts'
+import type { SeedRange } from './many-seeds.ts'
+import { applyMutant } from './mutants/mutant.ts'
+import { mutantNamed } from './mutants/selection.ts'
 
 const USAGE = `simulate --seeds A..B | --hours H [--from N] | --seed N [--trace | --shrink] [--verify] [--jobs N] [--stop-first] [--json]
 simulate --mutant NAME, with any of these
@@ -41,13 +37,13 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --stop-first   stop at the first violation
   --stop-at G,…  stop at the first violation of one of these guarantees
   --json         print the results as JSON lines
-  --mutant NAME  run a copy of the sources with this deliberate bug (npm run mutants lists them)
+  --mutant NAME  run with this deliberate bug (npm run mutants -- --help lists them)
 
   --merge FILE    test the merge function that this module exports (default seeds 1..10): whether it
                   converges, and which edits it loses
 
-  --crash-points  fixed workloads (${CRASH_WORKLOADS.join(', ')}), crashed at every operation of a disk
-  --workload NAME run only this workload
+  --crash-points  fixed workloads, crashed at every operation of a disk
+  --workload NAME run only this workload, such as records, hints, values or joining
   --variants N    try at most N disk states before and after each operation (default: all, up to 10)
   --sample N      try at most N crashes per workload
   --point NAME    replay one crash point, by the name that a failure prints
@@ -80,13 +76,12 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   throw error
 })
 
-if (process.argv[2] === '--worker') work()
-else process.exitCode = await main(process.argv.slice(2))
+useCompileCache()
+process.exitCode = await main()
 
-async function main(args: readonly string[]): Promise<number> {
+async function main(): Promise<number> {
   const { values } = readArguments(
     {
-      args: [...args],
       options: {
         seeds: { type: 'string' },
         seed: { type: 'string' },
@@ -124,8 +119,9 @@ async function main(args: readonly string[]): Promise<number> {
     if (!GUARANTEES.includes(name))
       refuse(`there is no guarantee "${name}"; choose from ${GUARANTEES.join(', ')}`, USAGE)
   const jobs = wholeNumber('jobs', values.jobs ?? '2', 1, USAGE)
-  if (values.mutant !== undefined) return mutated(values.mutant, args)
+  if (values.mutant !== undefined) applyMutant(mutantNamed(values.mutant, USAGE))
   if (values['crash-points']) {
+    const { CRASH_WORKLOADS, crashEverywhere, crashOnePoint, crashPointNamed } = await import('./crash-points.ts')
     if (values.point !== undefined) {
       const point = crashPointNamed(values.point)
       if (point === null) refuse(`--point takes a name like records:17:before:killed; not "${values.point}"`, USAGE)
@@ -142,29 +138,27 @@ async function main(args: readonly string[]): Promise<number> {
       json: values.json === true,
     })
   }
-  if (values.merge !== undefined) return simulateMerge(values.merge, seedsOf(values.seed ?? values.seeds ?? '1..10'))
+  if (values.merge !== undefined) {
+    const { simulateMerge } = await import('./merge.ts')
+    return simulateMerge(values.merge, seedsOf(values.seed ?? values.seeds ?? '1..10'))
+  }
   const seed = values.seed === undefined ? null : wholeNumber('seed', values.seed, 0, USAGE)
   const html = values.html ?? null
   if (html !== null && !existsSync(dirname(resolve(html))))
     refuse(`--html: there is no ${dirname(resolve(html))}`, USAGE)
-  if (values.shrink) {
-    if (seed === null) refuse('--shrink needs --seed', USAGE)
-    const params = {
-      guarantee: values.guarantee ?? null,
-      triesMax: wholeNumber('tries', values.tries ?? '400', 1, USAGE),
-      html,
-    }
-    return shrinkSeed(seed, params)
+  if (seed !== null && !values.verify && !values.json) {
+    const triesMax = wholeNumber('tries', values.tries ?? '400', 1, USAGE)
+    const { drawSeed, shrinkSeed, traceSeed } = await import('./one-seed.ts')
+    if (values.shrink) return shrinkSeed(seed, { guarantee: values.guarantee ?? null, triesMax, html })
+    if (html !== null) return drawSeed(seed, html)
+    return traceSeed(seed, values.trace === true, values['trace-all'] === true, workloadOf(values))
   }
-  if (html !== null) {
-    if (seed === null) refuse('--html needs --seed', USAGE)
-    return drawSeed(seed, html)
-  }
-  if (seed !== null && !values.verify && !values.json)
-    return one(seed, values.trace === true, values['trace-all'] === true, workloadOf(values))
   if (values['on-disk'] && workloadOf(values) !== 'ordinary')
     refuse(`--on-disk does not go with --${workloadOf(values)}`, USAGE)
-  const isGood = await runMany(rangeOf(seed, values), {
+  const range = rangeOf(seed, values)
+  const { runMany } = await import('./many-seeds.ts')
+  const { planOf } = await import('../src/simulator/full-plan.ts')
+  const isGood = await runMany(range, {
     isWanted: (one) =>
       (!values['on-disk'] || planOf(one).valueLimits !== null) && (!values.followers || planOf(one).followers !== null),
     jobs,
@@ -207,37 +201,6 @@ function seedsOf(text: string): { from: number; count: number } {
   return { from, count }
 }
 
-/** Runs the same command in a copy of the sources with the mutant applied. */
-function mutated(name: string, args: readonly string[]): Promise<number> {
-  const mutant = MUTANTS.find((one) => one.name === name)
-  if (!mutant) refuse(`--mutant takes one of ${MUTANTS.map((one) => one.name).join(', ')}; not "${name}"`, USAGE)
-  const at = args.findIndex((arg) => arg.startsWith('--mutant'))
-  const others = args.toSpliced(at, args[at] === '--mutant' ? 2 : 1)
-  return inMutant(
-    resolve(import.meta.dirname, '..'),
-    mutant,
-    (child) => child('scripts/simulate.ts', others, 'inherit').status,
-  )
-}
-
 function workloadOf(flags: { readonly atomic?: boolean; readonly 'data-types'?: boolean }): Workload {
   return flags.atomic === true ? 'atomic' : flags['data-types'] === true ? 'data-types' : 'ordinary'
-}
-
-async function one(seed: number, trace: boolean, all: boolean, workload: Workload): Promise<number> {
-  const report = (at: number, what: string): void =>
-    void process.stdout.write(`${at.toFixed(2).padStart(10)} ${what}\n`)
-  const wiretap = new Wiretap(({ from, to, sentAt, cameAt, kind, text }) => {
-    if (kind !== 'other') report(cameAt, `${from} → ${to} ${text} (sent ${(cameAt - sentAt).toFixed(1)} ms ago)`)
-  })
-  const runOptions: RunOptions = {
-    onEvent: (at, event) => {
-      if (all || !isDetail(event)) report(at, event)
-    },
-    onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.capture(delivery)),
-  }
-  const result = await WORKLOADS[workload](seed, trace || all ? runOptions : {})
-  process.stdout.write(new Report([result], commandOf(workload)).text)
-  process.stdout.write(`seed ${seed}: ${result.hash}\n`)
-  return result.violations.length > 0 ? 1 : 0
 }

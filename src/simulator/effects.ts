@@ -22,6 +22,7 @@ export function effectsIn({ everyHost, network }: SimulatedCluster): Record<stri
     'frames dropped': network.counters.framesDropped,
     'frames duplicated': network.counters.framesDuplicated,
     'frames reordered': network.counters.framesReordered,
+    'requests that waited for admission': hosts.reduce((sum, { front }) => sum + (front?.waits ?? 0), 0),
     'reads failed': onDisks('readErrors'),
     'sectors misplaced': onDisks('misdirectedWrites'),
     'syncs failed': onDisks('syncErrors'),

@@ -2,7 +2,7 @@
 // through several nodes. Clients have stopped by then, so these reads see the final state.
 
 import type { GetOutcome } from '../coordinator/operations.ts'
-import { checkBounds } from './checkers/bounds.ts'
+import { checkAdmissionIdle, checkBounds } from './checkers/bounds.ts'
 import { findDivergence, findUncoveredPast } from './checkers/convergence.ts'
 import { checkCorruptionReported } from './checkers/corruption.ts'
 import { checkNoOutdatedCopy } from './checkers/eviction.ts'
@@ -49,6 +49,7 @@ export class Ending {
       // Without anti-entropy, reads with R=all trigger read repair instead.
       if (differs !== null && !antiEntropy && round % 4 === 3) await this.#readAll('all', null)
     }
+    violations.judges('G5 convergence')
     if (differs !== null) violations.add('G5', `${REPAIR_MS_MAX / 1000} s after all faults were cleared: ${differs}`)
     this.#faults.losses.tick()
     if (differs === null) await this.#settleValues()
@@ -82,6 +83,7 @@ export class Ending {
         : [0, 1, 2].map((i) => cluster.hosts[(this.#world.plan.seed + i) % cluster.hosts.length])
     for (const host of through) if (host?.serving) await this.#readAll('quorum', host.name)
     await this.#faults.deletions.judge()
+    await checkAdmissionIdle(this.#world)
     await this.#observation.durability.finish()
     if (this.#world.isWatched) await checkCorruptionReported(this.#world)
   }
@@ -91,13 +93,12 @@ export class Ending {
     const { cluster, history } = this.#world
     for (const key of history.keys.values()) {
       const host = through === null ? cluster.serving[0] : cluster.host(through)
-      const node = host?.node
-      if (!host || !node) return
+      if (!host?.serving || !host.front) return
       const startedAt = cluster.time.now
       let outcome: GetOutcome
       try {
         outcome = await cluster.time.runToCompletion(
-          node.coordinator.get({ bucket: key.bucket, key: key.key, r, timeoutMs: 5000 }),
+          host.front.operations.get({ bucket: key.bucket, key: key.key, r, timeoutMs: 5000 }),
           20_000,
         )
       } catch (error) {

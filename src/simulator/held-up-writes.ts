@@ -86,7 +86,7 @@ const TIMEOUT_MS = 20_000
 const PAUSE_MS = 4000
 const SETTLE_MS = 2000
 /** Overflowing a window takes many writes, so only one seed in this many does it. */
-const SEEDS_PER_RUN = 2
+const SEEDS_PER_RUN = 4
 
 export interface HeldUpWrite {
   /** The type of the held attempt's outcome. */
@@ -144,27 +144,29 @@ export async function holdUpWrite(
   return { outcome, twice: mode.twice.test(value) ? value : null }
 }
 
-/** Holds up a write in each of the buckets. Call it once all faults have ended. */
+/** Holds up a write in one of the buckets. Call it once all faults have ended. */
 export async function checkHeldUpWrites(
   world: World,
   guarantee: 'G19' | 'G20',
   buckets: readonly string[],
 ): Promise<void> {
   const { cluster, plan, operations, violations } = world
-  if (plan.seed % SEEDS_PER_RUN !== 1) return
+  // Tight admission control would not let the window turn over in time.
+  if (plan.seed % SEEDS_PER_RUN !== 1 || plan.pools) return
   const random = cluster.random.fork('held-up writes')
-  for (const bucket of buckets) {
-    const hold = random.pick(holdsOf(plan.buckets.find(({ name }) => name === bucket)?.settings.conflict))
-    const result = await cluster.time.runToCompletion(holdUpWrite(cluster, bucket, 'held-up', hold))
-    if (result !== null) tally(operations, `${bucket} write held up (${hold}) ${result.outcome}`)
-    if (result?.twice)
-      violations.add(guarantee, `a write in ${bucket} that was held up (${hold}) applied twice: ${result.twice}`)
-  }
+  const bucket = random.pick(buckets)
+  const hold = random.pick(holdsOf(plan.buckets.find(({ name }) => name === bucket)?.settings.conflict))
+  const result = await cluster.time.runToCompletion(holdUpWrite(cluster, bucket, 'held-up', hold))
+  if (result === null) return
+  violations.judges(`${guarantee} held-up writes`)
+  tally(operations, `${bucket} write held up (${hold}) ${result.outcome}`)
+  if (result.twice)
+    violations.add(guarantee, `a write in ${bucket} that was held up (${hold}) applied twice: ${result.twice}`)
 }
 
-function coordinatorOf({ node }: Host): Operations {
-  invariant(node !== null, 'no node fails while a write is held up')
-  return node.coordinator
+function coordinatorOf({ serving, front }: Host): Operations {
+  invariant(serving && front !== null, 'no node fails while a write is held up')
+  return front.operations
 }
 
 function textOf(outcome: GetOutcome): string {

@@ -28,6 +28,8 @@ interface Attempt {
   readonly sentAt: number | null
   /** The attempt was sent after a clock step, and its request got no strict receipt. */
   mayLeaveDuplicate?: boolean
+  /** In `lww`: when a strict operation first included the attempt, which had then arrived at a quorum. */
+  strictSince?: number
 }
 
 export class WriteRecord {
@@ -52,6 +54,8 @@ export class WriteRecord {
   lastEndedAt = 0
   /** The first strict acknowledgement, with the attempt that it named. */
   strictAck: { readonly at: number; readonly timestamp: number; readonly dot: Dot } | null = null
+  /** When a strict read that began after `strictAck` first did not show the write. */
+  lostSince?: number
   /** The lowest W among the acknowledged attempts. */
   required: number = Infinity
   /** The number of processes that ended with unsynced data for the key while this write was in progress. */
@@ -124,11 +128,6 @@ export class KeyHistory {
   strict: DotSet = DotSet.empty()
   /** The dots in `strict` that were acknowledged or shown themselves. */
   reported: DotSet = DotSet.empty()
-  /**
-   * In `lww`, the dots in `strict` that may have arrived after a version with a greater timestamp was purged, and so
-   * cannot lose to it.
-   */
-  readonly late: DotSet = DotSet.empty()
   /** The dots of all acknowledged writes. */
   acknowledged: DotSet = DotSet.empty()
   /** The dots that a context or a response named explicitly. Other dots may never have reached a replica. */

@@ -48,6 +48,11 @@ export function readersOf(cluster: SimulatedCluster, key: KeyHistory): readonly 
   return latestRing(cluster)?.quorumsOf(key.partition).readers ?? []
 }
 
+/** The ring of each running node. */
+export function ringsOf({ hosts }: SimulatedCluster): Ring[] {
+  return hosts.flatMap(({ node }) => node?.components?.membership.ring ?? [])
+}
+
 export function latestRing(cluster: SimulatedCluster): Ring | undefined {
   let latest: Ring | undefined
   for (const { node } of cluster.hosts) {

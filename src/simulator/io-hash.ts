@@ -5,20 +5,25 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 
 export class IoHash {
-  readonly #header = new Float64Array(3)
   #value = 0
 
-  /** `channel` is a connection label or a file name. */
-  add(atMs: number, channel: string, bytes: Uint8Array): void {
-    this.#header[0] = atMs
-    this.#header[1] = crc32(channel)
-    this.#header[2] = bytes.length
-    this.#value = crc32(this.#header, this.#value)
-    if (bytes.length > 0) this.#value = crc32(bytes, this.#value)
+  /** `channel` is a connection label or a file name. Returns the checksum of `bytes` alone. */
+  add(atMs: number, channel: string, bytes: Uint8Array): number {
+    const checksum = crc32(bytes)
+    this.#mix(atMs * 1e6)
+    for (let at = 0; at < channel.length; at++) this.#mix(channel.charCodeAt(at))
+    this.#mix(bytes.length)
+    this.#mix(checksum)
+    return checksum
   }
 
   get value(): number {
     return this.#value
+  }
+
+  /** One step of FNV-1a, on the low 32 bits of `word`. */
+  #mix(word: number): void {
+    this.#value = Math.imul(this.#value ^ word, 0x01000193)
   }
 }
 

@@ -27,11 +27,12 @@ import { checkSiblings } from './checkers/siblings.ts'
 import { checkTouches, watchTouches } from './checkers/touch.ts'
 import { ValueCopies } from './checkers/value-copies.ts'
 import { ValueFilesChecker } from './checkers/value-files.ts'
-import { primariesOf } from './holdings.ts'
+import { rejectionOf } from './front-end.ts'
+import { ringsOf } from './holdings.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from './observed.ts'
 import type { Host } from './simulated-cluster.ts'
-import { Stability } from './stability.ts'
+import type { Stability } from './stability.ts'
 import { tally, type World } from './world.ts'
 
 /** The checks of values on disk read every record, so they skip most ticks while nothing is damaged. */
@@ -54,14 +55,18 @@ export class Observation {
 
   constructor(world: World) {
     this.#world = world
-    this.stability = new Stability(() => world.cluster.time.now)
+    this.stability = world.stability
     this.durability = new Durability(world)
     this.#copies = new Copies(world)
     this.#hints = new HintsKept(world)
     this.#purgeChecker = new PurgeChecker(world)
     this.dots = new DotsUnique(world.violations)
     this.valueCopies = new ValueCopies(world)
-    world.cluster.onEnd.push((host) => this.#valueFiles.delete(host))
+    world.cluster.onEnd.push((host) => {
+      this.#valueFiles.delete(host)
+      // After a power cut, peers take the link for working until it times out.
+      for (const { name } of world.cluster.hosts) this.stability.noteLink(name, host.name, false)
+    })
   }
 
   /** Installs the observation hooks on a host that has begun to serve. */
@@ -69,6 +74,10 @@ export class Observation {
     const components = host.node?.components
     if (!components) return
     this.#listenTo(components.replicas)
+    const { links } = components
+    for (const { name } of this.#world.cluster.everyHost)
+      this.stability.noteLink(host.name, name, links.reachable(name))
+    links.onChange((member, isUp) => this.stability.noteLink(host.name, member, isUp))
     if (!this.#world.isWatched) return
     watchTouches(this.#world, host.name, components.replica, components.storage)
     if (this.#world.plan.valueLimits) this.#watchValues(host, components.storage, components.replica)
@@ -145,14 +154,13 @@ export class Observation {
   /** Takes a snapshot of the key's state before an operation begins. */
   before(
     key: KeyHistory,
-  ): Pick<ObservedRead, 'startedAt' | 'bootstrappingAtStart' | 'strictAtStart' | 'reportedAtStart'> {
+  ): Pick<ObservedRead, 'startedAt' | 'ringsAtStart' | 'bootstrappingAtStart' | 'strictAtStart' | 'reportedAtStart'> {
     const { cluster } = this.#world
-    const bootstrapping = primariesOf(cluster, key).filter((primary) =>
-      cluster.host(primary).node?.components?.bootstrap.isBootstrapping(key.partition),
-    )
+    const bootstrapping = cluster.hosts.filter(({ node }) => node?.components?.bootstrap.isBootstrapping(key.partition))
     return {
       startedAt: cluster.time.now,
-      bootstrappingAtStart: new Set(bootstrapping),
+      ringsAtStart: ringsOf(cluster),
+      bootstrappingAtStart: new Set(bootstrapping.map(({ name }) => name)),
       strictAtStart: key.strict.clone(),
       reportedAtStart: key.reported.clone(),
     }
@@ -230,7 +238,7 @@ export class Observation {
   failed(failure: ObservedFailure): void {
     const { outcome, write, kind, endedAt } = failure
     const certainty = 'outcome' in outcome && kind !== 'get' ? ` ${outcome.outcome}` : ''
-    tally(this.#world.operations, `${kind} ${outcome.type}${certainty}`)
+    tally(this.#world.operations, `${kind} ${rejectionOf(outcome) ?? outcome.type}${certainty}`)
     if (write) finalize(write, isCertain(outcome) ? 'void' : 'unknown', endedAt)
     const { key, host, startedAt } = failure
     if (outcome.type === 'value-lost' && this.#world.isWatched) this.valueCopies.checkLost(key, host, startedAt)

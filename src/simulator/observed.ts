@@ -23,6 +23,7 @@ export interface Observed {
   readonly endedAt: number
   /** The primaries that were bootstrapping when the operation began. */
   readonly bootstrappingAtStart: ReadonlySet<string>
+  readonly ringsAtStart?: readonly Ring[]
   /** The join of the strict operations that had ended when this one began. */
   readonly strictAtStart: DotSet
   readonly reportedAtStart: DotSet

@@ -31,6 +31,7 @@ export class Report {
         'effects',
         results.map(({ effects }) => effects),
       ),
+      ...checkerTable(totalsOf(results.map(({ verdicts }) => verdicts))),
       `${results.length} seeds, ${sum((r) => r.operationCount)} operations, ${sum((r) => r.faultCount)} faults, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,
       `${Math.round(sum((r) => r.operationCount) / (sum((r) => r.simulatedMs) / 1000))} operations a simulated second; least in one seed: ${least(results.map((r) => r.operationCount))} operations, ${least(results.map((r) => r.faultCount))} faults`,
       ...(results.length > 1 ? this.#fingerprints() : []),
@@ -61,17 +62,34 @@ export class Report {
   }
 }
 
-function table(title: string, counts: readonly Readonly<Record<string, number>>[]): string[] {
+type Counts = Readonly<Record<string, number>>
+
+/** Sorted by name, with G2 before G10. */
+function totalsOf(counts: readonly Counts[]): [name: string, total: number][] {
   const totals = new Map<string, number>()
   for (const count of counts)
     for (const [name, value] of Object.entries(count)) totals.set(name, (totals.get(name) ?? 0) + value)
-  const width = Math.max(0, ...[...totals.keys()].map(({ length }) => length))
-  return [
-    title,
-    ...[...totals]
-      .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([name, value]) => `  ${name.padEnd(width)} ${String(value).padStart(8)}`),
-  ]
+  return [...totals].sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }))
+}
+
+function table(title: string, counts: readonly Counts[]): string[] {
+  const totals = totalsOf(counts)
+  const width = Math.max(0, ...totals.map(([name]) => name.length))
+  return [title, ...totals.map(([name, value]) => `  ${name.padEnd(width)} ${String(value).padStart(8)}`)]
+}
+
+/** One line for each checker, followed by one for each of its excuses. */
+function checkerTable(verdicts: ReturnType<typeof totalsOf>): string[] {
+  const row = (name: string, ...cells: readonly (number | string)[]): string =>
+    name.padEnd(56) + cells.map((cell) => String(cell).padStart(10)).join('')
+  const sum = (rows: typeof verdicts): number => rows.reduce((total, [, count]) => total + count, 0)
+  const lines = [row('checkers', 'judged', 'excused')]
+  for (const [checker, all] of Map.groupBy(verdicts, ([name]) => name.slice(0, name.indexOf(':')))) {
+    const excused = all.filter(([name]) => !name.endsWith(': judged'))
+    lines.push(row(`  ${checker}`, sum(all) - sum(excused), sum(excused)))
+    for (const [name, count] of excused) lines.push(row(name.replace(/^.*: excused, /, '    '), '', count))
+  }
+  return lines
 }
 
 function least(values: readonly number[]): number {

@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto'
 import { partitionId } from '../core/ring/partition.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
+import { onBug } from '../errors.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { checkBounds } from './checkers/bounds.ts'
 import { Client } from './clients/client.ts'
@@ -21,6 +22,7 @@ import type { SeedPlan } from './seed-plan.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
 import type { ClockSettings } from './simulated-process.ts'
 import { SeededRandom } from './seeded-random.ts'
+import { Stability } from './stability.ts'
 import { type Violation, Violations } from './violation.ts'
 import type { Actions, World } from './world.ts'
 
@@ -31,6 +33,8 @@ export interface SeedResult {
   /** Over times and the bytes on network and disks only, so renames and reworded traces leave it unchanged. */
   readonly ioHash: string
   readonly violations: readonly Violation[]
+  /** See `Violations.verdicts`. */
+  readonly verdicts: Readonly<Record<string, number>>
   readonly operations: Readonly<Record<string, number>>
   readonly operationCount: number
   readonly faults: Readonly<Record<string, number>>
@@ -131,6 +135,8 @@ class SeedRun {
     const cluster: SimulatedCluster = new SimulatedCluster({
       seed: plan.seed,
       nodes: plan.nodes,
+      machines: plan.machines,
+      pools: plan.pools,
       partitions: plan.partitions,
       memory: plan.memory,
       secrets: plan.secrets,
@@ -164,6 +170,7 @@ class SeedRun {
         () => cluster.time.now,
         (event) => onEvent?.(cluster.time.now, event),
       ),
+      stability: new Stability(() => cluster.time.now),
       trace,
       operations: new Map(),
       faults: new Map(),
@@ -187,21 +194,26 @@ class SeedRun {
     const onRejection = (error: unknown): void =>
       violations.add('crash', `unhandled rejection: ${describeError(error)}`)
     process.on('unhandledRejection', onRejection)
+    // One bug may be both reported and thrown.
+    const bugs = new Set<unknown>()
+    using _listening = onBug((bug) => bugs.add(bug))
     try {
       await this.#run()
     } catch (error) {
-      violations.add('crash', describeError(error))
+      bugs.add(error)
     } finally {
       // Rejections are reported a turn of the event loop later.
       await new Promise((resolve) => setImmediate(resolve))
       process.off('unhandledRejection', onRejection)
     }
+    for (const bug of bugs) violations.add('crash', describeError(bug))
     this.#flushTrace()
     return {
       seed: this.#plan.seed,
       hash: this.#hash.digest('hex').slice(0, 32),
       ioHash: this.#ioHash(),
       violations: violations.found,
+      verdicts: Object.fromEntries(violations.verdicts),
       operations: Object.fromEntries(operations),
       operationCount: this.#operationCount,
       faults: Object.fromEntries(faults),
@@ -255,6 +267,8 @@ class SeedRun {
     if (this.#afterwards) await followers?.judge()
     if (!this.#isStopped) await ending.judge()
     if (!this.#isStopped) await followers?.finish(this.#clients)
+    if (!this.#isStopped)
+      await this.#world.cluster.time.runToCompletion(Promise.all(this.#clients.map((client) => client.retryExpired())))
   }
 
   async #form(): Promise<void> {
@@ -267,6 +281,7 @@ class SeedRun {
       )
       throw new Error('no cluster')
     }
+    if (this.#plan.machines) await cluster.time.runUntilCondition(() => !cluster.isChanging, 30_000)
     for (const { name, settings } of this.#plan.buckets) {
       const node = cluster.hosts[0]?.node
       for (let attempt = 1; node; attempt++) {

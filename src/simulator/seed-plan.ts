@@ -11,6 +11,7 @@ import {
   type NodeLimits,
   type NodeTimings,
 } from '../node/options.ts'
+import type { Pools } from '../service/admission.ts'
 import type { ValueLimits } from '../storage/value-store.ts'
 import { SeededRandom } from './seeded-random.ts'
 
@@ -76,6 +77,12 @@ const FAULT_KINDS = [
  */
 const MEMBER_KINDS = ['join', 'leave', 'replace', 'reweigh', 'split-minds', 'split-minds', 'split-minds'] as const
 
+/**
+ * Added in the seeds with lost disks that have membership changes or three nodes. With three, no fallback's hint hides a
+ * loss.
+ */
+const REMOVAL_KINDS = ['remove', 'remove', 'remove'] as const
+
 /** Added in some seeds. */
 const BUCKET_KINDS = ['settings'] as const
 
@@ -106,11 +113,16 @@ export const VALUE_KINDS = ['value-placement', 'slow-value-files', 'slow-value-f
  */
 export const VALUE_DAMAGE_KINDS = ['value-rot', 'value-rot', 'value-file-loss', 'value-file-loss'] as const
 
+/** Added by `strain-plan.ts`. */
+const STRAIN_KINDS = ['slow-member', 'filling-disks', 'machine-crash', 'machine-isolation'] as const
+
 export type FaultKind = (
+  | typeof STRAIN_KINDS
   | typeof FAULT_KINDS
   | typeof EVICTION_KINDS
   | typeof VOLATILE_KINDS
   | typeof MEMBER_KINDS
+  | typeof REMOVAL_KINDS
   | typeof BUCKET_KINDS
   | typeof DELETION_KINDS
   | typeof CLOCK_KINDS
@@ -120,7 +132,9 @@ export type FaultKind = (
 
 export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...FAULT_KINDS,
+  ...STRAIN_KINDS,
   ...MEMBER_KINDS,
+  ...REMOVAL_KINDS,
   ...BUCKET_KINDS,
   ...DELETION_KINDS,
   ...CLOCK_KINDS,
@@ -167,6 +181,10 @@ export interface FollowerPlan {
 export interface SeedPlan {
   readonly seed: number
   readonly nodes: number
+  /** If set, the nodes are processes on this many machines. */
+  readonly machines?: number
+  /** Replaces the limits of admission control. */
+  readonly pools?: Pools
   /** The number of partitions (Q). */
   readonly partitions: number
   /** No node has a disk. */
@@ -242,6 +260,7 @@ export function basePlanOf(seed: number): SeedPlan {
     ...(caches.length > 0 ? EVICTION_KINDS : []),
     ...([...buckets, ...caches].some(({ settings }) => settings.durability === 'memory') ? VOLATILE_KINDS : []),
   ]
+  if ((!areStable || nodes === 3) && !memory && losesDisks({ faults })) faults.push(...REMOVAL_KINDS)
   return {
     seed,
     nodes,

@@ -1,7 +1,10 @@
 // A whole cluster in one process: hosts with simulated disks on a simulated network, each running the production node.
 // Faults and workloads are applied from outside, and only `untilServing` advances time.
 
+import { reportIfBug } from '../errors.ts'
 import { QuorateNode } from '../node/node.ts'
+import { nodeNameOf, processName } from '../core/ring/hosts.ts'
+import type { Pools } from '../service/admission.ts'
 import type { Storage } from '../storage/storage.ts'
 import {
   DEFAULT_REPAIR_OPTIONS,
@@ -14,6 +17,7 @@ import {
 } from '../node/options.ts'
 import { SILENT_LOGGER, type Logger } from '../telemetry/log.ts'
 import { SimulatedPrograms } from './atomic/programs.ts'
+import { FrontEnd } from './front-end.ts'
 import { SimulatedNetwork } from './network.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { SimulatedDisk } from './simulated-disk.ts'
@@ -24,6 +28,9 @@ import type { Latency } from './route.ts'
 export interface SimulatedClusterOptions {
   readonly seed: number | string
   readonly nodes: number
+  /** If set, the nodes are processes on this many machines, as with `--processes`. */
+  readonly machines?: number | undefined
+  readonly pools?: Pools | undefined
   /** The number of partitions (Q). */
   readonly partitions: number
   /** Runs nodes without disks, so every start creates a new storage. */
@@ -40,7 +47,7 @@ export interface SimulatedClusterOptions {
   readonly logger?: (host: string) => Logger
 }
 
-/** One machine. Its disk persists across processes. */
+/** The place of one member: its address and its data directory, which persist across processes. */
 export interface Host {
   readonly name: string
   /** The node's name, which differs from the host's name only for a clone. */
@@ -52,6 +59,8 @@ export interface Host {
   process: SimulatedProcess | null
   node: QuorateNode | null
   serving: boolean
+  /** Where clients send their requests. Use it only while `serving` is true. */
+  front: FrontEnd | null
   /** The fatal error that ended the last run, if any. */
   fatal: string | null
   starts: number
@@ -86,6 +95,7 @@ const SIMULATED_TIMINGS: NodeTimings = {
 
 export const SIMULATED_LIMITS: NodeLimits = {
   ...DEFAULT_LIMITS,
+  eventIdCharsMax: 0,
   segmentBytesMax: 16 << 10,
   checkpointBytesMin: 32 << 10,
   deadBytesMin: 0,
@@ -126,8 +136,11 @@ export class SimulatedCluster {
 
   /** Adds a machine. Those that the constructor adds are the initial members, and later ones join. */
   add(): Host {
-    const name = `node-${this.#all.size}`
+    const { nodes, machines = nodes } = this.#options
+    const at = this.#all.size
+    const name = at < nodes ? processName(`node-${at % machines}`, 1 + Math.floor(at / machines)) : `node-${at}`
     const host = this.#machine(name, name)
+    if (machines < nodes) host.attributes = { weight: 1, zone: nodeNameOf(name) }
     this.#all.set(name, host)
     this.hosts = [...this.hosts, host]
     return host
@@ -137,8 +150,9 @@ export class SimulatedCluster {
    * Creates a machine outside the cluster that has a copy of this host's disk and runs under its name. The suffix
    * `-twin-` seeds random streams.
    */
-  cloneOf({ name, disk }: Host): Host {
+  cloneOf({ name, disk, attributes }: Host): Host {
     const clone = this.#machine(`${name}-twin-${++this.#clones}`, name)
+    clone.attributes = attributes
     clone.disk.restore(disk.syncedImage())
     for (const file of disk.damagedValueFiles) clone.disk.damagedValueFiles.add(file)
     return clone
@@ -157,6 +171,7 @@ export class SimulatedCluster {
       process: null,
       node: null,
       serving: false,
+      front: null,
       fatal: null,
       starts: 0,
       departed: [],
@@ -195,6 +210,7 @@ export class SimulatedCluster {
   start(host: Host): void {
     const {
       nodes,
+      machines = nodes,
       partitions,
       memory = false,
       secrets = [],
@@ -206,7 +222,7 @@ export class SimulatedCluster {
     } = this.#options
     host.starts++
     const label = `${host.name}#${host.starts}`
-    const process = new SimulatedProcess(this.time, label, clockOf?.(host.name))
+    const process = new SimulatedProcess(this.time, label, clockOf?.(nodeNameOf(host.name)))
     process.clock.jump(this.#clockStepMs)
     const node = new QuorateNode({
       name: host.runsAs,
@@ -214,7 +230,7 @@ export class SimulatedCluster {
       clusterName: 'simulated',
       secrets,
       partitions,
-      expect: [...this.#all.keys()].indexOf(host.runsAs) < nodes ? nodes : null,
+      expect: [...this.#all.keys()].indexOf(host.runsAs) < machines ? machines : null,
       join: this.hosts.filter((other) => other !== host).map((other) => `${other.name}:${PEER_PORT}`),
       peerAddress: `${host.name}:${PEER_PORT}`,
       advertisedPeerAddress: `${host.name}:${PEER_PORT}`,
@@ -248,10 +264,14 @@ export class SimulatedCluster {
       () => {
         if (host.node !== node || !process.alive) return
         host.serving = true
+        host.front = new FrontEnd(node, process.clock, this.#options.pools)
         trace?.(`serving ${label}`)
         for (const listener of this.onServing) listener(host, node)
       },
-      (error: unknown) => end(String(error)),
+      (error: unknown) => {
+        reportIfBug(error)
+        end(String(error))
+      },
     )
   }
 

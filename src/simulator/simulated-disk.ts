@@ -79,11 +79,15 @@ export class SimulatedDisk {
   /** The value files that a fault has hit. `valueFaults` counts those faults, which destroy no record. */
   readonly damagedValueFiles: Set<string> = new Set()
   valueFaults = 0
+  /** When the operations that have begun will be done. */
+  busyUntil = 0
   faults: DiskFaults = NO_DISK_FAULTS
   /** Called before each operation takes effect, which is where a fault can crash the host. */
   beforeOperation: ((what: string) => void) | null = null
   /** Called after an operation has taken effect and before its promise settles. */
   afterOperation: ((what: string) => void) | null = null
+  /** Called when an append finds no space. */
+  onFull: (() => void) | null = null
   /** Called before a file is removed, for checkers. */
   beforeRemoval: ((name: string) => void) | null = null
   /** Called after a fault has hit a value file, for checkers. */
@@ -320,6 +324,7 @@ export class SimulatedDisk {
         const length = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
         if (this.usedBytes + length > this.faults.capacityBytes) {
           this.counters.full++
+          this.onFull?.()
           return guarded('append-full', 1, () => {
             throw systemError('ENOSPC', name)
           })
@@ -381,7 +386,9 @@ export class SimulatedDisk {
         : valueFileMs > 0 && VALUE_FILE_IO.test(what)
           ? valueFileMs
           : 0
-      process.after(this.#random.exponential(meanMs * cost + extraMs), () => {
+      const doneAt = process.now + this.#random.exponential(meanMs * cost + extraMs)
+      this.busyUntil = Math.max(this.busyUntil, doneAt)
+      process.at(doneAt, () => {
         this.#trace(`disk ${process.name} ${what}`)
         this.beforeOperation?.(what)
         if (!process.alive) return

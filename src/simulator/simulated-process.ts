@@ -19,6 +19,7 @@ export class SimulatedProcess {
   readonly clock: SimulatedClock
   /** Open descriptors, counted by the disk and the network. */
   readonly open: { files: number; connections: number } = { files: 0, connections: 0 }
+  readonly onKill: Set<() => void> = new Set()
   readonly #time: VirtualTime
   #alive = true
   #heldUntil = 0
@@ -27,6 +28,11 @@ export class SimulatedProcess {
     this.name = name
     this.#time = time
     this.clock = new SimulatedClock(time, this, settings)
+  }
+
+  /** True time. */
+  get now(): number {
+    return this.#time.now
   }
 
   get alive(): boolean {
@@ -43,6 +49,7 @@ export class SimulatedProcess {
 
   kill(): void {
     this.#alive = false
+    for (const listener of this.onKill) listener()
   }
 
   pause(milliseconds: number): void {

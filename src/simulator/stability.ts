@@ -1,6 +1,13 @@
 // Records since when each host and route has been free of faults. The availability checker expects an operation to
 // succeed only on stable routes, and a route is stable only while no fault affects it or either of its ends.
 
+/** The longest time until a member has a working link again: a failed attempt to connect, the backoff and a handshake. */
+export const RECONNECT_MS = 2500
+/** For this long after a pause, a node assumes that a request may have waited during it. */
+export const AFTER_PAUSE_MS = 2000
+/** The time for what a fault has held up, such as the close of a connection, to arrive. */
+const SETTLE_MS = 20
+
 interface State {
   troubles: number
   clearSince: number
@@ -9,6 +16,9 @@ interface State {
 export class Stability {
   readonly #now: () => number
   readonly #states = new Map<string, State>()
+
+  /** For each member's links that are up, since when. */
+  readonly #linkedSince = new Map<string, number>()
 
   constructor(now: () => number) {
     this.#now = now
@@ -44,6 +54,21 @@ export class Stability {
     return a === b || (this.isClearSince(b, since) && this.isClearSince(routeOf(a, b), since))
   }
 
+  noteLink(from: string, to: string, isUp: boolean): void {
+    this.#linkedSince.set(`${from}>${to}`, isUp ? this.#now() : Infinity)
+  }
+
+  /** Whether no fault has affected `to`, or the route to it, since then. */
+  isUnaffectedSince(from: string, to: string, since: number): boolean {
+    return this.isClearSince(to, since) && this.isClearSince(routeOf(from, to), since)
+  }
+
+  /** A member counts as reachable as soon as its link is up again, and after `RECONNECT_MS` even if it is not. */
+  isReachableSince(from: string, to: string, since: number): boolean {
+    const isLinked = from === to || (this.#linkedSince.get(`${from}>${to}`) ?? Infinity) <= since
+    return this.isRouteClearSince(from, to, since - (isLinked ? SETTLE_MS : RECONNECT_MS))
+  }
+
   #state(name: string): State {
     let state = this.#states.get(name)
     if (!state) this.#states.set(name, (state = { troubles: 0, clearSince: 0 }))
@@ -53,6 +78,16 @@ export class Stability {
 
 /** The name under which a step of any wall clock is recorded. */
 export const ALL_CLOCKS = 'all clocks'
+
+/** The name under which it is recorded that a copy of the host runs. */
+export function cloneOf(host: string): string {
+  return `clone of ${host}`
+}
+
+/** The name under which it is recorded that the host is short of disk space. */
+export function spaceOf(host: string): string {
+  return `space of ${host}`
+}
 
 export function clockOf(host: string): string {
   return `clock of ${host}`

@@ -5,9 +5,9 @@ import { crc32 } from 'node:zlib'
 import { decodeRecord } from '../core/causality/record.ts'
 import { refOf, type ValueRef, withValue } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import { valuesName } from '../storage/file-header.ts'
 import type { Storage } from '../storage/storage.ts'
-import type { KeyName } from '../storage/value-mover.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
 
 export interface StoredVersion extends KeyName {

@@ -1,5 +1,5 @@
 // Collects the violations that checkers find. Each names its guarantee, so that reports and mutant runs can show which
-// check caught a bug.
+// check caught a bug. A checker that excuses everything finds nothing, so its verdicts are counted too.
 
 /** What a violation can name: the guarantees, `listing`, and `crash` for an assertion or an exception inside a node. */
 export const GUARANTEES: readonly string[] = [...Array.from({ length: 23 }, (_, i) => `G${i + 1}`), 'listing', 'crash']
@@ -17,6 +17,8 @@ const KEPT_MAX = 20
 
 export class Violations {
   readonly found: Violation[] = []
+  /** Counts by `<checker>: judged` and `<checker>: excused, <reason>`. */
+  readonly verdicts: Map<string, number> = new Map()
   readonly #now: () => number
   readonly #trace: (event: string) => void
 
@@ -27,6 +29,14 @@ export class Violations {
 
   has(guarantee: string): boolean {
     return this.found.some((violation) => violation.guarantee === guarantee)
+  }
+
+  /** Counts one case of a checker, as excused by the first of `excuses` that is not false. True if there is none. */
+  judges(checker: string, ...excuses: readonly (string | false)[]): boolean {
+    const excuse = excuses.find(Boolean)
+    const name = excuse ? `${checker}: excused, ${excuse}` : `${checker}: judged`
+    this.verdicts.set(name, (this.verdicts.get(name) ?? 0) + 1)
+    return !excuse
   }
 
   add(guarantee: string, what: string): void {

@@ -2,7 +2,7 @@
 // Only this queue advances time, so a seed always gives the same history.
 
 import { setFlagsFromString } from 'node:v8'
-import { invariant } from '../errors.ts'
+import { invariant, onBug } from '../errors.ts'
 import type { Timer } from '../ports/clock.ts'
 
 interface Event extends Timer {
@@ -18,7 +18,12 @@ const drainMicrotasks: () => void = compileCheckpoint()
 /** After this many events the real event loop gets a turn, so that test time-outs and signals still work. */
 const EVENTS_PER_TURN = 20_000
 
+/** The bugs of this process. One ends the current or the next run, even if the code under test has caught it. */
+const bugs: unknown[] = []
+onBug((bug) => bugs.push(bug))
+
 export class VirtualTime {
+  #bugsSeen = bugs.length
   #now = 0
   #order = 0
   #events = 0
@@ -67,7 +72,7 @@ export class VirtualTime {
   async runUntilIdle(eventsMax: number = 10_000_000): Promise<void> {
     const last = this.#events + eventsMax
     await this.#run(() => this.#events >= last, Infinity)
-    invariant(this.idle, 'the simulation did not become idle')
+    if (!this.idle) throw new Error('the simulation did not become idle')
   }
 
   /** Runs all events up to and including `time`, and advances the clock to it. */
@@ -97,7 +102,7 @@ export class VirtualTime {
     }
     promise.then(mark, mark)
     await this.runUntilCondition(() => isDone, limitMs)
-    invariant(isDone, `a promise is still pending after ${limitMs} simulated ms`)
+    if (!isDone) throw new Error(`a promise is still pending after ${limitMs} simulated ms`)
     return promise
   }
 
@@ -109,12 +114,14 @@ export class VirtualTime {
         try {
           assertDrains()
           for (let i = 0; i < EVENTS_PER_TURN; i++) {
+            if (bugs.length > this.#bugsSeen) throw bugs[this.#bugsSeen]
             if (stop() || !this.#step(until)) {
               this.#running = false
               return resolve()
             }
           }
         } catch (error) {
+          this.#bugsSeen = bugs.length
           this.#running = false
           return reject(error)
         }

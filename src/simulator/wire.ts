@@ -1,7 +1,6 @@
 // One end of a simulated connection: the bytes in flight, in order, and the faults applied to them. `network.ts` owns
 // reachability and fault rates. The receiver sees whole frames or, if the connection breaks, a prefix.
 
-import { crc32 } from 'node:zlib'
 import { CHECK_BYTES, LENGTH_BYTES, PART } from '../protocol/messages.ts'
 import { frameTypeOf } from '../protocol/codec.ts'
 import type { Connection } from '../ports/transport.ts'
@@ -197,8 +196,8 @@ export class SimulatedConnection implements Connection {
       if (this.peer.route.isCut) return
       this.#inbox.shift()
       if (next.bytes === null) return this.#end(next.error)
-      this.#network.trace(`net data ${this.peer.label} ${next.bytes.length} ${crc32(next.bytes)}`)
-      this.#network.ioHash.add(this.#network.time.now, this.peer.label, next.bytes)
+      const checksum = this.#network.ioHash.add(this.#network.time.now, this.peer.label, next.bytes)
+      this.#network.trace(`net data ${this.peer.label} ${next.bytes.length} ${checksum}`)
       this.#network.counters.bytes += next.bytes.length
       this.peer.#drained(next.bytes.length)
       this.#network.onDelivered?.({

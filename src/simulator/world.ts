@@ -4,6 +4,7 @@
 import type { Host, SimulatedCluster } from './simulated-cluster.ts'
 import type { History } from './history.ts'
 import type { SeedPlan } from './seed-plan.ts'
+import type { Stability } from './stability.ts'
 import type { Violations } from './violation.ts'
 
 /** A set of faults, by number, and of client operations, by `nameOfOperation`. */
@@ -42,6 +43,7 @@ export interface World {
   readonly cluster: SimulatedCluster
   readonly history: History
   readonly violations: Violations
+  readonly stability: Stability
   readonly trace: (event: string) => void
   /** By `<kind> <outcome>`. */
   readonly operations: Map<string, number>

@@ -1,13 +1,11 @@
 // Tests the simulator's command line: usage errors, trace output, and replaying a violation.
 
-import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { isDetail } from '../../scripts/shrink.ts'
+import { isDetail } from '../../scripts/one-seed.ts'
+import { type Ended, runScript } from './run-script.ts'
 
-function simulate(...args: readonly string[]): { status: number | null; stdout: string; stderr: string } {
-  return spawnSync(process.execPath, ['scripts/simulate.ts', ...args], { encoding: 'utf8' })
-}
+const simulate = (...args: readonly string[]): Promise<Ended> => runScript('scripts/simulate.ts', ...args)
 
 test.for([
   [['--seed', 'abc'], 'a whole number'],
@@ -33,19 +31,12 @@ test.for([
   [['--crash-points', '--workload', 'x'], 'records'],
   [['--crash-points', '--sample', '0'], 'a whole number'],
   [['--crash-points', '--point', 'records:x'], 'records:17:before:killed'],
-] as const)('%j is a usage error', ([args, why]) => {
-  const { status, stdout, stderr } = simulate(...args)
+] as const)('%j is a usage error', async ([args, why]) => {
+  const { status, stdout, stderr } = await simulate(...args)
   expect([status, stdout]).toEqual([2, ''])
   expect(stderr).toContain(why)
   expect(stderr).toContain('--seeds A..B')
   expect(stderr).not.toContain('    at ')
-})
-
-test('a trace shows peer messages with their route and timing, but no raw frames', { timeout: 60_000 }, () => {
-  const { stdout } = simulate('--seed', '7', '--trace')
-  expect(stdout).toMatch(/^ +\d+\.\d\d node-\d → node-\d write \S+ c\d+-\d+ .*\(sent \d+\.\d ms ago\)$/m)
-  expect(stdout).toMatch(/^ +\d+\.\d\d node-\d → node-\d read \S+ \(sent/m)
-  expect(stdout).not.toMatch(/ net data | → node-\d (compare|gossip) /)
 })
 
 test.for([
@@ -58,17 +49,21 @@ test.for([
   ['node-4 warn the storage is full {"why":"the disk has no space for the WAL"}', false],
 ] as const)('"%s" is left out of a trace: %s', ([event, isLeftOut]) => expect(isDetail(event)).toBe(isLeftOut))
 
-test("the printed replay command reproduces a mutant's violation", { timeout: 120_000 }, () => {
-  const found = simulate('--mutant', 'last-write-wins', '--seeds', '1..20', '--stop-first', '--jobs', '1')
+test("the printed replay command traces a mutant's violation", { timeout: 120_000 }, async () => {
+  const found = await simulate('--mutant', 'last-write-wins', '--seeds', '7..30', '--stop-first', '--jobs', '1')
   const [, again = ''] = /replay: npm run simulate -- (.+) --trace$/m.exec(found.stdout) ?? []
-  const { status, stdout } = simulate(...again.split(' '))
+  const { status, stdout } = await simulate(...again.split(' '), '--trace')
   expect([again, status]).toEqual([expect.stringContaining('--mutant last-write-wins --seed'), 1])
   expect(stdout).toContain(`${again} --trace`)
+  // A trace shows peer messages with their route and timing, but no raw frames.
+  expect(stdout).toMatch(/^ +\d+\.\d\d node-\d → node-\d write \S+ c\d+-\d+ .*\(sent \d+\.\d ms ago\)$/m)
+  expect(stdout).toMatch(/^ +\d+\.\d\d node-\d → node-\d read \S+ \(sent/m)
+  expect(stdout).not.toMatch(/ net data | → node-\d (compare|gossip) /)
 })
 
-test("the seed in the manual's shrink example violates the guarantee that it names", { timeout: 120_000 }, () => {
+test("the seed in the manual's shrink example violates the guarantee that it names", { timeout: 120_000 }, async () => {
   const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
   const [, args = '', guarantee = ''] = line.exec(readFileSync('docs/internals/testing.md', 'utf8')) ?? []
-  const { status, stdout } = simulate(...args.split(' '))
+  const { status, stdout } = await simulate(...args.split(' '))
   expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
 })

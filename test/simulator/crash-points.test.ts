@@ -1,12 +1,14 @@
 // Runs a sample of `npm run simulate -- --crash-points`, and tests that its checker detects lost writes.
 
-import { spawnSync } from 'node:child_process'
 import { describe, expect, test } from 'vitest'
 import { type Moment, nameOf, pointNamed, pointsOf } from '../../src/simulator/crash-points/points.ts'
 import type { StorageScript } from '../../src/simulator/crash-points/storage-script.ts'
 import { StorageWorkload } from '../../src/simulator/crash-points/storage-workload.ts'
 import { Judge, replayOf, tableOf, WORKLOADS } from '../../src/simulator/crash-points/sweep.ts'
+import { IS_RELEASE } from '../suites.ts'
+import { runScript } from './run-script.ts'
 
+/** The crashes of each workload before a release. Other runs take a quarter. */
 const SAMPLES: Readonly<Record<string, number>> = {
   ...{ records: 200, busy: 120, hints: 200, large: 60, filling: 20 },
   ...{ 'records-tiny-files': 120, 'hints-tiny-files': 150, values: 200 },
@@ -29,14 +31,15 @@ describe('crash points', () => {
     async (workload) => {
       const { operations, metrics } = await judge.baseline(workload)
       const all = await judge.points(workload)
-      const points = await judge.points(workload, SAMPLES[workload])
+      const sample = Math.ceil((SAMPLES[workload] ?? NaN) / (IS_RELEASE ? 1 : 4))
+      const points = await judge.points(workload, sample)
       const failures: string[] = []
       for (const point of points) {
         const failure = await judge.judge(point)
         if (failure) failures.push(`${replayOf(point)}: ${failure.operation}: ${failure.what}`)
       }
       expect(failures).toEqual([])
-      expect(points.length).toBe(SAMPLES[workload])
+      expect(points.length).toBe(sample)
       process.stdout.write(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations\n`)
       expect(operations.length).toBeGreaterThan(100)
       if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
@@ -111,12 +114,12 @@ describe('crash points', () => {
     expect(objected.length).toBeGreaterThanOrEqual(CHANGES)
   })
 
-  test('run from the command line in worker processes', { timeout: 60_000 }, () => {
-    const of = ['--crash-points', '--workload', 'hints', '--sample', '50']
-    const all = spawnSync(process.execPath, ['scripts/simulate.ts', ...of], { encoding: 'utf8' })
-    expect(all.stdout).toMatch(/^hints +\d+ +\d+ +50 +0$/m)
+  test('run from the command line in worker processes', { timeout: 60_000 }, async () => {
+    const of = ['--crash-points', '--workload', 'hints', '--sample', '6']
+    const all = await runScript('scripts/simulate.ts', ...of)
+    expect(all.stdout).toMatch(/^hints +\d+ +\d+ +6 +0$/m)
     const one = ['--crash-points', '--point', 'hints:20:after:power-least']
-    const again = spawnSync(process.execPath, ['scripts/simulate.ts', ...one], { encoding: 'utf8' })
+    const again = await runScript('scripts/simulate.ts', ...one)
     expect(again.stdout).toContain('after operation 20: ')
     expect([all.status, again.status]).toEqual([0, 0])
   })

@@ -9,6 +9,7 @@ import { Report } from '../../src/simulator/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
 import { NO_DISK_FAULTS } from '../../src/simulator/simulated-disk.ts'
+import { basePlanOf, type SeedPlan } from '../../src/simulator/seed-plan.ts'
 import { Stability } from '../../src/simulator/stability.ts'
 import { Scene } from './checkers/scene.ts'
 
@@ -64,4 +65,35 @@ test('the keys of one call meet different faults', { timeout: 60_000 }, async ()
   for (const method of ['get', 'put'])
     for (const summary of ['all succeed', 'some fail'])
       expect(Object.keys(operations)).toContain(`${method} of several keys: ${summary}`)
+})
+
+const SMALL: SeedPlan = {
+  ...basePlanOf(1),
+  ...{ nodes: 3, partitions: 8, memory: false, repairOptions: DEFAULT_REPAIR_OPTIONS, bytesMax: 1 << 26 },
+  ...{ strategies: ['careful', 'blind', 'latest'], meanThinkMs: 60, meanFaultIntervalMs: 200, ownLevels: false },
+  buckets: [{ name: 'b', settings: DEFAULT_BUCKET, keys: ['k0', 'k1', 'k2'] }],
+}
+
+test('clients wait for admission while a member is slow, and the report counts the verdicts', async () => {
+  const pools = { shared: { operations: 1, bytes: 1e6 }, lane: { operations: 1, bytes: 1e6 } }
+  const result = await runSeed(1, { plan: { ...SMALL, pools, faults: ['slow-member'] }, activeUntilMs: 3000 })
+  expect(result.violations).toEqual([])
+  expect(result.effects['requests that waited for admission']).toBeGreaterThan(0)
+  expect(new Report([result]).text).toMatch(/^checkers +judged +excused$[^]*^ {2}G7 receipts +[1-9]\d* +0$/m)
+})
+
+test('clients fill small disks until their writes are refused', async () => {
+  const result = await runSeed(1, { plan: { ...SMALL, faults: ['filling-disks'] }, activeUntilMs: 8000 })
+  expect(result.violations).toEqual([])
+  expect(Object.keys(result.operations)).toContainEqual(expect.stringMatching(/^put storage-full/))
+})
+
+test('the members of one machine crash together', async () => {
+  const crashes: [at: number, member: string][] = []
+  const { violations } = await runSeed(1, {
+    plan: { ...SMALL, nodes: 4, machines: 3, faults: ['machine-crash'], operationsMin: 20, faultsMin: 1 },
+    onWorld: ({ cluster }) => cluster.onEnd.push(({ name }) => crashes.push([cluster.time.now, name])),
+  })
+  expect(violations).toEqual([])
+  expect(crashes.filter(([at]) => at === crashes[0]?.[0]).map(([, name]) => name)).toEqual(['node-0', 'node-0.p2'])
 })

@@ -1,6 +1,6 @@
 // Tests the wiretap and the diagram: messages are decoded correctly, and the HTML is self-contained and escaped.
 import { expect, it } from 'vitest'
-import { report } from '../../scripts/shrink.ts'
+import { report } from '../../scripts/one-seed.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Version } from '../../src/core/causality/version.ts'
 import { encodeKeyState, writeKeyState } from '../../src/core/causality/key-state.ts'
@@ -17,8 +17,8 @@ it('shows the sender, receiver, content and timing of messages', async () => {
   // Use a seed in which some values are sent in parts.
   const seed =
     Array.from({ length: 50 }, (_, at) => at + 1).find((at) => {
-      const { partBytes, valueBytesMax } = planOf(at)
-      return partBytes < valueBytesMax && valueBytesMax < 10_000
+      const { partBytes, valueBytesMax, machines } = planOf(at)
+      return !machines && partBytes < valueBytesMax && valueBytesMax < 10_000
     }) ?? 0
   const plan = planOf(seed)
   const messages: Message[] = []

@@ -2,8 +2,10 @@
 // uses its own key, so that no other client's write hides the result. The ordinary faults continue meanwhile.
 
 import type { FaultInjector } from '../faults/injector.ts'
+import { between, type Cut } from '../faults/network-shapes.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../simulated-disk.ts'
+import { ALL_CLOCKS, routeOf } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import type { AtomicClient } from './client.ts'
@@ -47,11 +49,11 @@ export class Ambushes {
     const timeoutsMs = [400, random.integer(10, 40), random.integer(10, 40), random.integer(10, 40), 400, 400]
     const sent = Promise.all(timeoutsMs.map((timeoutMs) => this.#client.limit(key, through, timeoutMs)))
     if (through !== proposer && random.chance(0.3)) {
-      network.cut(proposer.name, through.name)
+      const heal = this.#cut([[proposer.name, through.name]])
       await wait(time, 30)
       network.resetBetween(proposer.name, through.name)
       network.resetBetween(through.name, proposer.name)
-      network.heal(proposer.name, through.name)
+      heal()
     }
     await sent
     await this.#readThrough(key, [through])
@@ -63,9 +65,11 @@ export class Ambushes {
     this.#note('lost-votes')
     for (let left = 3; left > 0; left--) {
       network.faults = { ...network.faults, dropFrame: 0.4 }
+      this.#world.stability.begin('everything')
       const written = this.#client.operate(key, () => this.#world.cluster.serving, { op: 'increment', timeoutMs: 100 })
       await wait(time, 10)
       network.faults = { ...network.faults, dropFrame: 0 }
+      this.#world.stability.end('everything')
       await this.#readThrough(key, this.#primariesOf(key))
       await written
     }
@@ -76,6 +80,7 @@ export class Ambushes {
     const { cluster } = this.#world
     const slowed = cluster.hosts.filter(({ disk }) => disk.faults.meanMs === NO_DISK_FAULTS.meanMs)
     for (const { disk } of slowed) disk.faults = { ...disk.faults, meanMs: SLOW_DISK_MS }
+    for (const { name } of slowed) this.#world.stability.disturb(name)
     const isWritten = await this.#client.operate(key, () => cluster.serving, { op: 'increment', timeoutMs: 400 })
     for (const { disk } of slowed) disk.faults = { ...disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
     if (!isWritten) return
@@ -120,6 +125,7 @@ export class Ambushes {
     this.#note('expiry-undone')
     for (const stepMs of [CLOCK_STEP_MS, -CLOCK_STEP_MS]) {
       cluster.stepAllClocks(stepMs)
+      this.#world.stability.disturb(ALL_CLOCKS)
       await this.#readThrough(key, this.#primariesOf(key))
     }
   }
@@ -131,17 +137,18 @@ export class Ambushes {
 
   /** Returns a function that heals the cuts. */
   #cutOff(host: Host, from: readonly Host[] = this.#world.cluster.hosts): () => void {
-    const { network } = this.#world.cluster
-    const routes = from.flatMap(({ name }): [string, string][] =>
-      name === host.name
-        ? []
-        : [
-            [name, host.name],
-            [host.name, name],
-          ],
-    )
-    for (const route of routes) network.cut(...route)
-    return () => routes.forEach((route) => network.heal(...route))
+    const names = from.map(({ name }) => name)
+    return this.#cut(between(names, [host.name]))
+  }
+
+  #cut(routes: readonly Cut[]): () => void {
+    const { cluster, stability } = this.#world
+    for (const route of routes) cluster.network.cut(...route)
+    for (const route of routes) stability.begin(routeOf(...route))
+    return () => {
+      for (const route of routes) cluster.network.heal(...route)
+      for (const route of routes) stability.end(routeOf(...route))
+    }
   }
 
   #primariesOf({ name }: AtomicKey): readonly Host[] {

@@ -12,7 +12,8 @@ import type {
   RetryOptions,
   TouchOutcome,
 } from '../../coordinator/operations.ts'
-import { QuorateError } from '../../errors.ts'
+import { ask } from '../ask.ts'
+import { checkForwardedAvailability } from '../checkers/forwarded-availability.ts'
 import type { Answer, Call, Condition, Expiry } from '../checkers/linearizability.ts'
 import { Pipeline } from '../clients/pipelined.ts'
 import type { SeededRandom } from '../seeded-random.ts'
@@ -177,11 +178,15 @@ export class AtomicClient {
       const host = hosts().length > 0 ? random.pick(hosts()) : null
       if (!host?.node) break
       const timeoutMs = request.timeoutMs ?? random.pick(TIMEOUTS_MS)
-      const sent = request.send(this.#pipeline.to(host.node.coordinator), {
+      const options = {
         ...{ bucket: ATOMIC_BUCKET, key: key.name, timeoutMs },
         ...(idempotencyKey !== null && { idempotencyKey, retryAgeMs: Math.ceil(cluster.time.now - start) }),
-      })
-      const outcome = await this.#within(timeoutMs + LATE_MS, sent)
+      }
+      const sentAt = cluster.time.now
+      const outcome = await ask(this.#world, host, timeoutMs + LATE_MS, (front) =>
+        request.send(this.#pipeline.to(front.operations), options),
+      )
+      checkForwardedAvailability(this.#world, host, options, sentAt, outcome)
       const found = outcome === null ? 'unknown' : request.answerOf(outcome)
       const isNamed = typeof found !== 'string' || outcome?.type === 'upgrade-required'
       tally(operations, `atomic ${kind} ${isNamed ? outcome?.type : found}`)
@@ -220,16 +225,6 @@ export class AtomicClient {
     const { faults, clockOffsetMsMax } = this.#world.plan
     const skewMs = faults.includes('clock-step') ? Infinity : 2 * clockOffsetMsMax + 10
     return { earliest: earliest - skewMs, latest: latest + skewMs }
-  }
-
-  /** Resolves with null if the node does not answer, as after a crash. */
-  #within<Sent>(limitMs: number, sent: Promise<Sent>): Promise<Sent | null> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#world.cluster.time.after(limitMs, () => resolve(null))
-      sent
-        .then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
-        .finally(() => timer.cancel())
-    })
   }
 
   #answerOf(outcome: Outcome, key: AtomicKey, amount: number): Answer | 'unknown' | 'not-applied' {

@@ -4,8 +4,7 @@
 // Ballots follow the clock, which normally keeps revisions rising by itself and would hide a bug. So the bucket is replaced
 // soon after restarts or a clock step have put the ballots ahead of the clock.
 
-import { QuorateError } from '../../errors.ts'
-import type { QuorateNode } from '../../node/node.ts'
+import { ask, type Request } from '../ask.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
@@ -44,9 +43,12 @@ export class Generations {
     const isOff = (): boolean => cluster.serving.some(({ node }) => node?.lifecycle.clockWatch.isOff)
     for (const stepMs of [0, CLOCK_STEP_MS, -CLOCK_STEP_MS, 0]) {
       cluster.stepAllClocks(stepMs)
-      while (isOff()) await wait(cluster.time, 10)
       let isWritten = false
-      for (let left = 5; left > 0 && !isWritten; left--) isWritten = await this.#replace(SIZES)
+      for (let left = 5; left > 0 && !isWritten; left--) {
+        // A node can doubt its clock again, after a sample that was on its way during the step.
+        while (isOff()) await wait(cluster.time, 10)
+        isWritten = await this.#replace(SIZES)
+      }
       if (!isWritten) violations.add('G11', `the bucket ${BUCKET} cannot be replaced after all faults have ended`)
     }
   }
@@ -56,10 +58,12 @@ export class Generations {
     const random = this.#random
     const { operations } = this.#world
     const kind = random.pick(['deleteBucket', 'clearBucket'] as const)
-    const [outcome] = await Promise.all([this.#ask((node) => node[kind](BUCKET)), this.#write()])
+    const [outcome] = await Promise.all([this.#ask((_front, node) => node[kind](BUCKET)), this.#write()])
     tally(operations, `atomic ${kind} ${outcome?.type ?? 'broken'}`)
     const n = random.pick(sizes)
-    await this.#ask((node) => node.putBucket(BUCKET, { conflict: 'atomic', n }, ({ configured }) => !configured))
+    await this.#ask((_front, node) =>
+      node.putBucket(BUCKET, { conflict: 'atomic', n }, ({ configured }) => !configured),
+    )
     return (await Promise.all(Array.from({ length: BURST }, () => this.#write()))).includes(true)
   }
 
@@ -69,13 +73,18 @@ export class Generations {
    */
   async #write(): Promise<boolean> {
     const before = this.#highest
-    const outcome = await this.#ask(async (node) =>
-      node.getBucket(BUCKET).settings.conflict === 'atomic'
-        ? await node.coordinator.put({ bucket: BUCKET, key: 'lock', content: CONTENT, timeoutMs: TIMEOUT_MS })
-        : null,
+    const outcome = await this.#ask(({ operations }) =>
+      operations.put({
+        bucket: BUCKET,
+        key: 'lock',
+        content: CONTENT,
+        expectConflict: 'atomic',
+        timeoutMs: TIMEOUT_MS,
+      }),
     )
     if (outcome?.type !== 'stored' || outcome.revision === undefined) return false
     const { revision } = outcome
+    this.#world.violations.judges('G19 revisions of a re-created bucket')
     if (revision <= before || this.#revisions.has(revision))
       this.#world.violations.add('G19', `a write in ${BUCKET} got the revision ${revision} after ${before}`)
     this.#revisions.add(revision)
@@ -83,16 +92,7 @@ export class Generations {
     return true
   }
 
-  /** Resolves with null if the node does not answer, as after a crash. */
-  #ask<T>(request: (node: QuorateNode) => Promise<T>): Promise<T | null> {
-    const { serving, time } = this.#world.cluster
-    const node = serving.length > 0 ? this.#random.pick(serving).node : null
-    if (node === null) return Promise.resolve(null)
-    return new Promise((resolve, reject) => {
-      const timer = time.after(4 * TIMEOUT_MS, () => resolve(null))
-      request(node)
-        .then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
-        .finally(() => timer.cancel())
-    })
+  #ask<T>(request: Request<T>): Promise<T | null> {
+    return ask(this.#world, this.#random.shuffle(this.#world.cluster.serving)[0], 4 * TIMEOUT_MS, request)
   }
 }

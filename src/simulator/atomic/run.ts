@@ -9,8 +9,9 @@ import { withFollowers } from '../followers/plan.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { withStrain } from '../strain-plan.ts'
 import { wait } from '../virtual-clock.ts'
-import { tally, type World } from '../world.ts'
+import type { World } from '../world.ts'
 import { Ambushes } from './ambushes.ts'
 import { AtomicClient } from './client.ts'
 import type { AtomicKey } from './commands.ts'
@@ -33,7 +34,7 @@ export async function runAtomicSeed(seed: number, options: RunOptions = {}): Pro
   const workload = new Workload(commands)
   const result = await runSeed(seed, {
     ...options,
-    plan: withFollowers(atomicPlanOf(seed), commands.hasOlderNode),
+    plan: withFollowers(withStrain(atomicPlanOf(seed)), commands.hasOlderNode),
     onWorld: (world) => {
       const older = commands.hasOlderNode ? world.cluster.hosts.at(-1) : undefined
       if (older) older.attributes = { ...older.attributes, featureLevel: PROGRAM_LEVEL - 1 }
@@ -134,7 +135,7 @@ class Workload {
   }
 
   async finish(world: World): Promise<void> {
-    const { cluster, violations, operations, isWatched } = world
+    const { cluster, violations, isWatched } = world
     const keys = [...this.#keys.values()]
     const everyKey = (
       keys: readonly AtomicKey[],
@@ -157,13 +158,14 @@ class Workload {
     const swept = keys.filter(({ remembers }) => !remembers)
     const isHeld = (): boolean =>
       cluster.hosts.some((host) => swept.some(({ name }) => holds(host, name, cluster.hosts)))
-    for (const until = cluster.time.now + SWEEP_MS_MAX; isHeld() && cluster.time.now < until;)
-      await cluster.time.runFor(100)
-    if (isHeld()) violations.add('G14', `deleted atomic keys are still stored after ${SWEEP_MS_MAX / 1000} s`)
+    // A clock step can leave ballots in the future, and a tombstone stays until its time has passed.
+    const sweepMs = SWEEP_MS_MAX + Math.min(SWEEP_MS_MAX, world.clockStepsMs)
+    for (const until = cluster.time.now + sweepMs; isHeld() && cluster.time.now < until;) await cluster.time.runFor(100)
+    if (isHeld()) violations.add('G14', `deleted atomic keys are still stored after ${sweepMs / 1000} s`)
     await everyKey(swept, 'increment', 'get')
     for (const key of keys) {
       const why = isWatched ? whyNotLinearizable(key.operations) : null
-      tally(operations, 'atomic key checked')
+      for (const _ of key.operations) violations.judges('G19 linearizability')
       if (why !== null) violations.add('G19', `the history of ${key.name} is not linearizable: ${why}`)
     }
     await checkHeldUpWrites(world, 'G19', [ATOMIC_BUCKET])

@@ -1,23 +1,27 @@
-// Checks G11: an operation succeeds within its deadline if its coordinator can reach enough nodes. `stability.ts`
-// records which hosts and routes were free of faults. Links get a grace period to recover after a fault ends.
+// Checks G11: an operation succeeds within its timeout if its coordinator can reach enough members. A failure is right
+// if faults affected too many of them while it ran (`stability.ts`). Any other failure is a violation, unless one of the
+// limits in the manual's section on availability excuses it.
 
+import type { Level } from '../../core/membership/bucket-settings.ts'
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
-import { primariesOf } from '../holdings.ts'
+import { rejectionOf } from '../front-end.ts'
+import { ringsOf } from '../holdings.ts'
 import type { ObservedFailure } from '../observed.ts'
-import type { Host } from '../simulated-cluster.ts'
-import { clockOf, type Stability } from '../stability.ts'
-import { isMovingSince, type World } from '../world.ts'
+import { AFTER_PAUSE_MS, ALL_CLOCKS, clockOf, cloneOf, RECONNECT_MS, type Stability } from '../stability.ts'
+import type { World } from '../world.ts'
+import { ROLLED_BACK } from './excuses.ts'
 
-/** The time a link needs to recover after a fault: failure detection (500 ms), reconnect backoff and a handshake. */
-const REACTION_MS = 4000
+const CHECKER = 'G11 failed operations'
 
+/** A primary that refuses a particular write for one of these reasons has answered, and no other can stand in for it. */
 const FINAL_REFUSALS: ReadonlySet<string> = new Set([
   'refused:too-many-siblings',
   'refused:clock-ahead',
   'refused:lease-lost',
   'refused:idempotency-mismatch',
 ])
-const FULL = 'refused:storage-full'
+/** A member that gives one of these answers does not accept writes, but the coordinator can still use the others. */
+const FULL: ReadonlySet<string> = new Set(['refused:storage-full', 'refused:hints-full'])
 
 /** `isDamaged` says whether a copy of one of the key's values was damaged during the operation. */
 export function checkAvailability(
@@ -26,63 +30,80 @@ export function checkAvailability(
   failure: ObservedFailure,
   isDamaged: () => boolean = () => false,
 ): void {
-  const { key, outcome, options, kind } = failure
+  const { key, outcome, kind, host, startedAt, endedAt } = failure
   if (outcome.type !== 'quorum-not-met' && outcome.type !== 'not-serving') return
-  if (!world.disksTrusted || options.timeoutMs < 1000) return
-  // A primary that refuses this particular write has answered, so the failure is not unavailability.
-  if (outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => FINAL_REFUSALS.has(answer))) return
-  const since = failure.startedAt - REACTION_MS
-  const clear = world.cluster.hosts
-    .map(({ name }) => name)
-    .filter((name) => stability.isRouteClearSince(failure.host, name, since) && world.cluster.host(name).serving)
-  if (!clear.includes(failure.host)) return
-  // A leaving node no longer serves clients, and it stays for as long as it holds data that full primaries do not
-  // accept.
-  const { node } = world.cluster.host(failure.host)
-  if (outcome.type === 'not-serving' && node?.components?.membership.leaving.includes(failure.host)) return
-  // A node may refuse to serve because a peer's clock disagreed with its own, and only that peer can report the
-  // correction.
-  const isAccuser = ({ name }: Host): boolean => !clear.includes(name) && stability.wasEverTroubled(clockOf(name))
-  if (outcome.type === 'not-serving' && [...world.cluster.everyHost].some(isAccuser)) return
-  // During a membership change, an operation needs quorums of both the old and the new primaries. That is certain only
-  // if all hosts are reachable.
-  if (isMovingSince(world, since) && clear.length < world.cluster.hosts.length) return
-  if (outcome.type === 'not-serving') {
-    world.violations.add('G11', `${failure.host} does not serve though nothing is wrong with it: ${outcome.detail}`)
-    return
-  }
-  const primaries = primariesOf(world.cluster, key)
-  const complete = primaries.filter(
-    (primary) => clear.includes(primary) && !failure.bootstrappingAtStart.has(primary),
-  ).length
-  const present = primaries.filter((primary) => clear.includes(primary)).length
-  const level = (asked: typeof options.r, byDefault: typeof key.settings.r): number => {
-    const resolved =
-      asked === undefined ? effectiveQuorum(byDefault, primaries.length) : resolveQuorum(asked, primaries.length)
-    return resolved === 'bad-quorum' ? Infinity : resolved
-  }
-  const w = level(options.w, key.settings.w)
-  // A touch may read from as many primaries as it writes to, and uses no fallbacks.
-  const r = Math.max(level(options.r, key.settings.r), kind === 'touch' ? w : 0)
-  const sloppy = kind !== 'touch' && (options.sloppy ?? key.settings.sloppy)
-  const full = outcome.replicas.filter(({ answer }) => answer === FULL).length
-  const hintsFit = world.plan.hintBytesMax > 10_000 && world.plan.bytesMax > 1e6 && !key.settings.eviction
-  // A node whose storage is full accepts no writes, but the coordinator can still use the others.
-  const accepting = (sloppy && hintsFit ? clear.length : present) - full
-  const readNeeded =
-    kind === 'get' ||
-    kind === 'delete' ||
-    kind === 'touch' ||
-    ('context' in options && options.context === 'latest') ||
-    'lease' in options ||
-    'precondition' in options
-  const readable = !readNeeded || complete >= r
-  const writable = kind === 'get' || accepting >= w
-  // A primary with a damaged copy cannot answer until another one supplies the value, or all have said that they cannot.
-  if (readable && writable && !(readNeeded && isDamaged())) {
+  if (rejectionOf(outcome) === 'value-too-large') return
+  const serving = world.cluster.serving.map(({ name }) => name)
+  const unaffected = serving.filter((name) => stability.isUnaffectedSince(host, name, startedAt))
+  const reached = unaffected.filter((name) => stability.isReachableSince(host, name, startedAt))
+  const unique = reached.filter((name) => stability.isClearSince(cloneOf(name), startedAt - RECONNECT_MS))
+  if (!suffice(world, failure, unaffected)) return void world.violations.judges(CHECKER)
+  const isJudged = world.violations.judges(
+    CHECKER,
+    !world.disksTrusted && ROLLED_BACK,
+    rejectionOf(outcome) === 'overloaded' && 'the coordinator was overloaded',
+    !(serving.includes(host) && stability.isClearSince(host, startedAt)) && 'the coordinator had a fault',
+    !stability.isClearSince('everything', startedAt) && 'the whole network was losing data',
+    outcome.type === 'not-serving' && whyNotServing(world, stability, failure, reached),
+    !suffice(world, failure, reached) && 'a link was recovering from a fault',
+    !suffice(world, failure, unique) && 'a copy of a member was running',
+    outcome.type === 'quorum-not-met' &&
+      outcome.replicas.some(({ answer }) => answer === 'refused:not-live') &&
+      'a touch raced the end of its value',
+    needsRead(failure) && isDamaged() && 'a copy of the value was damaged',
+  )
+  if (isJudged)
     world.violations.add(
       'G11',
-      `a ${kind} of ${key.name} through ${failure.host} failed (${failure.startedAt.toFixed(1)}–${failure.endedAt.toFixed(1)}) though ${clear.join()} are reachable: ${JSON.stringify(outcome)}`,
+      `a ${kind} of ${key.name} through ${host} failed (${startedAt.toFixed(1)}–${endedAt.toFixed(1)}) though ${reached.join()} are reachable: ${JSON.stringify(outcome)}`,
     )
-  }
+}
+
+function whyNotServing(
+  { cluster }: World,
+  stability: Stability,
+  { host, startedAt, options }: ObservedFailure,
+  reached: readonly string[],
+): string | false {
+  // A leaving node stays for as long as it holds data that full primaries do not accept.
+  if (cluster.host(host).node?.components?.membership.leaving.includes(host)) return 'the coordinator was leaving'
+  if ('idempotencyKey' in options && !stability.isClearSince(host, startedAt - AFTER_PAUSE_MS))
+    return 'an idempotent write followed a pause'
+  // Only the peer whose clock disagreed with the coordinator's can report the correction.
+  const isAccused = [...cluster.everyHost].some(
+    ({ name }) => !reached.includes(name) && stability.wasEverTroubled(clockOf(name)),
+  )
+  return (isAccused || !stability.isClearSince(ALL_CLOCKS, startedAt - RECONNECT_MS)) && 'clocks disagreed'
+}
+
+/** Whether `members` have the operation's quorums in every placement that a node used while it ran. */
+function suffice({ cluster, plan }: World, failure: ObservedFailure, members: readonly string[]): boolean {
+  const { key, outcome, options, kind, ringsAtStart = [], bootstrappingAtStart } = failure
+  if (outcome.type !== 'quorum-not-met') return true
+  if (outcome.replicas.some(({ answer }) => FINAL_REFUSALS.has(answer))) return false
+  const full = outcome.replicas.filter(({ answer }) => FULL.has(answer)).map(({ node }) => node)
+  const accepts = (name: string): boolean => members.includes(name) && !full.includes(name)
+  const isComplete = (name: string): boolean => members.includes(name) && !bootstrappingAtStart.has(name)
+  const isSloppy = kind !== 'touch' && (options.sloppy ?? key.settings.sloppy) && plan.repairOptions.handoff
+  return [...ringsAtStart, ...ringsOf(cluster)].every((ring) => {
+    const { readers, others } = ring.quorumsOf(key.partition)
+    const fallbacks = isSloppy ? ring.fallbacks(key.partition).filter(accepts).length : 0
+    const wOf = (primaries: readonly string[]): number => quorumOf(options.w, key.settings.w, primaries.length)
+    // A touch may read from as many primaries as it writes to.
+    const r = Math.max(quorumOf(options.r, key.settings.r, readers.length), kind === 'touch' ? wOf(readers) : 0)
+    if (needsRead(failure) && readers.filter(isComplete).length < r) return false
+    // A hint stands in for one primary, which may be in only one of the two sets.
+    const lacking = (primaries: readonly string[]): number =>
+      Math.max(0, wOf(primaries) - primaries.filter(accepts).length)
+    return kind === 'get' || lacking(readers) + (others ? lacking(others) : 0) <= fallbacks
+  })
+}
+
+function quorumOf(asked: Level | undefined, byDefault: Level, n: number): number {
+  const quorum = asked === undefined ? effectiveQuorum(byDefault, n) : resolveQuorum(asked, n)
+  return quorum === 'bad-quorum' ? Infinity : quorum
+}
+
+function needsRead({ kind, options }: ObservedFailure): boolean {
+  return kind !== 'put' || options.context === 'latest' || 'lease' in options || 'precondition' in options
 }

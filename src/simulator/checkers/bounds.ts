@@ -1,5 +1,7 @@
 // Checks G14: queues, hints, partition clocks and open descriptors stay within bounds throughout a run.
 
+import { numberOf } from '../../storage/file-header.ts'
+import { DEFAULT_VALUE_LIMITS } from '../../storage/value-store.ts'
 import type { World } from '../world.ts'
 
 /** The bounds are about six times the highest values in hundreds of seeds, so only a leak reaches them. */
@@ -14,14 +16,20 @@ const VALUE_FILES_BEYOND_LIMIT = 4
  * connections pile up there.
  */
 const CONNECTIONS_MAX = 24
+/** Longer than the timeout of any request. */
+const IDLE_MS_MAX = 30_000
 
 export function checkBounds(world: World): void {
   const { cluster, plan, violations } = world
   for (const { name, node, disk, process } of cluster.hosts) {
     const components = node?.components
     if (!components) continue
+    violations.judges('G14 bounds')
     const { files = 0, connections = 0 } = process?.open ?? {}
-    const valueFilesMax = plan.valueLimits ? plan.valueLimits.openValueFilesMax + VALUE_FILES_BEYOND_LIMIT : 0
+    const { openValueFilesMax } = plan.valueLimits ?? DEFAULT_VALUE_LIMITS
+    const valueFiles = files > FILES_MAX ? disk.names().filter((file) => numberOf('values', file)).length : 0
+    const valueFilesMax =
+      plan.valueLimits || valueFiles > 0 ? Math.min(valueFiles, openValueFilesMax) + VALUE_FILES_BEYOND_LIMIT : 0
     if (files > FILES_MAX + valueFilesMax) violations.add('G14', `${name} has ${files} files open`)
     if (connections > CONNECTIONS_MAX * (cluster.hosts.length - 1) && !process?.paused)
       violations.add('G14', `${name} has ${connections} connections open`)
@@ -45,4 +53,15 @@ export function checkBounds(world: World): void {
         violations.add('G14', `${name}'s clock of partition ${partition} has ${intervals} intervals`)
     }
   }
+}
+
+/** Call when no client waits for an answer. A slot of admission control that is still taken then has leaked. */
+export async function checkAdmissionIdle({ cluster, violations }: World): Promise<void> {
+  const busy = (): string[] =>
+    cluster.serving
+      .filter(({ front }) => front && front.admission.stats().running + front.admission.stats().waiting > 0)
+      .map(({ name }) => name)
+  violations.judges('G14 admission control at rest')
+  if (!(await cluster.time.runUntilCondition(() => busy().length === 0, IDLE_MS_MAX)))
+    violations.add('G14', `admission control on ${busy().join()} still counts operations at rest`)
 }

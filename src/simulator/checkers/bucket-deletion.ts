@@ -16,6 +16,7 @@ import type { GetOutcome } from '../../coordinator/operations.ts'
 import type { BucketState } from '../../node/api.ts'
 import { loadedFrom } from '../stored-values.ts'
 import type { World } from '../world.ts'
+import { lossOf } from './excuses.ts'
 
 export const RECYCLED = 'recycled'
 
@@ -82,6 +83,7 @@ export class DeletionLedger {
     if (outcome.type === 'context-not-reached')
       this.#report(`a read of ${key} through ${host} waited for a context of a deleted bucket`)
     if (outcome.type !== 'found' && outcome.type !== 'not-found') return
+    this.#world.violations.judges('G17 deleted buckets', lossOf(this.#world))
     const shown = outcome.type === 'found' ? valuesOf(outcome.versions) : []
     for (const value of shown)
       if (this.#isDeleted(value, start.deletedBefore))

@@ -10,10 +10,12 @@ import type { ObservedRead, ObservedWrite } from '../observed.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { describe, judge } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 export function checkContextReached(world: World, read: ObservedRead): void {
   const { key, outcome, options } = read
-  if (!options.context || !world.disksTrusted || key.suspended || key.suspendedAt >= read.startedAt) return
+  if (!options.context || !world.violations.judges('G8 reads with a context', lossOf(world, key, read.startedAt)))
+    return
   const answer = {
     versions: outcome.type === 'found' ? outcome.versions : [],
     seen: key.seenBy(outcome.context),
@@ -34,7 +36,7 @@ export function checkContextReached(world: World, read: ObservedRead): void {
  */
 export function checkShownContext(world: World, read: ObservedRead): void {
   const { key, outcome, startedAt, endedAt } = read
-  if (!world.disksTrusted || key.suspended || key.suspendedAt >= startedAt || isContextLeftOut(read)) return
+  if (isContextLeftOut(read) || !world.violations.judges('G2 contexts of reads', lossOf(world, key, startedAt))) return
   const versions = outcome.type === 'found' ? outcome.versions : []
   const seen = key.seenBy(outcome.context)
   const what = `a read of ${key.name} through ${read.host}`
@@ -77,7 +79,8 @@ export function checkSent(world: World, key: KeyHistory, write: WriteRecord, key
  */
 export function checkAnsweredContext(world: World, observed: ObservedWrite): void {
   const { key, write, outcome } = observed
-  if (!write || !outcome.context || !outcome.version || !world.disksTrusted || isContextLeftOut(observed)) return
+  if (!write || !outcome.context || !outcome.version || isContextLeftOut(observed)) return
+  if (!world.violations.judges('G2 contexts of writes', lossOf(world))) return
   if (!outcome.context.seen.has(outcome.version)) {
     world.violations.add('G8', `the answer to ${describe(write)} has a context without ${formatDot(outcome.version)}`)
   }

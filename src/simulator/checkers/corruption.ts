@@ -28,6 +28,7 @@ export async function checkCorruptionReported(
 
   const whole = await recover(image)
   const judge = (over: string, after: Storage): void => {
+    violations.judges('G13 recovery from corruption')
     if (after.recovery.corrupted.length > 0 || after.recovery.isNew) return
     const lacking = whole.partitions().filter((id) => !whole.clockOf(id).isSubsetOf(after.clockOf(id)))
     if (lacking.length > 0)

@@ -22,6 +22,7 @@ export class DotsUnique {
       ? hexOf(hash64(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')))
       : 'deletion'
     const named = `${key.name} ${value}`
+    this.#violations.judges('G3 unique dots')
     const known = this.#named.get(dot)
     if (known === undefined) this.#named.set(dot, named)
     else if (known !== named) this.#violations.add('G3', `dot ${dot} names ${known} and ${named}`)

@@ -7,10 +7,11 @@ import type { KeyHistory } from '../history.ts'
 import { primariesOf, recordAt, storageOf } from '../holdings.ts'
 import type { World } from '../world.ts'
 import { describe, judge } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 export function checkNoOutdatedCopy(world: World, key: KeyHistory): void {
-  const { cluster, violations, disksTrusted } = world
-  if (!key.settings.eviction || !disksTrusted) return
+  const { cluster, violations } = world
+  if (!key.settings.eviction || !violations.judges('G18 evicted keys at rest', lossOf(world))) return
   const dots = new Set<string>()
   for (const primary of primariesOf(cluster, key)) {
     const storage = storageOf(cluster.host(primary))

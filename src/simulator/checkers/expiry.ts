@@ -7,6 +7,7 @@ import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedRead } from '../observed.ts'
 import type { World } from '../world.ts'
 import { describe } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 /** The largest difference between two clocks that are within the bound, plus rounding and all steps so far. */
 export function expirySlackMs(world: World): number {
@@ -16,13 +17,12 @@ export function expirySlackMs(world: World): number {
 export function checkExpiry(world: World, read: ObservedRead): void {
   const { key, outcome } = read
   const shown = new Set(outcome.type === 'found' ? outcome.versions.map((version) => key.writeOf(version)) : [])
-  if (!world.disksTrusted) return
+  if (key.writes.every(({ ttlMs }) => ttlMs === null) || !world.violations.judges('G15 expiry', lossOf(world))) return
   for (const write of key.writes) {
     if (write.ttlMs === null || write.attempts.size === 0) continue
-    // Each attempt of an idempotent write has its own expiry time, and `touch.ts` checks those of touches.
-    if (shown.has(write) && !write.hasToken && !write.isTouched) {
-      const latest =
-        Math.min(write.lastEndedAt === 0 || write.fate !== 'acknowledged' ? Infinity : write.lastEndedAt) + write.ttlMs
+    // `touch.ts` checks the expiry of touches.
+    if (shown.has(write) && !write.isTouched) {
+      const latest = Math.min(latestStartOf(write), reportedStartOf(world, read, write)) + write.ttlMs
       if (read.startedAt > latest + expirySlackMs(world)) {
         world.violations.add(
           'G15',
@@ -47,6 +47,22 @@ export function checkExpiry(world: World, read: ObservedRead): void {
     if (write.isIn(read.strictAtStart) && !key.writes.some((other) => other.covers(write)))
       key.expiredAt.set(write, read.endedAt)
   }
+}
+
+/** The latest time from which the write's TTL may count. Each attempt has its own, which precedes its sending. */
+function latestStartOf({ attempts, fate, hasToken, lastEndedAt }: WriteRecord): number {
+  if (fate === 'acknowledged' && !hasToken && lastEndedAt > 0) return lastEndedAt
+  return Math.max(...attempts.values().map(({ sentAt }) => sentAt ?? Infinity))
+}
+
+/** With siblings, all attempts expire with the first. A strict read knows of those that strict operations have reported. */
+function reportedStartOf(world: World, read: ObservedRead, { attempts }: WriteRecord): number {
+  const { key, outcome, startedAt, reportedAtStart } = read
+  const isBound =
+    key.conflict === 'siblings' && outcome.receipt.guarantee === 'strict' && !lossOf(world, key, startedAt)
+  const reported =
+    isBound && attempts.size > 1 ? [...attempts.values()].filter(({ dot }) => reportedAtStart.has(dot)) : []
+  return Math.min(...reported.map(({ sentAt }) => sentAt ?? Infinity))
 }
 
 /**

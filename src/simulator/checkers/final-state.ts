@@ -16,6 +16,7 @@ import { expirySlackMs } from './expiry.ts'
 import { describe, judge } from './inclusion.ts'
 import { isRecycled } from './bucket-deletion.ts'
 import { checkIntact } from './intact.ts'
+import { lossOf } from './excuses.ts'
 
 /** Checks a quorum read made after convergence. */
 export function checkFinalRead(
@@ -33,7 +34,7 @@ export function checkFinalRead(
     )
     return
   }
-  if (!world.disksTrusted) return
+  if (!violations.judges('G1 final reads', lossOf(world))) return
   const versions = outcome.type === 'found' ? outcome.versions : []
   const join: DotSet = key.acknowledged
   const answer = {

@@ -12,6 +12,7 @@ import { WALL_EPOCH_MS } from '../simulated-process.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { describe, judge } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 type State = Found | NotFound
 
@@ -31,8 +32,7 @@ export function startOf(world: World, bucket: string, isWanted: (key: string) =>
 
 /** False if the key has lost more copies since then than any guarantee tolerates. */
 export function isTrustedSince(world: World, bucket: string, key: string, since: number): boolean {
-  const known = world.history.keys.get(`${bucket}/${key}`)
-  return world.disksTrusted && !(known && (known.suspended || known.suspendedAt >= since))
+  return !lossOf(world, world.history.keys.get(`${bucket}/${key}`), since)
 }
 
 /** A follower's copy of the keys that it follows. */
@@ -58,8 +58,9 @@ export class FollowerCopy {
   take(key: string, state: State, start: Start | null): void {
     const previous = this.states.get(key)
     this.states.set(key, state)
-    if (start === null) return
     const history = this.#world.history.keys.get(`${this.#bucket}/${key}`)
+    this.#world.violations.judges('G23 followers', !start && 'not strict', lossOf(this.#world, history, this.#since))
+    if (start === null) return
     const shown = this.#shown.get(key) ?? { dots: DotSet.empty(), revision: 0 }
     const what = `is told of ${key}: ${describeOutcome(state)}, which`
     if (history && history.writes.length > 0) this.#checkIncludes(history, state, start, shown.dots, what)

@@ -5,22 +5,34 @@
 import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import type { Observed, ObservedRead, ObservedWrite } from '../observed.ts'
+import type { ObservedRead, ObservedWrite } from '../observed.ts'
 import type { KeyHistory } from '../history.ts'
 import { isMovingSince, type World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
-import { comesLate, describe, judge } from './inclusion.ts'
+import { describe, judge } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
+
+const CHECKER = 'G4 and G9 freshness'
 
 export function checkFreshness(world: World, read: ObservedRead): void {
   const { key, outcome } = read
   const isStrict = outcome.receipt.guarantee === 'strict'
   if (!isStrict && !overlapsWrites(world, read)) return
   const seen = outcome.context ? key.seenBy(outcome.context) : null
-  const isTrusted = mustBeFresh(world, read)
+  const loss = lossOf(world, key, read.startedAt)
+  const isTrusted = !loss
+  if (loss) world.violations.judges(CHECKER, loss)
   if (isTrusted) {
     const versions = outcome.type === 'found' ? outcome.versions : []
     const answer = { versions, seen, startedAt: read.startedAt, endedAt: read.endedAt }
-    const { missing, risen } = judge(key, read.strictAtStart, answer, expirySlackMs(world), read.reportedAtStart)
+    const { missing, risen, isLate } = judge(
+      key,
+      read.strictAtStart,
+      answer,
+      expirySlackMs(world),
+      read.reportedAtStart,
+    )
+    world.violations.judges(CHECKER, isLate === true && 'an lww write may have followed a purge')
     const what = `a ${isStrict ? 'strict' : 'quorum'} read of ${key.name} through ${read.host} (${read.startedAt.toFixed(1)}–${read.endedAt.toFixed(1)})`
     const { eviction } = key.settings
     for (const write of missing) world.violations.add(eviction ? 'G18' : 'G9', `${what} misses ${describe(write)}`)
@@ -37,15 +49,16 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   if (outcome.type === 'found') {
     for (const version of outcome.versions.map((one) => key.asWritten(one))) {
       const { dot } = version
-      if (comesLate(key, version)) key.late.add(dot)
+      noteArrivals(key, DotSet.of(dot), read.endedAt)
       key.strict.add(dot)
       key.reported.add(dot)
     }
   }
   if (seen && isTrusted && !read.options.context) {
-    noteLateVersions(key, seen)
+    noteArrivals(key, seen, read.endedAt)
     key.joinStrict(seen)
   }
+  if (isTrusted) noteLosers(read)
 }
 
 /**
@@ -54,7 +67,7 @@ export function checkFreshness(world: World, read: ObservedRead): void {
  */
 export function checkNothingToDelete(world: World, deletion: ObservedWrite): void {
   const { key, outcome, options, host, startedAt, endedAt } = deletion
-  if (outcome.receipt.guarantee !== 'strict' || !mustBeFresh(world, deletion)) return
+  if (outcome.receipt.guarantee !== 'strict' || !world.violations.judges(CHECKER, lossOf(world, key, startedAt))) return
   const given = typeof options.context === 'object' && !options.precondition ? key.seenBy(options.context) : null
   // The response repeats a given context, and so does not name the writes that have superseded what it covers.
   const seen = given ? DotSet.of(...key.writes.flatMap(({ dots }) => dots)) : key.seenBy(outcome.context)
@@ -78,19 +91,20 @@ function overlapsWrites(world: World, { key, outcome: { receipt }, startedAt }: 
   return receipt.replied + effectiveQuorum(key.settings.w, receipt.n) > receipt.n
 }
 
-function mustBeFresh(world: World, { key, startedAt }: Observed): boolean {
-  return world.disksTrusted && !key.suspended && key.suspendedAt < startedAt
-}
-
-/**
- * Records `lww` versions that may have arrived late. One primary may have compared such a version with a newer one,
- * while another received it only after purging the newer one and so keeps it.
- */
-function noteLateVersions(key: KeyHistory, seen: DotSet): void {
-  if (key.conflict !== 'lww') return
+/** Call before `dots` join the strict ones. A version that is purged after this time cannot have missed them. */
+function noteArrivals(key: KeyHistory, dots: DotSet, at: number): void {
+  if (key.conflict !== 'lww' || dots.isSubsetOf(key.strict)) return
   for (const write of key.writes)
     for (const attempt of write.attempts.values())
-      if (seen.has(attempt.dot) && comesLate(key, attempt)) key.late.add(attempt.dot)
+      if (dots.has(attempt.dot) && !key.strict.has(attempt.dot)) attempt.strictSince = at
+}
+
+/** A strict write that overlaps a purge may win or lose. Once a strict read has shown that it lost, that is final. */
+function noteLosers({ key, outcome, startedAt, endedAt }: ObservedRead): void {
+  if (key.conflict !== 'lww') return
+  const shown = outcome.type === 'found' && outcome.versions[0] && key.writeOf(outcome.versions[0])
+  for (const write of key.writes)
+    if (write !== shown && write.strictAck && write.strictAck.at < startedAt) write.lostSince ??= endedAt
 }
 
 /**
@@ -103,7 +117,7 @@ export function joinStrictWrite(write: ObservedWrite): void {
   if (write.write.copiesLost >= outcome.receipt.required) return
   const attempt = write.write.attempts.get(formatDot(outcome.version))
   if (attempt) {
-    if (comesLate(key, attempt)) key.late.add(attempt.dot)
+    noteArrivals(key, DotSet.of(attempt.dot), write.endedAt)
     // A retry only replicates the attempt, so its receipt does not say what the attempt carried.
     if (attempt.sentAt !== null && attempt.sentAt >= write.startedAt) attempt.mayLeaveDuplicate = false
     key.joinStrict(attempt.seen)

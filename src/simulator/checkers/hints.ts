@@ -8,6 +8,7 @@ import { primaryKnows, primariesOf, storageOf } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { isMovingSince, type World } from '../world.ts'
 import { isRecycled } from './bucket-deletion.ts'
+import { lossOf } from './excuses.ts'
 
 interface Seen {
   readonly run: number
@@ -58,7 +59,7 @@ export class HintsKept {
     const { cluster, history, violations } = this.#world
     const key = history.of(hint.bucket, hint.key)
     const primary = storageOf(cluster.host(hint.target))
-    if (key.suspended || primary === undefined) return
+    if (primary === undefined || !violations.judges('G1 hints', lossOf(this.#world, key))) return
     // The target stopped being a primary while it was unreachable, so its hints were forwarded to the current
     // primaries.
     if (!primariesOf(cluster, key).includes(hint.target)) return

@@ -3,7 +3,7 @@
 // that a write in the set has superseded. In a bucket with eviction, showing nothing is always allowed.
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
-import { type Dot, formatDot } from '../../core/causality/dot.ts'
+import { type Dot, formatDot, sameDot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
 
@@ -20,6 +20,8 @@ export interface Judgement {
   readonly missing: readonly WriteRecord[]
   /** Versions that are shown although `by`, a write in the set, superseded them. */
   readonly risen: readonly { readonly version: Version; readonly write: WriteRecord; readonly by: WriteRecord }[]
+  /** Set if the answer shows an `lww` version that would have lost, had the greater one not been purged before it came. */
+  readonly isLate?: true
 }
 
 /**
@@ -47,23 +49,23 @@ export function judge(
       !mayBeExpired(write, answer.endedAt, slackMs) &&
       !isExplained(key, write, answer, shown, slackMs, new Set()),
   )
-  const isPurgeable = (other: WriteRecord): boolean =>
-    other.kind === 'delete' || mayBeExpired(other, answer.endedAt, slackMs)
   const risen: { version: Version; write: WriteRecord; by: WriteRecord }[] = []
+  let isLate = false
   for (const version of answer.versions.map((one) => key.asWritten(one))) {
     const write = key.writeOf(version)
     if (!write) continue
-    // A superseding write counts even if it was never acknowledged or shown: it may have been purged before any client
-    // saw it.
-    const mayHaveBeen = (by: WriteRecord): boolean =>
-      by.fate !== 'void' && by.attempts.size > 0 && by.startedAt <= answer.endedAt
-    const isGone = (other: WriteRecord): boolean => hasLeft(key, other, mayHaveBeen, isPurgeable)
+    const outranks = (other: WriteRecord): boolean => {
+      if (key.conflict !== 'lww' || !hasGreaterTimestamp(other, version, join)) return false
+      if (!mayBePurged(key, other, latestArrival(key, write, version, answer), slackMs)) return true
+      isLate = true
+      return false
+    }
     const by = key.writes.find(
-      (other) => other.isIn(join) && supersedes(key, other, write, version, { join, reported, isGone }),
+      (other) => other !== write && (supersedes(key, other, write, version, { join, reported }) || outranks(other)),
     )
     if (by) risen.push({ version, write, by })
   }
-  return { missing, risen }
+  return isLate ? { missing, risen, isLate } : { missing, risen }
 }
 
 function mayBeExpired(write: WriteRecord, at: number, slackMs: number): boolean {
@@ -100,34 +102,41 @@ function takesPlaceOf(key: KeyHistory, other: WriteRecord, write: WriteRecord): 
   return other.timestamp >= write.leastTimestamp
 }
 
-/** Whether, in an `lww` bucket, a version with a greater timestamp may have been purged before this one arrived. */
-export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'dot' | 'timestamp'>): boolean {
-  // In a bucket with eviction, the eviction mark still beats a late version after the greater one is gone.
-  if (key.conflict !== 'lww' || key.settings.eviction || key.strict.has(dot)) return false
-  const isPurgeable = ({ kind, ttlMs }: WriteRecord): boolean => kind === 'delete' || ttlMs !== null
-  const wasSent = ({ fate }: WriteRecord): boolean => fate !== 'void'
-  return key.writes.some(
-    (other) =>
-      wasSent(other) &&
-      [...other.attempts.values()].some((attempt) => attempt.timestamp > timestamp) &&
-      hasLeft(key, other, wasSent, isPurgeable),
-  )
+function hasGreaterTimestamp(other: WriteRecord, version: Version, join: DotSet): boolean {
+  for (const { dot, timestamp } of other.attempts.values())
+    if (timestamp > version.timestamp && join.has(dot)) return true
+  return false
+}
+
+/**
+ * A greater timestamp wins only on a replica that holds both versions, so it matters how late a version may have
+ * arrived. It is -Infinity if that does not matter: a strict read has already shown that a strict write lost, or the
+ * bucket's eviction mark beats a late version after the greater one is gone.
+ */
+function latestArrival(key: KeyHistory, write: WriteRecord, { dot }: Version, answer: Answer): number {
+  if (key.settings.eviction) return -Infinity
+  if (!key.strict.has(dot)) return answer.endedAt
+  const { strictAck, lostSince = Infinity } = write
+  if (strictAck && sameDot(strictAck.dot, dot) && lostSince < answer.startedAt) return -Infinity
+  return write.attempts.get(formatDot(dot))?.strictSince ?? -Infinity
+}
+
+/**
+ * Whether, at that time, the write or one that replaced it was a tombstone or had expired. The latter counts even if it
+ * was never acknowledged or shown, because it may have been purged before any client saw it.
+ */
+function mayBePurged(key: KeyHistory, write: WriteRecord, at: number, slackMs: number): boolean {
+  const isDead = (one: WriteRecord): boolean =>
+    one.fate !== 'void' &&
+    one.attempts.size > 0 &&
+    one.startedAt <= at &&
+    (one.kind === 'delete' || mayBeExpired(one, at, slackMs))
+  return key.writes.some((by) => isDead(by) && (by === write || takesPlaceOf(key, by, write)))
 }
 
 interface Evidence {
   readonly join: DotSet
   readonly reported: DotSet | null
-  /** Whether the write, or one that superseded it, is a tombstone or has expired, and so may have been purged. */
-  readonly isGone: (write: WriteRecord) => boolean
-}
-
-function hasLeft(
-  key: KeyHistory,
-  write: WriteRecord,
-  counts: (by: WriteRecord) => boolean,
-  isPurgeable: (write: WriteRecord) => boolean,
-): boolean {
-  return isPurgeable(write) || key.writes.some((by) => isPurgeable(by) && counts(by) && takesPlaceOf(key, by, write))
 }
 
 function supersedes(
@@ -135,9 +144,8 @@ function supersedes(
   other: WriteRecord,
   write: WriteRecord,
   version: Version,
-  { join, reported, isGone }: Evidence,
+  { join, reported }: Evidence,
 ): boolean {
-  if (other === write) return false
   for (const attempt of other.attempts.values()) {
     if (!join.has(attempt.dot)) continue
     if (attempt.seen.has(version.dot)) return true
@@ -147,13 +155,6 @@ function supersedes(
     if (key.conflict === 'siblings' && reported?.has(attempt.dot)) {
       const named = [...write.attempts.values()].filter(({ dot }) => write.names(attempt.seen, dot))
       if (named.some(({ timestamp }) => !attempt.mayLeaveDuplicate || timestamp < attempt.timestamp)) return true
-    }
-    // A greater timestamp wins only on a replica that holds both versions. If it was deleted or expired and then
-    // purged, a hint that no primary had seen can arrive too late to lose to it. The delete had not seen that hint's
-    // write either.
-    if (key.conflict === 'lww' && attempt.timestamp > version.timestamp) {
-      const haveMet = key.strict.has(version.dot) && !key.late.has(version.dot)
-      if (haveMet || key.settings.eviction || !isGone(other)) return true
     }
   }
   return false

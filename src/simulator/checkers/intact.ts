@@ -10,6 +10,7 @@ import type { World } from '../world.ts'
 
 export function checkIntact(world: World, key: KeyHistory, version: Version, where: string): void {
   if (version.content === null) return
+  world.violations.judges('G10 and G13 intact values')
   const dot = formatDot(version.dot)
   if (isReferenced(version))
     return world.violations.add('G21', `${where} of ${key.name} gives ${dot} without its value`)

@@ -7,6 +7,7 @@ import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { describe } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 export interface Grant {
   readonly lease: Lease
@@ -15,7 +16,8 @@ export interface Grant {
 }
 
 export function checkLeaseWrite(world: World, key: KeyHistory, { lease, at }: Grant, leaseWrite: WriteRecord): void {
-  if (leaseWrite.fate === 'void' || leaseWrite.attempts.size === 0 || !world.disksTrusted || world.clockStepsMs > 0)
+  if (leaseWrite.fate === 'void' || leaseWrite.attempts.size === 0) return
+  if (!world.violations.judges('G18 lease writes', lossOf(world), world.clockStepsMs > 0 && 'a clock had stepped'))
     return
   // The version that the grant saw may be so recent that a later write from a slower clock has already lost to it.
   const followsRecent = msFromHybrid(lease.writeTimestamp) > lease.grantedAtMs - expirySlackMs(world)

@@ -36,6 +36,7 @@ export function checkListing(
   expected: readonly ListExpectation[],
   listed: readonly string[],
 ): void {
+  world.violations.judges('listings')
   const counts = new Map<string, number>()
   for (const key of listed) counts.set(key, (counts.get(key) ?? 0) + 1)
   for (const [key, count] of counts) {

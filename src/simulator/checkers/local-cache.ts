@@ -13,6 +13,7 @@ export function checkCachedRead(world: World, read: ObservedRead, cachedMs: numb
   const { key, host, outcome, options, startedAt } = read
   const report = (what: string): void =>
     world.violations.add('G7', `a read of ${key.name} through ${host}, cached for ${cachedMs} ms, ${what}`)
+  world.violations.judges('G7 cached reads')
   const level = options.r ?? key.settings.r
   if (level !== 1 && level !== 'one') report(`asked for R=${level}`)
   if (outcome.receipt.guarantee !== 'eventual') report(`claims to be ${outcome.receipt.guarantee}`)

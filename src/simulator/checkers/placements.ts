@@ -31,6 +31,7 @@ export function checkPlacements({ cluster, plan, disksTrusted, violations }: Wor
  * hide it.
  */
 export function checkDrop({ violations }: World, { name, node }: Host, partition: PartitionId): void {
+  violations.judges('G12 dropped partitions')
   if (node?.components?.membership.ring?.isPrimary(partition, name) === true)
     violations.add('G12', `${name} drops partition ${partition}, of which it is still a primary`)
 }

@@ -7,6 +7,7 @@ import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedWrite } from '../observed.ts'
 import type { World } from '../world.ts'
 import { describe } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 interface Watched {
   readonly key: KeyHistory
@@ -29,7 +30,9 @@ export class PurgeChecker {
     if (!write || write.hasToken || !outcome.version) return
     // Eviction needs no proof from other primaries, because it leaves a mark.
     if (key.settings.eviction) return
-    if (write.kind === 'delete' || write.ttlMs !== null) this.#watched.push({ key, write, dot: outcome.version })
+    if (write.kind !== 'delete' && write.ttlMs === null) return
+    if (this.#world.violations.judges('G4 purges', lossOf(this.#world)))
+      this.#watched.push({ key, write, dot: outcome.version })
   }
 
   /** `isWhole` is true if no destroyed copy is awaiting repair. */

@@ -11,6 +11,7 @@ import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
 import { primaryKnows, primariesOf, storagesSince } from '../holdings.ts'
 import type { ObservedRead, ObservedWrite } from '../observed.ts'
 import { isMovingSince, type World } from '../world.ts'
+import { lossOf } from './excuses.ts'
 
 const ANSWERED: ReadonlySet<string> = new Set(['answered', 'same', 'empty'])
 const WRITTEN: ReadonlySet<string> = new Set(['stored', 'already'])
@@ -75,10 +76,10 @@ export function checkReadReceipt(world: World, read: ObservedRead): void {
   })
   if (receipt.replied - receipt.hinted > able.length)
     report(`counts more primaries than were complete (${able.join()})`)
-  if (receipt.guarantee !== 'strict') return
+  if (receipt.guarantee !== 'strict') return void world.violations.judges('G7 receipts')
   const bucketW = effectiveQuorum(key.settings.w, receipt.n)
   if (receipt.hinted > 0 || receipt.required + bucketW <= receipt.n) report('cannot be strict')
-  if (outcome.type !== 'found' || key.suspended || !world.disksTrusted) return
+  if (!world.violations.judges('G7 receipts', lossOf(world, key)) || outcome.type !== 'found') return
   const needed = strictPrimariesNeeded(receipt.n, receipt.required, bucketW)
   for (const version of outcome.versions) {
     const holding = holdersOf(world, read, primaries, version.dot)
@@ -114,24 +115,27 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
       report('counts hints for a write that is not sloppy')
   }
   if (receipt.durable > receipt.replied) report('has more durable replies than replies')
-  if (receipt.guarantee !== 'strict' || !world.disksTrusted || key.suspended) return
+  const isStrict = receipt.guarantee === 'strict'
+  if (!world.violations.judges('G7 receipts', isStrict && lossOf(world, key)) || !isStrict) return
   const bucketW = effectiveQuorum(key.settings.w, receipt.n)
   const bucketR = effectiveQuorum(key.settings.r, receipt.n)
   if (receipt.required + bucketR <= receipt.n) report('cannot be strict')
-  const holding = holdersOf(world, observed, primaries, dot)
+  // Every complete primary has a retired actor's writes, so a bootstrapping one gets them before it counts in a read.
+  const view = world.cluster.host(observed.host).node?.components?.clusterViewCache.current()
+  const isRetired = view ? dot.actor <= view.epochBounds.retired : false
+  const willHold = (node: string): boolean =>
+    isRetired && world.cluster.host(node).node?.components?.bootstrap.isBootstrapping(key.partition) === true
+  const holdersAmong = (nodes: readonly string[]): string[] => [
+    ...new Set([...holdersOf(world, observed, nodes, dot), ...nodes.filter(willHold)]),
+  ]
+  const holding = holdersAmong(primaries)
   if (holding.length < strictPrimariesNeeded(receipt.n, bucketR, bucketW))
     report(`is known only to ${holding.join() || 'none'} of its primaries`)
   // During a membership change, other coordinators may read from the primaries of the other ring layout.
   const others = observed.ring?.quorumsOf(key.partition).others
   if (!others) return
   const { length: n } = others
-  // Every complete primary has a retired actor's writes, so a bootstrapping one gets them before it counts in a read.
-  const view = world.cluster.host(observed.host).node?.components?.clusterViewCache.current()
-  const isRetired = view ? dot.actor <= view.epochBounds.retired : false
-  const willHold = (node: string): boolean =>
-    isRetired && world.cluster.host(node).node?.components?.bootstrap.isBootstrapping(key.partition) === true
-  const holders = holdersOf(world, observed, others, dot)
-  const there = others.filter((node) => holders.includes(node) || willHold(node))
+  const there = holdersAmong(others)
   if (there.length < strictPrimariesNeeded(n, effectiveQuorum(key.settings.r, n), effectiveQuorum(key.settings.w, n)))
     report(`is known only to ${there.join() || 'none'} of ${others.join()}, the primaries of the other ring layout`)
 }

@@ -10,6 +10,7 @@ import type { World } from '../world.ts'
 export function checkRemoval({ violations }: World, { name: host, disk }: Host, removed: string): void {
   const names = disk.names()
   if (!holdsWrites(removed, names)) return
+  violations.judges('G1 removed files')
   const synced = disk.syncedNames()
   const unsure = names.find((name) => name !== removed && isCheckpoint(name) && !synced.includes(name))
   if (unsure !== undefined)

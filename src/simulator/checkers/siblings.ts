@@ -5,9 +5,10 @@ import { formatDot } from '../../core/causality/dot.ts'
 import type { ObservedRead } from '../observed.ts'
 import type { World } from '../world.ts'
 import { describe } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 export function checkSiblings(world: World, read: ObservedRead): void {
-  if (read.outcome.type !== 'found' || !world.disksTrusted) return
+  if (read.outcome.type !== 'found' || !world.violations.judges('G6 siblings', lossOf(world))) return
   const { key } = read
   const { versions } = read.outcome
   if (key.conflict === 'lww' && versions.length > 1) {

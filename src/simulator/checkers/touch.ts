@@ -11,17 +11,18 @@ import type { Storage } from '../../storage/storage.ts'
 import type { KeyHistory } from '../history.ts'
 import { primaryKnows, recordAt } from '../holdings.ts'
 import type { ObservedRead } from '../observed.ts'
-import { losesDisks } from '../seed-plan.ts'
 import type { TouchRecord } from '../touch-record.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { describe } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 export function checkTouches(world: World, read: ObservedRead): void {
   const { key, outcome, startedAt } = read
   const [shown] = outcome.type === 'found' ? outcome.versions : []
   if (shown?.touch) checkShownTouch(world, read, shown)
-  if (outcome.receipt.guarantee !== 'strict' || !keepsEveryCopy(world, key)) return
+  if (outcome.receipt.guarantee !== 'strict' || key.touches.length === 0) return
+  if (!world.violations.judges('G9 touches', lossOf(world, key, 0))) return
   for (const touch of key.touches) if (touch.strict && touch.endedAt < startedAt) checkHolds(world, read, touch, shown)
 }
 
@@ -57,14 +58,6 @@ function checkHolds(world: World, read: ObservedRead, touch: TouchRecord, shown:
   if (write.startedAt + (write.ttlMs ?? Infinity) <= touch.endedAt + slackMs) return
   const candidates = key.touches.filter((other) => other.sent.length > 0 && !isEarlier(other))
   if (candidates.every(({ earliestExpiry }) => earliestExpiry > endedAt + slackMs)) report(`misses ${describe(write)}`)
-}
-
-/**
- * The simulator does not track the copies of a touch as it does those of a write. So a touch is checked only in runs
- * that destroy no disk, and only while fewer than W processes have lost the key.
- */
-function keepsEveryCopy({ plan, disksTrusted }: World, key: KeyHistory): boolean {
-  return !plan.memory && disksTrusted && !losesDisks(plan) && !key.suspended && key.suspendedAt < 0
 }
 
 function touchOf(key: KeyHistory, { dot }: Version): TouchRecord | undefined {

@@ -21,8 +21,8 @@ interface Value {
   /** The last primaries that had a durable, intact copy, each with its disk's number of faults at that time. */
   keepers: ReadonlyMap<Host, number>
   keptAt: number
-  /** Whether faults have at some time left the value without a durable, intact copy. */
-  mayBeLost: boolean
+  /** Why the value may be lost, if faults have at some time left no primary with a durable, intact copy. */
+  mayBeLost: string | false
   /** When the value last had a damaged copy. `unreadableAt` is when it also had no intact copy on a serving primary. */
   damagedAt: number
   unreadableAt: number
@@ -62,10 +62,11 @@ export class ValueCopies {
       if (keepers.size > 0) Object.assign(value, { keepers, keptAt: now })
       else if (isDamaged)
         value.mayBeLost ||=
-          value.keepers.size === 0 ||
-          [...value.keepers].some(([host, faults]) => faultsOf(host) !== faults || rotten.includes(host)) ||
+          ((value.keepers.size === 0 ||
+            [...value.keepers].some(([host, faults]) => faultsOf(host) !== faults || rotten.includes(host))) &&
+            'faults hit the copy of every primary') ||
           // A node that gives up a partition cannot know that the new primaries' copies have been damaged.
-          isMovingSince(this.#world, value.keptAt)
+          (isMovingSince(this.#world, value.keptAt) && 'the last copy was on a former primary')
     }
   }
 
@@ -119,7 +120,7 @@ export class ValueCopies {
   checkLost({ name }: KeyHistory, host: string, startedAt: number): void {
     this.check()
     const isLost = ({ key, mayBeLost, unreadableAt }: Value): boolean =>
-      key === name && mayBeLost && unreadableAt >= startedAt - SLACK_MS
+      key === name && mayBeLost !== false && unreadableAt >= startedAt - SLACK_MS
     if (!this.#values.values().some(isLost))
       this.#world.violations.add(
         'G21',
@@ -131,9 +132,11 @@ export class ValueCopies {
   checkAtRest(): void {
     this.check()
     const { cluster, violations } = this.#world
-    for (const [id, { damagedAt, mayBeLost }] of this.#values)
-      if (damagedAt === cluster.time.now && !mayBeLost)
+    for (const [id, { damagedAt, mayBeLost }] of this.#values) {
+      const isDamaged = damagedAt === cluster.time.now
+      if (violations.judges('G21 values at rest', isDamaged && mayBeLost) && isDamaged)
         violations.add('G21', `${id} has a damaged copy at rest, though faults have left an intact one`)
+    }
   }
 }
 

@@ -1,5 +1,5 @@
 // The state that G21 and G14 expect of value files once all faults have ended:
-// - A damaged copy has been repaired if any node has an intact one.
+// - A damaged copy has been repaired if any node has an intact one, or its expiry marker.
 // - Each value is where its bucket's setting puts it, as far as memory allows.
 // - Dead bytes are bounded by the live ones.
 
@@ -40,10 +40,11 @@ function workOn(
   const damagedFiles = new Set<number>()
   let [liveBytes, misplaced] = [0, null as string | null]
   for (const { bucket, key, version } of versionsIn(storage)) {
-    if (version.content === null || isExpiryMarker(version)) continue
+    if (version.content === null) continue
     const [ref, value] = [refOf(version), `${bucket}/${key} ${formatDot(version.dot)}`]
     const isIntact = ref === null || bytesAt(disk, ref) !== null
     note(value, isIntact)
+    if (isExpiryMarker(version)) continue
     if (ref && !isIntact) damagedFiles.add(ref.file)
     liveBytes += ref?.length ?? 0
     const settings = clusterViewCache.current()?.settingsOf(bucket).settings

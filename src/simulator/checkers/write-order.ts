@@ -11,6 +11,7 @@ import type { ObservedFailure, ObservedWrite } from '../observed.ts'
 import { ALL_CLOCKS, type Stability } from '../stability.ts'
 import type { World } from '../world.ts'
 import { describe } from './inclusion.ts'
+import { lossOf } from './excuses.ts'
 
 /** How long the nodes get to notice that their clocks were corrected. */
 const REACTION_MS = 1500
@@ -24,7 +25,11 @@ export function checkWriteOrder(world: World, { key, write, outcome, startedAt, 
   const beganAt = write.hasToken ? write.startedAt : startedAt
   write.strictAck ??= { at: endedAt, timestamp: attempt.timestamp, dot: attempt.dot }
   const { n } = outcome.receipt
-  if (2 * effectiveQuorum(key.settings.w, n) <= n || !isJudged(world, key, beganAt)) return
+  if (
+    2 * effectiveQuorum(key.settings.w, n) <= n ||
+    !world.violations.judges('G16 write order', lossOf(world, key, beganAt))
+  )
+    return
   for (const earlier of key.writes) {
     const ack = earlier.strictAck
     if (!ack || earlier.fate !== 'acknowledged' || ack.at >= beganAt) continue
@@ -43,7 +48,7 @@ export function checkWriteOrder(world: World, { key, write, outcome, startedAt, 
  */
 export function checkTimestamp(world: World, key: KeyHistory, write: WriteRecord, keyState: KeyState): void {
   const [version] = keyState.versions
-  if (!version || key.conflict !== 'lww' || !isJudged(world, key, write.startedAt)) return
+  if (!version || key.conflict !== 'lww' || lossOf(world, key, write.startedAt)) return
   for (const seen of key.writes) {
     for (const { dot, timestamp } of seen.attempts.values()) {
       if (seen === write || timestamp < version.timestamp || !seen.names(keyState.seen, dot)) continue
@@ -61,7 +66,7 @@ export function checkWritable(world: World, stability: Stability, failure: Obser
   const { key, outcome, options, host, startedAt } = failure
   const answers = outcome.type === 'quorum-not-met' ? outcome.replicas.map(({ answer }) => answer) : []
   if (outcome.type !== 'clock-ahead' && !answers.includes('refused:clock-ahead')) return
-  if (options.timeoutMs < 1000 || failure.bootstrappingAtStart.size > 0 || !isJudged(world, key, startedAt)) return
+  if (options.timeoutMs < 1000 || failure.bootstrappingAtStart.size > 0 || lossOf(world, key, startedAt)) return
   const since = startedAt - REACTION_MS
   const primaries = primariesOf(world.cluster, key)
   if (
@@ -78,10 +83,6 @@ export function checkWritable(world: World, stability: Stability, failure: Obser
     'G16',
     `a ${failure.kind} of ${key.name} through ${host} is refused for its timestamp: ${JSON.stringify(outcome)}`,
   )
-}
-
-function isJudged({ disksTrusted }: World, key: KeyHistory, startedAt: number): boolean {
-  return disksTrusted && !key.suspended && key.suspendedAt < startedAt
 }
 
 /** False if the write is a tombstone or has a TTL, and a primary has purged it: a smaller timestamp then wins. */

@@ -79,6 +79,11 @@ export class Client {
     }
   }
 
+  /** Call once the cluster has converged, and so has purged most expired values. */
+  async retryExpired(): Promise<void> {
+    for (const request of this.#expired) await this.#resend(request, true)
+  }
+
   async #one(): Promise<void> {
     if (this.#strategy === 'pipeline') return this.#pipeline()
     const choice = this.#random.next()
@@ -400,11 +405,18 @@ export class Client {
    */
   async #retry(): Promise<void> {
     if (this.#repeatable.length === 0) return
-    const { now } = this.#world.cluster.time
-    // A value that expired a while ago has been purged, and a retry must not bring it back.
-    const expired = this.#repeatable.filter(({ write }) => write.ttlMs !== null && write.startedAt + write.ttlMs < now)
+    const expired = this.#expired
     const request = this.#random.pick(expired.length > 0 && this.#random.chance(0.5) ? expired : this.#repeatable)
-    const polls = this.#random.chance(0.5)
+    await this.#resend(request, this.#random.chance(0.5))
+  }
+
+  /** A value that expired a while ago has been purged, and a retry must not bring it back. */
+  get #expired(): readonly PutRequest[] {
+    const { now } = this.#world.cluster.time
+    return this.#repeatable.filter(({ write }) => write.ttlMs !== null && write.startedAt + write.ttlMs < now)
+  }
+
+  async #resend(request: PutRequest, polls: boolean): Promise<void> {
     const poll = async (): Promise<void> => {
       const through = this.#coordinator()
       if (polls && through && !request.key.quiet)

@@ -1,6 +1,5 @@
-// Hands a client's requests to a coordinator the way the front ends do. Requests that start together form one batch per
-// bucket, and in it the GETs and PUTs that ignore contexts become the items of one call, as in a Redis pipeline. Each
-// request keeps its own outcome, so the checkers judge it like any other.
+// Joins the GETs and PUTs that a client starts together, and that ignore contexts, into the items of one call, as the Redis
+// port does with a pipeline. Each request keeps its own outcome, so the checkers judge it like any other.
 
 import { type Call, type Coordinator, coordinatorOf, type Method, type OutcomeOf } from '../../coordinator/calls.ts'
 import type { PutOptions } from '../../coordinator/operations.ts'
@@ -18,10 +17,7 @@ export class Pipeline {
     this.#world = world
   }
 
-  /**
-   * Wraps a coordinator so that requests are batched, which takes no simulated time. Unless the seed is `pipelined`,
-   * every request is its own batch.
-   */
+  /** Joining takes no simulated time, and happens only if the seed is `pipelined`. */
   to(coordinator: Coordinator): Coordinator {
     if (!this.#world.plan.pipelined) return coordinator
     return coordinatorOf((calls) => {
@@ -33,10 +29,8 @@ export class Pipeline {
   #flush(): void {
     for (const [coordinator, waiting] of Map.groupBy(this.#waiting.splice(0), (one) => one.coordinator)) {
       const calls = waiting.map(({ call }) => call)
-      for (const batch of Map.groupBy(calls, ({ options }) => options.bucket).values()) {
-        const groups = Map.groupBy(batch, (call) => sharedBy(call) ?? call)
-        coordinator.run([...groups].map(([shared, group]) => (typeof shared === 'string' ? this.#join(group) : shared)))
-      }
+      const groups = Map.groupBy(calls, (call) => sharedBy(call) ?? call)
+      coordinator.run([...groups].map(([shared, group]) => (typeof shared === 'string' ? this.#join(group) : shared)))
     }
   }
 

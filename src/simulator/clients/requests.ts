@@ -18,9 +18,11 @@ import type {
   TouchOptions,
   TouchOutcome,
 } from '../../coordinator/operations.ts'
+import { ask } from '../ask.ts'
 import { checkIntact } from '../checkers/intact.ts'
 import type { Grant } from '../checkers/leases.ts'
 import { checkListing, expectListed } from '../checkers/listing.ts'
+import { rejectionOf } from '../front-end.ts'
 import { type KeyHistory, WriteRecord } from '../history.ts'
 import type { Observation } from '../observation.ts'
 import type { Observed, ObservedFailure } from '../observed.ts'
@@ -207,7 +209,8 @@ export class Requests {
       host: host.name,
       endedAt: this.#world.cluster.time.now,
     }
-    if (kind !== 'get' && outcome !== null) key.writtenThrough.set(host.name, observed.endedAt)
+    const hasStarted = outcome !== null && !(isFailure(outcome) && rejectionOf(outcome))
+    if (kind !== 'get' && hasStarted) key.writtenThrough.set(host.name, observed.endedAt)
     if (outcome === null) this.#observation.broken(kind, write, observed.endedAt)
     else if (isFailure(outcome)) this.#observation.failed({ ...observed, kind, write, options, outcome })
     else answered(observed, outcome)
@@ -222,40 +225,25 @@ export class Requests {
     how = '',
   ): Promise<T | null> {
     const { cluster, trace, violations } = this.#world
-    const { node, process } = host
-    if (!node || !process) return null
+    const { front } = host
+    if (!front || !host.serving) return null
     this.count++
     trace(`${this.#client} → ${host.name} ${what}${how}`)
-    const startedAt = cluster.time.now
-    const outcome = await new Promise<T | null>((resolve, reject) => {
-      let isOver = false
-      const check = (): void => {
-        if (isOver) return
-        if (host.node !== node) return resolve(null)
-        const late = cluster.time.now - startedAt > timeoutMs + TIMEOUT_MS
-        if (!late) return void cluster.time.after(20, check)
-        if (this.#observation.stability.isClearSince(host.name, startedAt - 1000)) {
-          violations.add(
-            'G11',
-            `${host.name} never answered ${what}, asked at ${startedAt.toFixed(1)} with ${timeoutMs} ms`,
-          )
-        }
-        resolve(null)
-      }
-      cluster.time.after(20, check)
-      start(this.#pipeline.to(node.coordinator))
-        .finally(() => {
-          isOver = true
-        })
-        .then(resolve, reject)
-    })
+    const [startedAt, waits] = [cluster.time.now, front.waits]
+    const send = (): Promise<T> => start(this.#pipeline.to(front.operations))
+    const outcome = await ask(this.#world, host, timeoutMs + TIMEOUT_MS, send)
     const tookMs = cluster.time.now - startedAt
-    if (
-      outcome !== null &&
-      tookMs > timeoutMs + LATE_MS &&
-      this.#observation.stability.isClearSince(host.name, startedAt - 1000)
+    const isLate = outcome === null || tookMs > timeoutMs + LATE_MS
+    const isJudged = violations.judges(
+      'G11 response times',
+      isLate && !this.#observation.stability.isClearSince(host.name, startedAt) && 'the coordinator had a fault',
+      isLate && front.waits > waits && 'the coordinator was overloaded',
     )
-      violations.add('G11', `${host.name} answered ${what} after ${tookMs.toFixed(0)} ms of ${timeoutMs}`)
+    if (isLate && isJudged)
+      violations.add(
+        'G11',
+        `${host.name} ${outcome ? 'answered' : 'had not answered'} ${what} after ${tookMs.toFixed(0)} ms of ${timeoutMs}`,
+      )
     trace(`${this.#client} ← ${host.name} ${what}: ${describeOutcome(outcome)}`)
     return outcome
   }

@@ -3,6 +3,7 @@
 // every reference must lead to its value, and the storage must keep working.
 
 import type { Storage } from '../../storage/storage.ts'
+import { describeError } from '../describe.ts'
 import { crashEffectOf, variantsAt } from './crash-effect.ts'
 import { contentOf, differenceOf } from './content.ts'
 import { type CrashPoint, type Moment, nameOf, type Baseline, type Workload } from './points.ts'
@@ -44,7 +45,7 @@ export class StorageWorkload implements Workload {
         }),
       },
       variantsAt: (operation: number, moment: Moment) => variantsAt(stage.operations[operation - 1] ?? '', moment),
-      judge: (point) => this.#judge(point, contents),
+      judge: (point) => this.#judge(point, contents).catch(describeError),
     }
   }
 
@@ -72,12 +73,8 @@ export class StorageWorkload implements Workload {
     disk.beforeOperation = null
     disk.afterOperation = null
     if (!isDead) return `the script has no operation ${point.operation}`
-    try {
-      await this.#crashAgain(stage, point)
-      return await this.#resume(stage, contents)
-    } catch (error) {
-      return error instanceof Error ? (error.stack ?? error.message).split('\n').slice(0, 3).join(' | ') : String(error)
-    }
+    await this.#crashAgain(stage, point)
+    return this.#resume(stage, contents)
   }
 
   async #crashAgain(stage: ScriptStage, point: CrashPoint): Promise<void> {

@@ -6,7 +6,7 @@ import { decodeRecord, splitRecord } from '../../core/causality/record.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
 import { FORMAT_VERSION, FORMAT_WITHOUT_REFS, MANIFEST, numberOf } from '../../storage/file-header.ts'
 import type { Storage } from '../../storage/storage.ts'
-import type { ValuePlace } from '../../storage/value-spiller.ts'
+import type { ValueDestination } from '../../storage/value-spiller.ts'
 import type { DiskImage } from '../simulated-disk.ts'
 import { VALUE_BUCKET } from './content.ts'
 import type { ScriptStage, StorageScript } from './storage-script.ts'
@@ -26,7 +26,7 @@ export const VALUE_SCRIPT: StorageScript = {
 
 async function values(stage: ScriptStage): Promise<void> {
   const random = stage.random.fork('script')
-  let place: ValuePlace = 'stay'
+  let place: ValueDestination = 'stay'
   let counter = 0
   const begin = (): void =>
     stage.storage.values?.begin({ placeOf: () => place, fetchCopy: () => Promise.resolve('lost') })

@@ -2,8 +2,9 @@
 // an idempotency key through others, and records each in the key's ledger.
 
 import type { Operations, Failure, GetOutcome, KeyOptions, PutOptions, Receipt } from '../../coordinator/operations.ts'
-import { QuorateError } from '../../errors.ts'
+import { ask } from '../ask.ts'
 import { expirySlackMs } from '../checkers/expiry.ts'
+import { checkForwardedAvailability } from '../checkers/forwarded-availability.ts'
 import { type Addition, incrementsIn, type Ledger, type Removal, type Shown, whyWrong } from '../checkers/ledger.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -69,7 +70,7 @@ export class DataTypeClient {
     const shown = shownIn(key, (JSON.parse(json) as { value?: unknown }).value)
     const why =
       typeof shown === 'string' ? shown : whyWrong(key, shown, { isFinal, keepsEach: key.bucket === 'counter' })
-    if (why !== null && this.#world.isWatched)
+    if (this.#world.isWatched && this.#world.violations.judges('G20 ledger') && why !== null)
       this.#world.violations.add('G20', `${key.bucket} ${key.key} is ${json}: ${why}`)
     return { outcome, json, shown }
   }
@@ -95,7 +96,7 @@ export class DataTypeClient {
     const retry = random.chance(0.7) ? { idempotencyKey: `${id}` } : null
     let mayApply = false
     for (let attempt = 1; attempt <= (retry ? 3 : 1); attempt++) {
-      const outcome = await this.#send<Written>(key, null, (coordinator, options) =>
+      const outcome = await this.#send<Written>({ ...key, ...retry }, null, (coordinator, options) =>
         bucket === 'counter'
           ? coordinator.increment({ ...options, ...retry, ...expiry, by: 4n ** BigInt(id) })
           : coordinator.update({
@@ -180,21 +181,18 @@ export class DataTypeClient {
   }
 
   /** Resolves with null if no answer came. */
-  #send<Outcome>(
-    { bucket, key }: TypedKey,
+  async #send<Outcome extends GetOutcome | Written>(
+    { bucket, key, idempotencyKey }: TypedKey & { readonly idempotencyKey?: string },
     through: Host | null,
     send: (coordinator: Operations, options: KeyOptions) => Promise<Outcome>,
   ): Promise<Outcome | null> {
-    const { serving, time } = this.#world.cluster
-    const node = (through ?? (serving.length > 0 ? this.random.pick(serving) : null))?.node
-    if (!node) return Promise.resolve(null)
+    const host = through ?? this.random.shuffle(this.#world.cluster.serving)[0]
     const timeoutMs = through ? 1000 : this.random.pick(TIMEOUTS_MS)
-    return new Promise((resolve, reject) => {
-      const timer = time.after(timeoutMs + LATE_MS, () => resolve(null))
-      send(node.coordinator, { bucket, key, timeoutMs })
-        .then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
-        .finally(() => timer.cancel())
-    })
+    const options = { bucket, key, timeoutMs }
+    const sentAt = this.#world.cluster.time.now
+    const outcome = await ask(this.#world, host, timeoutMs + LATE_MS, (front) => send(front.operations, options))
+    if (host) checkForwardedAvailability(this.#world, host, { ...options, idempotencyKey }, sentAt, outcome)
+    return outcome
   }
 }
 

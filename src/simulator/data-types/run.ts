@@ -4,6 +4,7 @@
 import { withFollowers } from '../followers/plan.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
+import { withStrain } from '../strain-plan.ts'
 import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
 import { DataTypeClient, EXPIRY_STEP_MS, type TypedKey } from './client.ts'
@@ -69,7 +70,8 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
     await checkHeldUpWrites(world, 'G20', DATA_TYPES)
   }
 
-  const result = await runSeed(seed, { ...options, plan: withFollowers(dataTypePlanOf(seed)), work, afterwards })
+  const plan = withFollowers(withStrain(dataTypePlanOf(seed)))
+  const result = await runSeed(seed, { ...options, plan, work, afterwards })
   return { ...result, operationCount }
 }
 

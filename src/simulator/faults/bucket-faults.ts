@@ -2,6 +2,7 @@
 // their version. Real changes go to unused buckets, so clients see no difference. Until the update has spread, nodes
 // disagree about the bucket and refuse each other's requests.
 
+import { reportIfBug } from '../../errors.ts'
 import type { BucketOutcome } from '../../node/api.ts'
 import type { FaultContext } from './fault-context.ts'
 
@@ -23,9 +24,10 @@ export class BucketFaultKinds {
     const { trace } = world
     const traceOutcome = (outcome: BucketOutcome): void => trace(`${bucket} is ${outcome.type}`)
     // Not awaited, because the node may crash before it answers.
-    void through.node
-      .putBucket(bucket, changes)
-      .then(traceOutcome, (error: unknown) => trace(`${bucket}: ${String(error)}`))
+    void through.node.putBucket(bucket, changes).then(traceOutcome, (error: unknown) => {
+      reportIfBug(error)
+      trace(`${bucket}: ${String(error)}`)
+    })
     await Promise.resolve()
   }
 }

@@ -52,13 +52,10 @@ export class ClockFaultKinds {
   async #stepFor(durationMs: number, byMs: number, step: (byMs: number) => void): Promise<void> {
     const { world, time, stability } = this.#context
     world.clockStepsMs += Math.abs(byMs)
-    // A wrong clock that peers believe moves their hybrid clocks too.
-    stability.begin('everything')
     stability.begin(ALL_CLOCKS)
     step(byMs)
     await wait(time, durationMs)
     step(-byMs)
     stability.end(ALL_CLOCKS)
-    stability.end('everything')
   }
 }

@@ -5,6 +5,7 @@
 
 import type { Host } from '../simulated-cluster.ts'
 import type { FaultContext } from './fault-context.ts'
+import { cloneOf } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 
 const POLL_MS = 50
@@ -33,6 +34,7 @@ export class CloneFaultKind {
     const wasLinked = cluster.hosts.some((other) => hears(other, host) && hears(host, other))
     const clone = cluster.cloneOf(host)
     this.#context.note('clone', `${clone.name} runs as ${host.name}`)
+    world.stability.begin(cloneOf(host.name))
     cluster.start(clone)
     const isSeen = (): boolean => this.#isSeenSince(host, startedAt)
     while (clone.fatal === null && !clone.serving && isSeen() && time.now - startedAt < TIMEOUT_MS)
@@ -41,6 +43,7 @@ export class CloneFaultKind {
     if (host.node !== node && host.fatal?.includes('name-taken'))
       violations.add('G11', `${host.name} ended because of its clone: ${host.fatal}`)
     cluster.crash(clone, 'reset', false)
+    world.stability.end(cloneOf(host.name))
   }
 
   /** Whether the host, all other hosts and the routes to them have been free of faults since then. */

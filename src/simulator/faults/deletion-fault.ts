@@ -3,9 +3,8 @@
 // hints are outstanding and writes are in flight. Other faults overlap as they come.
 
 import type { CausalContext } from '../../core/causality/context-token.ts'
-import { QuorateError } from '../../errors.ts'
 import type { DeleteBucketOutcome } from '../../node/api.ts'
-import type { QuorateNode } from '../../node/node.ts'
+import { ask, type Request } from '../ask.ts'
 import { DeletionLedger, isRecycled, RECYCLED } from '../checkers/bucket-deletion.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -64,7 +63,7 @@ export class DeletionFaultKind {
     await this.#delete(through, this.#removals.pick(['delete', 'delete', 'clear', 'both'] as const))
     await this.#readAll(random)
     const settings = { n: random.pick([2, 3, 3, 5]), conflict: random.pick(['siblings', 'siblings', 'lww'] as const) }
-    await this.#ask(through, (node) => node.putBucket(RECYCLED, settings))
+    await this.#ask(through, (_front, node) => node.putBucket(RECYCLED, settings))
     // The second write of each key has a context from the deleted bucket, which must not supersede the first.
     await this.#writeAll(random, [through], new Map())
     await this.#writeAll(random, [through])
@@ -114,7 +113,7 @@ export class DeletionFaultKind {
   async #remove(through: Host, removal: Removal): Promise<string> {
     const { world, time } = this.#context
     const clear = (host: Host): Promise<DeleteBucketOutcome | null> =>
-      this.#ask(host, async (node) => {
+      this.#ask(host, async (_front, node) => {
         const before = node.getBucket(RECYCLED)
         const outcome = await node.clearBucket(RECYCLED)
         if (!this.#mayBeDeleted) this.#ledger.checkCleared(node.name, before, node.getBucket(RECYCLED))
@@ -124,7 +123,7 @@ export class DeletionFaultKind {
     this.#mayBeDeleted = true
     const clearing = removal === 'both' ? clear(this.#removals.pick(world.cluster.hosts)) : undefined
     if (clearing) await wait(time, this.#removals.exponential(2))
-    const deletion = await this.#ask(through, (node) => node.deleteBucket(RECYCLED))
+    const deletion = await this.#ask(through, (_front, node) => node.deleteBucket(RECYCLED))
     const cleared = await clearing
     // A clear without a definite outcome may drop later writes.
     if (cleared === null || cleared?.type === 'unconfirmed') return 'unconfirmed'
@@ -138,12 +137,12 @@ export class DeletionFaultKind {
   async #writeAll(random: SeededRandom, hosts: readonly Host[], contexts = this.#oldContexts): Promise<void> {
     const sloppy = this.#context.world.plan.sloppyAllowed
     const writes = KEYS.map((key) =>
-      this.#ask(random.pick(hosts), async (node) => {
+      this.#ask(random.pick(hosts), async ({ operations }, node) => {
         const value = this.#ledger.beginWrite(key)
         const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(value) }
         const context = contexts.get(key)
         const options = { bucket: RECYCLED, key, content, sloppy, timeoutMs: TIMEOUT_MS, ...(context && { context }) }
-        const outcome = await node.coordinator.put(options)
+        const outcome = await operations.put(options)
         this.#context.world.trace(`${node.name} put "${value}" in ${key}: ${outcome.type}`)
         if (outcome.type !== 'stored') return
         this.#contexts.set(key, outcome.context)
@@ -160,10 +159,10 @@ export class DeletionFaultKind {
     const { hosts } = world.cluster
     const start = this.#ledger.beginRead()
     const reads = KEYS.map((key) =>
-      this.#ask(random.pick(hosts), async ({ coordinator, name }) => {
+      this.#ask(random.pick(hosts), async ({ operations }, { name }) => {
         const context = this.#oldContexts.get(key)
         const r = random.pick(['one', 'quorum'] as const)
-        const outcome = await coordinator.get({
+        const outcome = await operations.get({
           bucket: RECYCLED,
           key,
           r,
@@ -173,8 +172,8 @@ export class DeletionFaultKind {
         this.#ledger.checkRead(start, key, name, outcome, losses.isUntouched)
       }),
     )
-    const listing = this.#ask(random.pick(hosts), async ({ coordinator, name }) => {
-      const page = await coordinator.list({
+    const listing = this.#ask(random.pick(hosts), async ({ operations }, { name }) => {
+      const page = await operations.list({
         bucket: RECYCLED,
         prefix: '',
         limit: 10,
@@ -186,18 +185,7 @@ export class DeletionFaultKind {
     await Promise.all([...reads, listing])
   }
 
-  /** Returns null if the host does not serve, if its storage fails, or if its process ends before it answers. */
-  async #ask<T>(host: Host, request: (node: QuorateNode) => Promise<T>): Promise<T | null> {
-    const { node } = host
-    if (!node || !host.serving) return null
-    const { promise, resolve, reject } = Promise.withResolvers<T | null>()
-    let isOver = false
-    const watch = (): void => {
-      if (host.node !== node) resolve(null)
-      else if (!isOver) this.#context.time.after(20, watch)
-    }
-    watch()
-    request(node).then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
-    return promise.finally(() => (isOver = true))
+  #ask<T>(host: Host, request: Request<T>): Promise<T | null> {
+    return ask(this.#context.world, host, Infinity, request)
   }
 }

@@ -51,7 +51,7 @@ export class DestructiveFaultKinds {
     losses.note(host.name)
     world.cluster.crash(host, random.pick(['reset', 'silent']), true)
     host.disk.wipe()
-    await this.#backWithNewStorage(host, durationMs)
+    await this.#context.operator.backAfter(host, durationMs)
   }
 
   /**
@@ -101,7 +101,7 @@ export class DestructiveFaultKinds {
     const done = inject(host)
     this.#context.note(done === '' ? 'power-cut' : kind, `${host.name} ${done}`)
     const { starts } = host
-    await this.#backWithNewStorage(host, durationMs)
+    await this.#context.operator.backAfter(host, durationMs)
     const { node } = host
     // If another fault restarted the host first, that earlier start was the one to report the corruption.
     if (!node || host.starts !== starts + 1 || done === '') return
@@ -168,14 +168,6 @@ export class DestructiveFaultKinds {
   /** Picks a host whose copies may be destroyed, whether or not it is running. */
   #expendable(): Host | null {
     return this.#context.victim(({ name }) => this.#context.losses.mayLose(name))
-  }
-
-  /** Peers drop their links to the old storage and connect to the new one, which briefly disturbs all routes. */
-  async #backWithNewStorage(host: Host, durationMs: number): Promise<void> {
-    const { stability, operator } = this.#context
-    stability.disturb('everything')
-    await operator.backAfter(host, durationMs)
-    stability.disturb('everything')
   }
 
   /**

@@ -2,11 +2,16 @@
 // operation. Faults on one disk can overlap. When one ends, it undoes only its own setting and restarts the host if
 // that is down.
 
+import { SPACE_RETRY_MS } from '../../storage/wal.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { type DiskFaults, NO_DISK_FAULTS } from '../simulated-disk.ts'
+import { spaceOf } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
+
+const FILLING_VALUE_BYTES = 8000
+const SPACE_BYTES_MIN = 40_000
 
 export class DiskFaultKinds {
   readonly #context: FaultContext
@@ -47,6 +52,40 @@ export class DiskFaultKinds {
     if (!host) return
     const space = this.#context.random.integer(0, 6000)
     await this.#degrade(host, 'full-disk', ['capacityBytes', host.disk.usedBytes + space], durationMs)
+  }
+
+  /**
+   * Leaves some or all disks little space, and lets the clients fill it with larger values. Unlike `fill`, this gives
+   * nodes time to stop at their reserve, so they must go on answering.
+   */
+  async fillByWrites(durationMs: number): Promise<void> {
+    const { world, time, random, stability, operator } = this.#context
+    const roomy = world.cluster.serving.filter(({ disk }) => disk.faults.capacityBytes === Infinity)
+    const hosts = random.shuffle(roomy).slice(0, random.pick([1, 2, roomy.length]))
+    if (hosts.length === 0 || world.load !== null) return
+    this.#context.note('filling-disks', `${hosts.map(({ name }) => name).join()} for ${durationMs.toFixed(0)}`)
+    world.load = { valueBytes: FILLING_VALUE_BYTES }
+    const fill = async (host: Host): Promise<void> => {
+      const { disk, name } = host
+      disk.faults = {
+        ...disk.faults,
+        capacityBytes: Math.round(disk.usedBytes * (1.2 + random.next())) + SPACE_BYTES_MIN,
+      }
+      // A node learns of the smaller disk only after a while, and may run out of space before that.
+      disk.onFull = () => {
+        disk.onFull = null
+        stability.begin(name)
+      }
+      stability.begin(spaceOf(name))
+      await wait(time, durationMs)
+      stability.end(spaceOf(name))
+      disk.faults = { ...disk.faults, capacityBytes: Infinity }
+      if (disk.onFull === null) this.#context.endDiskFault(host, SPACE_RETRY_MS)
+      disk.onFull = null
+      operator.bringBack(host)
+    }
+    await Promise.all(hosts.map(fill))
+    world.load = null
   }
 
   /** Pages dropped by a failed fsync are lost at the next power cut, so this fault often ends with one. */
@@ -108,7 +147,7 @@ export class DiskFaultKinds {
     host.disk.faults = { ...host.disk.faults, [fault]: value }
     await wait(time, durationMs)
     host.disk.faults = { ...host.disk.faults, [fault]: NO_DISK_FAULTS[fault] }
-    stability.end(host.name)
+    this.#context.endDiskFault(host, fault === 'capacityBytes' ? SPACE_RETRY_MS : 0)
     await wait(time, random.exponential(300))
     operator.bringBack(host)
   }

@@ -49,6 +49,11 @@ export class FaultContext {
     return candidates.length > 0 ? this.random.pick(candidates) : null
   }
 
+  /** A fault of a disk affects its host until the operations that it has delayed are done, or have been retried. */
+  endDiskFault({ name, disk }: Host, retryMs = 0): void {
+    this.time.at(Math.max(disk.busyUntil, this.time.now + retryMs), () => this.stability.end(name))
+  }
+
   /** Crashes a host. A host without a disk loses all its data. */
   end(host: Host, how: 'reset' | 'silent', powerCut: boolean): void {
     const { cluster, plan } = this.world

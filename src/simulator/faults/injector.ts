@@ -1,8 +1,9 @@
 // Injects faults at random times, choosing a kind and a duration from the seed, and maps each kind to its
 // implementation. Every fault is counted, traced and recorded in `stability.ts`, and every fault ends.
 
+import { race } from '../../errors.ts'
 import type { FaultKind } from '../seed-plan.ts'
-import type { Stability } from '../stability.ts'
+import { RECONNECT_MS, type Stability } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
 import { BucketFaultKinds } from './bucket-faults.ts'
@@ -13,6 +14,7 @@ import { DiskFaultKinds } from './disk-faults.ts'
 import { LoadFaultKinds } from './load-faults.ts'
 import type { Losses } from './losses.ts'
 import { FaultContext } from './fault-context.ts'
+import { MachineFaultKinds } from './machine-faults.ts'
 import { MemberFaultKinds } from './member-faults.ts'
 import { NetworkFaultKinds } from './network-faults.ts'
 import { bridge, isolate, oneWay, ring, split } from './network-shapes.ts'
@@ -29,7 +31,9 @@ type Fault = (durationMs: number) => Promise<void>
  * Long enough that the availability checker expects fault-free nodes to serve, whatever happened before. At most one
  * such fault runs per seed.
  */
-const LONG_MS = 6000
+const LONG_MS = RECONNECT_MS + 1000
+/** Added to the faults that are conditions rather than events, so that other faults happen during them. */
+const LASTING_MS = 2000
 
 /**
  * Almost any concurrent fault prevents or excuses what these kinds test. So the first of each in a seed runs alone:
@@ -40,6 +44,7 @@ const FIRST_RUN_EXCLUSIVE: ReadonlySet<FaultKind> = new Set([
   'clone',
   'missed-eviction',
   'forgetful-quorum',
+  'remove',
 ])
 const CALMING_MS_MAX = 2000
 
@@ -94,7 +99,7 @@ export class FaultInjector {
         const kind = this.#context.random.pick(world.plan.faults)
         if (kind === 'long-split' && world.faults.has(kind)) continue
         const isAlone = notYetAlone.delete(kind)
-        if (isAlone) await Promise.race([Promise.all(running), wait(time, CALMING_MS_MAX)])
+        if (isAlone) await race([Promise.all(running), wait(time, CALMING_MS_MAX)])
         const fault = this.#inject(kind)
         running.add(fault)
         void fault.then(() => running.delete(fault))
@@ -117,6 +122,7 @@ function faultsWith(
   deletions: DeletionFaultKind,
 ): Readonly<Record<FaultKind, Fault>> {
   const processes = new ProcessFaultKinds(context)
+  const machines = new MachineFaultKinds(context)
   const clocks = new ClockFaultKinds(context)
   const disks = new DiskFaultKinds(context)
   const destructive = new DestructiveFaultKinds(context)
@@ -134,7 +140,10 @@ function faultsWith(
     'restart-all': () => processes.restartAll(),
     'forgetful-quorum': () => processes.forgetfulQuorum(network),
     pause: (ms) => processes.pause(ms),
-    'slow-node': (ms) => processes.slow(ms),
+    'slow-node': (ms) => processes.slow('slow-node', 50, ms),
+    'slow-member': (ms) => processes.slow('slow-member', 250, LASTING_MS + ms),
+    'machine-crash': (ms) => machines.crash(ms),
+    'machine-isolation': (ms) => machines.isolate(network, ms),
     'repair-now': () => processes.repairNow(),
 
     'clock-jump': (ms) => clocks.jump(ms),
@@ -162,6 +171,7 @@ function faultsWith(
     'slow-disk': (ms) => disks.slow(ms),
     'failed-sync': (ms) => disks.failSync(ms),
     'full-disk': (ms) => disks.fill(ms),
+    'filling-disks': (ms) => disks.fillByWrites(LASTING_MS + ms),
     'crash-at-io': (ms) => disks.crashAtIo(ms),
 
     wipe: (ms) => destructive.wipe(ms),
@@ -181,6 +191,7 @@ function faultsWith(
     join: () => members.join(),
     leave: () => members.leave(),
     replace: () => members.replace(),
+    remove: (ms) => members.remove(ms, () => destructive.wipe(0)),
     reweigh: () => members.reweigh(),
     'split-minds': (ms) => members.splitTables(ms),
 

@@ -16,6 +16,7 @@ export class Losses {
   /** The hosts among them that lost more than their unsynced data. */
   readonly #destroyed = new Set<string>()
   #isUntouched = true
+  #isGuardAsked = false
   /** Keys for which strict reads are not checked until they are repaired. */
   readonly #suspended = new Set<KeyHistory>()
   /** For each key with `memory` durability, the hosts that crashed with unsynced data for it since its last repair. */
@@ -31,7 +32,22 @@ export class Losses {
   mayLose(host: string): boolean {
     this.tick()
     const { lossesMax } = this.#world.plan
-    return lossesMax > 0 && (this.#lost.has(host) ? false : this.#lost.size < lossesMax)
+    return !this.#isGuardAsked && !this.#lost.has(host) && this.#lost.size < lossesMax
+  }
+
+  /** Asks the cluster whether a member may be removed. Its answer cannot account for a loss that follows the question. */
+  async withoutNewLoss(ask: () => Promise<boolean>): Promise<boolean> {
+    if (this.#isGuardAsked) return false
+    this.#isGuardAsked = true
+    return await ask().finally(() => (this.#isGuardAsked = false))
+  }
+
+  /** An unforced removal may come on top of the tolerated losses. Only strict writes are then sure to survive. */
+  noteRemoval(host: string): void {
+    const isBeyondLimit = !this.mayLose(host) && !this.#destroyed.has(host)
+    for (const key of isBeyondLimit ? this.#world.history.keys.values() : [])
+      for (const write of key.writes) if (!write.isIn(key.strict)) key.release(write)
+    this.note(host)
   }
 
   /** True if no destroyed copy is awaiting repair. */

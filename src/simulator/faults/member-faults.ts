@@ -1,7 +1,8 @@
 // Membership changes under load: nodes join, leave, are replaced and change weight or zone. The faults do only what an
-// operator could: start a machine, or ask a member for a change. The cluster never shrinks below its initial size.
+// operator could: start a machine, or ask a member for a change. The cluster never stays below its initial size.
 
 import type { Change } from '../../core/membership/changes.ts'
+import { race, reportIfBug } from '../../errors.ts'
 import { losesDisks } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
@@ -19,6 +20,9 @@ const POLL_MS = 100
  */
 const TIMEOUT_MS = 15_000
 const POLLS_MAX = 10
+/** Long enough for a member to miss several writes. */
+const LAG_MS_MIN = 1500
+const REJOIN_MS_MAX = 8000
 /** A step of a change reaches all nodes within a few of these intervals. */
 const STEP_POLL_MS = 1
 const STEP_POLLS_MAX = 5000
@@ -85,13 +89,65 @@ export class MemberFaultKinds {
       if (isFirst) cluster.start(replacement)
       await this.#propose(goes, 'replace')
       if (!isFirst) cluster.start(replacement)
-      // The node that took the request may crash before gossiping it, which would leave the dead member in the ring
-      // forever.
-      for (let polls = 1; isDead && this.#isMember(name); polls++) {
-        await wait(this.#context.time, POLL_MS)
-        if (polls % POLLS_MAX === 0) await this.#propose(goes, null)
-      }
+      if (isDead) await this.#insistOn(goes)
     })
+  }
+
+  /**
+   * Asks for an unforced removal of any member, however many disks are lost, and relies on the cluster to refuse it if
+   * that could lose a strict write. Some removals come at the worst moment: one member has missed writes, and another
+   * has just lost its disk.
+   */
+  async remove(durationMs: number, wipeOne: () => Promise<void>): Promise<void> {
+    const { random, losses, operator, world, time } = this.#context
+    const { cluster, plan } = world
+    const host = this.#context.victim(() => true)
+    const isAmbush = !world.faults.has('remove') || random.chance(0.3)
+    const lagging = isAmbush ? this.#context.victim((other) => other.serving && other !== host) : null
+    if (!host || this.#isRecordLost) return
+    const { name } = host
+    this.#context.note('remove', `${name}${lagging ? ` after ${lagging.name} was down` : ''}`)
+    operator.keepDown(host)
+    if (lagging) {
+      operator.keepDown(lagging)
+      this.#context.end(lagging, 'reset', false)
+      await wait(time, LAG_MS_MIN + durationMs)
+      this.#context.end(host, 'reset', false)
+      await Promise.all([wipeOne(), operator.backAfter(lagging, 0)])
+      const areBack = (): boolean => cluster.hosts.every((other) => other === host || other.serving)
+      for (let waitedMs = 0; waitedMs < REJOIN_MS_MAX && !areBack(); waitedMs += POLL_MS) await wait(time, POLL_MS)
+    }
+    const change = { type: 'remove', name, isForced: false } as const
+    const isAllowed = await losses.withoutNewLoss(() => this.#isAllowed(change))
+    world.trace(`the removal of ${name} is ${isAllowed ? 'allowed' : 'refused'}`)
+    if (!isAllowed || this.#isRecordLost) return operator.backAfter(host, 0)
+    losses.noteRemoval(name)
+    cluster.destroy(host)
+    await this.#whileMoving(async () => {
+      await operator.backAfter(host, 0)
+      await this.#insistOn(change)
+      if (cluster.hosts.length - this.#leaving.size < plan.nodes) cluster.start(cluster.add())
+    })
+  }
+
+  /** Asks any node for the plan of a change. The answer is no if that node stops first. */
+  async #isAllowed(change: Change): Promise<boolean> {
+    const through = this.#context.victim()
+    const node = through?.node
+    let isAllowed: boolean | undefined
+    void node?.changeMembers([change], false).then((outcome) => {
+      isAllowed = outcome.type === 'ok' && !outcome.plan.needsForce
+    })
+    while (node && through.node === node && isAllowed === undefined) await wait(this.#context.time, STEP_POLL_MS)
+    return isAllowed ?? false
+  }
+
+  /** Repeats a removal until it is complete, because the node that takes it may crash before gossiping it. */
+  async #insistOn(removal: Change): Promise<void> {
+    for (let polls = 1; this.#isMember(removal.name); polls++) {
+      await wait(this.#context.time, POLL_MS)
+      if (polls % POLLS_MAX === 0) await this.#propose(removal, null)
+    }
   }
 
   async reweigh(): Promise<void> {
@@ -161,7 +217,7 @@ export class MemberFaultKinds {
     const over = fault().then(() => void (isOver = true))
     for (const hot of keys) {
       world.load = { hot, sides, pace: 0.3 }
-      await Promise.race([over, wait(time, KEY_MS)])
+      await race([over, wait(time, KEY_MS)])
       if (isOver) break
     }
     await over
@@ -254,7 +310,7 @@ export class MemberFaultKinds {
     if (kind) this.#context.note(kind, `${JSON.stringify(change)} through ${through.name}`)
     let isProposed = false
     const onProposed = (): void => void (isProposed = true)
-    void node.components.membership.propose(change).then(onProposed, onProposed)
+    void node.components.membership.propose(change).catch(reportIfBug).then(onProposed)
     while (!isProposed && through.node === node) await wait(this.#context.time, STEP_POLL_MS)
   }
 
@@ -266,7 +322,7 @@ export class MemberFaultKinds {
       world.membersMove.now--
       world.membersMove.at = time.now
     })
-    await Promise.race([stable, wait(time, TIMEOUT_MS)])
+    await race([stable, wait(time, TIMEOUT_MS)])
   }
 
   async #untilStable(change: () => Promise<void> | void): Promise<void> {

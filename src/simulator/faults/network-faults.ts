@@ -71,6 +71,8 @@ export class NetworkFaultKinds {
     network.setDelay(from, to, extraMs)
     await wait(time, durationMs)
     network.setDelay(from, to, 0)
+    // Later data cannot overtake what is still on its way.
+    await wait(time, extraMs)
     stability.end(routeOf(from, to))
   }
 
@@ -98,13 +100,14 @@ export class NetworkFaultKinds {
     const [away = host.name] = random.shuffle(this.#names.filter((name) => name !== host.name))
     const delayMs = random.integer(1, 60)
     this.#context.note('impaired-links', `${host.name} by ${delayMs}, without ${away}, for ${durationMs.toFixed(0)}`)
-    stability.begin('everything')
+    stability.begin(host.name)
     links.impair(delayMs, random.chance(0.5) ? 0.03 : 0)
     links.cut(away, true)
     await wait(time, durationMs)
     links.impair(0, 0)
     links.cut(away, false)
-    stability.end('everything')
+    await wait(time, delayMs)
+    stability.end(host.name)
   }
 
   /** TCP may always fragment writes, so this fault excuses no unavailability. */

@@ -1,7 +1,7 @@
 // Process faults: kills, power cuts, graceful stops, pauses, slowness and an operator-triggered repair at a bad moment.
 // A host that a fault takes down is restarted when the fault ends.
 
-import { QuorateError } from '../../errors.ts'
+import { QuorateError, race } from '../../errors.ts'
 import { primariesOf } from '../holdings.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -53,7 +53,7 @@ export class ProcessFaultKinds {
     host.disk.faults = { ...host.disk.faults, meanMs: 500 }
     await cut([absent.name], (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS)
     host.disk.faults = { ...host.disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
-    stability.end(host.name)
+    this.#context.endDiskFault(host)
     world.load = { hot, pace: 0.5, isReading: true, through: absent }
     const healed = cut([absent.name, host.name], READING_MS)
     if (host.serving && !operator.keepsDown(host)) {
@@ -78,7 +78,7 @@ export class ProcessFaultKinds {
       losses.stopping.add(host.name)
     }
     // On a full disk, the node cannot record its clean shutdown.
-    await Promise.race([node.lifecycle.drain(500).catch(unlessStorageFailed), wait(time, 1500)])
+    await race([node.lifecycle.drain(500).catch(unlessStorageFailed), wait(time, 1500)])
     losses.stopping.delete(host.name)
     stability.end(host.name)
     if (host.node === node) this.#context.end(host, 'reset', false)
@@ -107,16 +107,18 @@ export class ProcessFaultKinds {
     stability.end(host.name)
   }
 
-  async slow(durationMs: number): Promise<void> {
+  /** Stalls a member again and again, each time too briefly for its peers to give it up. */
+  async slow(kind: FaultKind, stallMsMax: number, durationMs: number): Promise<void> {
     const { time, stability, random } = this.#context
     const host = this.#context.victim()
     if (!host) return
-    this.#context.note('slow-node', `${host.name} for ${durationMs.toFixed(0)}`)
+    this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
     stability.begin(host.name)
     const until = time.now + durationMs
     while (time.now < until) {
-      host.process?.pause(random.exponential(25))
-      await wait(time, 5 + random.exponential(30))
+      const stallMs = random.next() * stallMsMax
+      host.process?.pause(stallMs)
+      await wait(time, stallMs + random.exponential(25))
     }
     stability.end(host.name)
   }
@@ -126,7 +128,7 @@ export class ProcessFaultKinds {
     if (!host?.node) return
     this.#context.note('repair-now', host.name)
     // A node that crashes meanwhile never answers.
-    await Promise.race([host.node.repairNow().catch(unlessStorageFailed), wait(this.#context.time, 3000)])
+    await race([host.node.repairNow().catch(unlessStorageFailed), wait(this.#context.time, 3000)])
   }
 
   /** Without disks, every process exit destroys copies. */

@@ -3,6 +3,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { refOf, type ValueRef } from '../../core/causality/value-ref.ts'
+import { reportIfBug } from '../../errors.ts'
 import { valuesName } from '../../storage/file-header.ts'
 import { storageOf } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -61,7 +62,10 @@ export class ValueFaultKinds {
     // Not awaited, because the node may crash before it answers.
     void through.node.putBucket(name, { values }).then(
       ({ type }) => world.trace(`${name} is ${type}`),
-      (error: unknown) => world.trace(`${name}: ${String(error)}`),
+      (error: unknown) => {
+        reportIfBug(error)
+        world.trace(`${name}: ${String(error)}`)
+      },
     )
     return Promise.resolve()
   }

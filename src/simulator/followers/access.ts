@@ -3,8 +3,7 @@
 
 import type { Found, GetOutcome, NotFound } from '../../coordinator/operations.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import { QuorateError } from '../../errors.ts'
-import type { QuorateNode } from '../../node/node.ts'
+import { ask } from '../ask.ts'
 import type { PlannedBucket } from '../seed-plan.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -12,7 +11,6 @@ import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
 
 export const TIMEOUT_MS = 800
-const CHECK_MS = 100
 
 export class Access {
   readonly random: SeededRandom
@@ -37,29 +35,11 @@ export class Access {
     return wait(cluster.time, this.random.exponential(factor * (plan.followers?.meanPauseMs ?? 0)))
   }
 
-  /** Resolves with null if the node ends, its storage fails, or it does not answer within `limitMs`. */
-  ask<T>(host: Host | undefined, limitMs: number, request: (node: QuorateNode) => Promise<T>): Promise<T | null> {
-    const { time } = this.#world.cluster
-    const node = host?.serving ? host.node : null
-    if (!node) return Promise.resolve(null)
-    const until = time.now + limitMs
-    return new Promise((resolve, reject) => {
-      const check = (): void => {
-        if (host?.node !== node || time.now >= until) resolve(null)
-        else timer = time.after(CHECK_MS, check)
-      }
-      let timer = time.after(CHECK_MS, check)
-      request(node)
-        .then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
-        .finally(() => timer.cancel())
-    })
-  }
-
   /** Null unless the read succeeds and is strict or linearizable. */
   async readStrictly(bucket: PlannedBucket, key: string): Promise<Found | NotFound | null> {
     const r = bucket.settings.w === 'quorum' ? 'quorum' : 'all'
-    const outcome: GetOutcome | null = await this.ask(this.host(), 2 * TIMEOUT_MS, ({ coordinator }) =>
-      coordinator.get({ bucket: bucket.name, key, r, sloppy: false, isFresh: true, timeoutMs: TIMEOUT_MS }),
+    const outcome: GetOutcome | null = await ask(this.#world, this.host(), 2 * TIMEOUT_MS, ({ operations }) =>
+      operations.get({ bucket: bucket.name, key, r, sloppy: false, timeoutMs: TIMEOUT_MS }),
     )
     if (outcome?.type !== 'found' && outcome?.type !== 'not-found') return null
     return isStrict(outcome) ? outcome : null

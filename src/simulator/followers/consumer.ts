@@ -1,8 +1,10 @@
 // Keeps a copy of a bucket, or of a prefix or shard of it, through its change feed. It asks for small pages through changing
-// nodes, sometimes waits for changes, and sometimes stays away until its cursor has expired.
+// nodes, sometimes waits for changes, and sometimes stays away until its cursor has expired. Some read as a stream
+// does, and now and then resume from their last event id.
 
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
-import type { ChangesOptions, ChangesOutcome } from '../../node/api.ts'
+import type { ChangesOptions } from '../../node/api.ts'
+import { ask } from '../ask.ts'
 import { FollowerCopy, startOf } from '../checkers/following.ts'
 import { describeOutcome } from '../describe.ts'
 import type { PlannedBucket } from '../seed-plan.ts'
@@ -16,6 +18,9 @@ type Selection = Pick<ChangesOptions, 'prefix' | 'shard'>
 
 interface Position {
   readonly cursor: string | null
+  readonly eventId?: string | undefined
+  /** The event id that the consumer last resumed from. */
+  readonly resumedFrom?: string
   readonly copy: FollowerCopy
   /** The start time of the last request whose response said that there were no more changes. */
   readonly caughtUpAt: number
@@ -39,6 +44,7 @@ export class Consumer {
   readonly #name: string
   readonly #access: Access
   readonly #selection: Selection
+  readonly #isStream: boolean
   #position: Position
   /** An earlier position, to simulate a consumer that was stopped there and resumes later. */
   #saved: Position | null = null
@@ -55,6 +61,7 @@ export class Consumer {
       shard: isWhole || random.chance(0.3) ? null : { index: random.integer(0, count), count },
     }
     this.#position = this.#beginning(!isWhole && random.chance(0.3))
+    this.#isStream = random.chance(0.5)
   }
 
   async run(isOver: () => boolean): Promise<void> {
@@ -64,6 +71,11 @@ export class Consumer {
     await access.pause(2)
     for (let pages = 1; !isOver(); pages++) {
       const ending = await this.#poll(access.host(), random.pick([1, 2, 5, 100]), random.pick([0, 0, 300, 1500]))
+      const { eventId } = this.#position
+      if (eventId !== undefined && random.chance(0.2)) {
+        tally(this.#world.operations, 'feed resumed from an event id')
+        this.#position = { ...this.#position, cursor: eventId, resumedFrom: eventId, eventId: undefined }
+      }
       if (random.chance(2 / pages)) this.#saved = this.#copied(this.#position)
       if (ending === 'more' && random.chance(0.8)) continue
       const awayMs = random.chance(0.04) ? random.integer(1000, 4000 * BRIEF_SECONDS_MAX) : 0
@@ -129,11 +141,12 @@ export class Consumer {
 
   async #poll(host: Host | undefined, limit: number, waitMs: number): Promise<Ending> {
     const world = this.#world
-    const { cursor, copy, isPartial } = this.#position
+    const { cursor, eventId = null, copy, isPartial } = this.#position
+    const lastEventId = this.#isStream ? eventId : undefined
     const bucket = this.#bucket.name
     const start = startOf(world, bucket, (key) => this.#selects(key))
-    const outcome: ChangesOutcome | null = await this.#access.ask(host, waitMs + PAGE_MS_MAX, (node) =>
-      node.changes({ bucket, cursor, ...this.#selection, limit, waitMs, timeoutMs: TIMEOUT_MS }),
+    const outcome = await ask(world, host, waitMs + PAGE_MS_MAX, (front) =>
+      front.changes({ bucket, cursor, lastEventId, ...this.#selection, limit, waitMs, timeoutMs: TIMEOUT_MS }),
     )
     const type = outcome?.type ?? 'broken'
     const what = `${this.#name} through ${host?.name} since ${start.at.toFixed(1)}`
@@ -153,15 +166,27 @@ export class Consumer {
       if (!this.#selects(key)) this.#violate(`gets ${key}, which is outside ${JSON.stringify(this.#selection)}`)
       copy.take(key, state, start)
     }
-    this.#position = { ...this.#position, cursor: outcome.cursor, ...(!more && { caughtUpAt: start.at }) }
+    this.#position = {
+      ...this.#position,
+      cursor: outcome.cursor,
+      eventId: outcome.eventId,
+      ...(!more && { caughtUpAt: start.at }),
+    }
     if (!more && !isPartial) copy.checkCaughtUp(start)
     return more ? 'more' : changes.length > 0 ? 'caught up' : 'silent'
   }
 
   #expire(): void {
-    const { cluster, clockStepsMs } = this.#world
+    const { cluster, clockStepsMs, faults, violations } = this.#world
     const awayMs = cluster.time.now - this.#position.caughtUpAt
-    if (awayMs + clockStepsMs <= 1000 * this.#bucket.settings.changesSeconds)
+    const isEarly = awayMs + clockStepsMs <= 1000 * this.#bucket.settings.changesSeconds
+    const wasFull = faults.has('filling-disks') || faults.has('full-disk')
+    const mayBeLost =
+      this.#position.cursor === this.#position.resumedFrom && wasFull && cluster.hosts.some(({ starts }) => starts > 1)
+    if (
+      violations.judges('G23 expired cursors', isEarly && mayBeLost && 'full disks lost the cursor of an event id') &&
+      isEarly
+    )
       this.#violate(`is told that its cursor has expired ${awayMs.toFixed(0)} ms after it had caught up`)
     this.#position = this.#beginning(false)
   }

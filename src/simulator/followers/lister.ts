@@ -4,6 +4,7 @@
 import type { Found, ListOptions, ListOutcome, NotFound } from '../../coordinator/operations.ts'
 import { expectListed } from '../checkers/listing.ts'
 import { checkOrder, isInRange, staysLive, type Range } from '../checkers/ordered-listing.ts'
+import { ask } from '../ask.ts'
 import { isTrustedSince } from '../checkers/following.ts'
 import { describeOutcome } from '../describe.ts'
 import type { PlannedBucket } from '../seed-plan.ts'
@@ -63,7 +64,9 @@ export class Lister {
 
   async #setOrdered(ordered: boolean): Promise<void> {
     const access = this.#access
-    const outcome = await access.ask(access.host(), 5000, (node) => node.putBucket(this.#bucket.name, { ordered }))
+    const outcome = await ask(this.#world, access.host(), 5000, (_front, node) =>
+      node.putBucket(this.#bucket.name, { ordered }),
+    )
     tally(this.#world.operations, `ordered turned ${ordered ? 'on' : 'off'} ${outcome?.type ?? 'broken'}`)
   }
 
@@ -76,7 +79,7 @@ export class Lister {
     const expected = expectListed(world, bucket.name)
     const { ending, listed, isStrict } = await this.#pages(range)
     checkOrder(world, bucket.name, range, listed)
-    if (ending !== 'page' || !isStrict) return ending
+    if (ending !== 'page' || !world.violations.judges('G22 ordered listings', !isStrict && 'not strict')) return ending
     const isMissing = (key: string): boolean =>
       isInRange(key, range) && !listed.includes(key) && isTrustedSince(world, bucket.name, key, startedAt)
     for (const { key, writes } of expected)
@@ -103,8 +106,8 @@ export class Lister {
     for (let [pages, failures] = [0, 0]; pages < PAGES_MAX; pages++) {
       const options: ListOptions = { bucket: bucket.name, ...range, limit, cursor, timeoutMs: TIMEOUT_MS }
       const host = access.host()
-      const outcome: ListOutcome | null = await access.ask(host, 2 * TIMEOUT_MS, (node) =>
-        node.coordinator.list(options),
+      const outcome: ListOutcome | null = await ask(this.#world, host, 2 * TIMEOUT_MS, (front) =>
+        front.operations.list(options),
       )
       const ending = outcome?.type ?? 'broken'
       tally(operations, `ordered list ${ending}`)

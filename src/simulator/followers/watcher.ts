@@ -109,7 +109,7 @@ export class Watcher {
     if (!host || !node) return
     // Reads of one key follow each other, so each begins after the previous outcome.
     let start = startOf(world, bucket.name, (one) => one === key)
-    const end = node.watch({ bucket: bucket.name, key }, (outcome) => {
+    const end = host.front?.watch({ bucket: bucket.name, key }, (outcome) => {
       tally(world.operations, `watch ${outcome.type}`)
       world.trace(`${this.#name} through ${host.name} ${bucket.name}/${key}: ${describeOutcome(outcome)}`)
       watch.last = outcome
@@ -117,6 +117,7 @@ export class Watcher {
         copy.take(key, outcome, isStrict(outcome) ? start : null)
       start = startOf(world, bucket.name, (one) => one === key)
     })
+    if (!end) return
     const watch: Watch = { host, node, end, last: null }
     this.#watch = watch
   }

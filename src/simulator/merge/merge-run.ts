@@ -129,8 +129,8 @@ class MergeRun {
 }
 
 /**
- * The seed's own plan with a single bucket of carts. It omits `old-disk`, which may lose acknowledged writes, and
- * `huge-values`, because the user's module determines the values.
+ * The seed's own plan with a single bucket of carts. It omits `old-disk` and `remove`, which may lose acknowledged
+ * writes, and `huge-values`, because the user's module determines the values.
  */
 export function planFor(seed: number): SeedPlan {
   const plan = basePlanOf(seed)
@@ -138,7 +138,7 @@ export function planFor(seed: number): SeedPlan {
   return {
     ...plan,
     buckets: [{ name: BUCKET, settings: { ...DEFAULT_BUCKET, sloppy }, keys: [...KEYS] }],
-    faults: plan.faults.filter((kind) => kind !== 'old-disk' && kind !== 'huge-values'),
+    faults: plan.faults.filter((kind) => !['old-disk', 'remove', 'huge-values'].includes(kind)),
     lossesMax: Math.min(plan.lossesMax, 1),
     followers: null,
     siblingsMax: 100,

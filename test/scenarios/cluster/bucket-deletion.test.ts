@@ -4,12 +4,8 @@ import { expect, test } from 'vitest'
 import { DELETED_NAMES_MAX } from '../../../src/cluster/bucket-deletion.ts'
 import { TABLE } from '../../../src/cluster/bucket-messages.ts'
 import { GENERATION_MAX } from '../../../src/core/bucket-generation.ts'
-import {
-  type BucketEntry,
-  type BucketSettings,
-  DEFAULT_BUCKET,
-  encodeBucketTable,
-} from '../../../src/core/membership/bucket-settings.ts'
+import { type BucketEntry, encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
+import { type BucketSettings, DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import type { DeleteBucketOutcome } from '../../../src/node/api.ts'
 import { findDivergence } from '../../../src/simulator/checkers/convergence.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'

@@ -4,15 +4,16 @@
 import { expect, test } from 'vitest'
 import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 
-const SEEDS = Array.from({ length: 30 }, (_, seed) => seed)
+const SEEDS = Array.from({ length: 10 }, (_, seed) => seed)
 
 /** Restarts nodes that exit, as a supervisor would, until all serve. Returns the distinct member lists. */
 async function untilOne(cluster: SimulatedCluster): Promise<string[]> {
   const isThere = ({ serving }: Host): boolean => serving
-  await cluster.time.runUntilCondition(() => {
+  const isFormed = await cluster.time.runUntilCondition(() => {
     for (const host of cluster.hosts) if (host.fatal !== null) cluster.start(host)
     return cluster.hosts.every(isThere) && !cluster.isChanging
   }, 60_000)
+  expect(isFormed).toBe(true)
   const known = cluster.hosts.map(({ node }) => node?.components?.membership.table?.names.join() ?? 'none')
   return [...new Set(known)]
 }

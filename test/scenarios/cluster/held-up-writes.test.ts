@@ -114,6 +114,16 @@ test.each([
   expect(await afterPause(scenario, r0, pauseMs, put)).toMatchObject({ type })
 })
 
+test('after a brief pause, a write does not spend its whole timeout on primaries that have just gone silent', async () => {
+  const scenario = await begin('siblings')
+  const { r0, r1, r2, cluster } = scenario
+  const put = () => {
+    for (const silent of [r1, r2]) cluster.network.cut(r0.name, silent.name)
+    return scenario.beginPut(r0, 'a', { idempotencyKey: 'k', r: 1, timeoutMs: 100 })
+  }
+  expect(await afterPause(scenario, r0, 300, put)).toMatchObject({ type: 'stored' })
+})
+
 test('an increment that waited during a pause is not forwarded to a member of feature level 1', async () => {
   const scenario = await begin('counter')
   const { r0, r1, r2, f } = scenario

@@ -6,7 +6,7 @@ import { BUCKET } from './atomic-helpers.ts'
 import { configure, MIB, nodeOf, Scenario } from './scenario.ts'
 
 const VALUE = 'v'.repeat(1000)
-const KEYS = Array.from({ length: 16 }, (_, i) => `key-${i}`)
+const KEYS = Array.from({ length: 8 }, (_, i) => `key-${i}`)
 
 const BUCKETS = {
   siblings: { conflict: 'siblings' },

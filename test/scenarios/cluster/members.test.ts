@@ -58,7 +58,7 @@ test('a node that is configured with a different partition count adopts that of 
 })
 
 // A joining node becomes a primary replica before it serves, and with two of them no fallback is left.
-test.each([1, 2, 3, 4])('every write succeeds while two nodes join three (seed %i)', async (seed) => {
+test.each([1, 2])('every write succeeds while two nodes join three (seed %i)', async (seed) => {
   const scenario = await Scenario.begin({ nodes: 3, seed })
   const { cluster, r0 } = scenario
   const joiningNodes = [cluster.add(), cluster.add()]

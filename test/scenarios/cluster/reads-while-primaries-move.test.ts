@@ -4,6 +4,7 @@
 import { expect, test, vi } from 'vitest'
 import type { PutOptions } from '../../../src/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
+import { BUCKET } from './atomic-helpers.ts'
 import { Scenario } from './scenario.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, i) => `key ${i}`)
@@ -86,4 +87,35 @@ test('an expired value is written back, so that it cannot become live again on t
   const { scenario } = await moving({ ttlMs: 30_000 })
   await scenario.cluster.time.runFor(30_000)
   expect(await writtenBack(scenario, scenario.r0)).toBeGreaterThan(0)
+})
+
+test('a read whose write-back times out keeps its answer, although the ring changes meanwhile', async () => {
+  const { scenario } = await moving()
+  const { cluster, r0, r1 } = scenario
+  await overwrite(scenario)
+  for (const { name } of cluster.hosts.slice(3)) cluster.network.cut(r0.name, name)
+  const { coordinator, components } = r0.node!
+  const reads = Promise.all(KEYS.map((key) => coordinator.get({ bucket: BUCKET, key, timeoutMs: 100 })))
+  await cluster.time.runFor(10)
+  void components!.membership.propose({ type: 'set', name: r1.name, weight: 2, zone: '' })
+  const outcomes = await cluster.time.runToCompletion(reads)
+  expect(outcomes.map(({ type }) => type)).toEqual(KEYS.map(() => 'found'))
+  expect(outcomes.map(({ receipt }) => receipt.guarantee)).toContain('eventual')
+})
+
+test.each([
+  ['known to be down', true],
+  ['silent', false],
+])('the only fallback stands in among the primaries that lack a quorum, if the others are %s', async (_, isKnown) => {
+  const { scenario } = await moving()
+  const { cluster, r0 } = scenario
+  const { ring } = r0.node!.components!.clusterView()
+  const placements = KEYS.map((key) => ({ key, id: ring.partitionIdOf(BUCKET, key, 3) }))
+  const { key, id } = placements.find(({ id }) => ring.primaries(id).length === 5)!
+  const { readers, others } = ring.quorumsOf(id)
+  const [shared, leaving] = [true, false].map((isShared) => readers.find((name) => others!.includes(name) === isShared))
+  const reachable = [shared!, leaving!, ring.fallbacks(id)[0]!].map((name) => cluster.host(name))
+  if (isKnown) await scenario.cutOff(...reachable)
+  else for (const host of cluster.hosts) if (!reachable.includes(host)) cluster.network.cut(shared!, host.name)
+  expect(await scenario.put(reachable[0]!, 'new', { timeoutMs: 200 }, key)).toMatchObject({ type: 'stored' })
 })

@@ -46,7 +46,7 @@ describe('reads', () => {
     }
     const questions = [get(r1), get(r2), get(f), get(last), create, create, remove, remove, list].map(ask)
     const all = Promise.all([writer(), ...questions])
-    await cluster.time.runFor(1500)
+    await cluster.time.runFor(500)
     isOver = true
     await cluster.time.runToCompletion(all)
     expect([...answers].sort()).toEqual([

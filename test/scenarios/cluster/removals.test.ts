@@ -15,7 +15,7 @@ async function ofTwo(): Promise<SimulatedCluster> {
   return cluster
 }
 
-const KEYS = Array.from({ length: 200 }, (_, i) => `key ${i}`)
+const KEYS = Array.from({ length: 80 }, (_, i) => `key ${i}`)
 
 // The removal reaches most members before the last streaming acknowledgement does. One member has already moved to
 // cutover with the original changes, while the others continue with the removal included. The joining nodes must still

@@ -59,3 +59,47 @@ test('when two nodes configure one bucket at once, equal settings both succeed a
   const unlike = await both('sessions', { conflict: 'lww' }, { n: 2 })
   expect(unlike.map(({ type }) => type).sort()).toEqual(['bucket-fixed', 'ok'])
 })
+
+test('changes on both sides of a partition all survive, and the later change of one setting wins', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', ttlSeconds: 86_400 } })
+  const { r0, r2, cluster } = scenario
+  await scenario.cutOff(r2)
+  for (const [host, changes] of [
+    [r2, { r: 'one', w: 'all' }],
+    [r2, { ttlJitter: 0.9 }],
+    [r2, { ordered: true }],
+    [r0, { ttlSeconds: null, ttlJitter: 0.2, w: 'quorum' }],
+  ] as const) {
+    for (const bucket of ['kitchen', 'new'])
+      expect((await cluster.time.runToCompletion(nodeOf(host).putBucket(bucket, changes, () => true))).type).toBe('ok')
+    await cluster.time.runFor(10)
+  }
+  await scenario.kill(r2)
+  await scenario.restart(r2)
+  await scenario.until(() => new Set(cluster.hosts.map(({ node }) => node!.components!.buckets.digest)).size === 1)
+  for (const bucket of ['kitchen', 'new'])
+    expect(nodeOf(r2).getBucket(bucket).settings).toMatchObject({
+      r: 'one',
+      w: 'quorum',
+      ordered: true,
+      ttlSeconds: null,
+      ttlJitter: 0.2,
+    })
+  await scenario.write(r2, 'v', { w: 'all' })
+})
+
+test('of two changes under one precondition exactly one takes effect, also with a member down', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.kill(r2)
+  const isUnchanged = ({ settings }: { settings: BucketSettings }) => !settings.ordered && settings.sloppy
+  const outcomes = await cluster.time.runToCompletion(
+    Promise.all([
+      nodeOf(r0).putBucket('kitchen', { ordered: true }, isUnchanged),
+      nodeOf(r1).putBucket('kitchen', { sloppy: false }, isUnchanged),
+    ]),
+  )
+  expect(outcomes.map(({ type }) => type).sort()).toEqual(['ok', 'precondition-failed'])
+  const hasFirstWon = outcomes[0].type === 'ok'
+  expect(nodeOf(r1).getBucket('kitchen').settings).toMatchObject({ ordered: hasFirstWon, sloppy: hasFirstWon })
+})

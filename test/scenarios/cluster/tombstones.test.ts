@@ -1,6 +1,6 @@
 // Deleted values stay deleted, whichever nodes were down and whatever arrives late.
 
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 
 describe('tombstones', () => {
@@ -106,10 +106,38 @@ describe('tombstones', () => {
   })
 })
 
-// An older write arrives after the purge. The late hint has a newer timestamp but is already superseded, so it must not
-// win.
+test.each(['a DELETE', 'an expired value'])('lww: %s outlasts an older write on cut-off fallbacks', async (what) => {
+  const scenario = await Scenario.begin({ bucket: { conflict: 'lww', sloppy: what === 'a DELETE' } })
+  const { r0, r1, r2, f, last, cluster } = scenario
+  await scenario.write(r0, 'signed in')
+  await scenario.cutOff(f, last)
+  expect((await scenario.put(f, 'still signed in', { sloppy: true })).receipt.guarantee).toBe('sloppy')
+  await cluster.time.runFor(1000)
+  if (what === 'a DELETE') await scenario.delete(r0)
+  else await scenario.write(r0, 'x'.repeat(5000), { ttlMs: 100 })
+  await scenario.kill(r1)
+  await scenario.restartAlone(r1)
+  await cluster.time.runFor(20_000)
+  // The hold keeps no value.
+  expect(r0.node!.components!.storage.memtable.usageOf('kitchen').bytes).toBeLessThan(1000)
+  // The fallbacks return, but cannot deliver their hints yet.
+  const stalled = [f, last].map(({ node }) => vi.spyOn(node!.components!.storage.hints, 'targets').mockReturnValue([]))
+  await scenario.reunite()
+  await cluster.time.runFor(10_000)
+  for (const spy of stalled) spy.mockRestore()
+  await scenario.untilNoHints()
+  expect(await scenario.shows(r0, { r: 3 })).toBeNull()
+  await scenario.until(() => [r0, r1, r2].every((host) => scenario.records(host) === 0))
+})
+
+// An older write arrives after the hold has ended. The late hint has a newer timestamp but is already superseded, so it
+// must not win.
 test('lww: a late hint does not resurrect a deleted value', async () => {
-  const scenario = await Scenario.begin({ nodes: 6, bucket: { conflict: 'lww' } })
+  const scenario = await Scenario.begin({
+    nodes: 6,
+    bucket: { conflict: 'lww' },
+    timings: { tombstoneHoldMsMax: 5000 },
+  })
   const { r0, r1, r2, f } = scenario
   const others = scenario.cluster.hosts.filter((h) => ![r0, r1, r2, f].includes(h))
   const [g, h] = others

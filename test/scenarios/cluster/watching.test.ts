@@ -69,9 +69,21 @@ describe('an ordered bucket', () => {
   })
 })
 
+/** Minutes pass in these tests, so the nodes do their background work less often. */
+const QUIET: ScenarioOptions = {
+  partitions: 8,
+  timings: {
+    heartbeatMs: 500,
+    failureTimeoutMs: 2000,
+    antiEntropyIntervalMs: 5000,
+    hintIntervalMs: 1000,
+    purgeIntervalMs: 3000,
+  },
+}
+
 describe.each(['siblings', 'lww', 'atomic'] as const)('in a bucket with conflict %s', (conflict) => {
-  test('a watcher hears of writes, expiry, a write that it was cut off from, and a clear', async () => {
-    const { scenario, time, run, put } = await begin({ conflict })
+  test('a watcher hears of writes, expiry, being cut off, a write that it missed then, and a clear', async () => {
+    const { scenario, time, run, put } = await begin({ conflict }, QUIET)
     const heard: string[] = []
     const end = nodeOf(scenario.last).watch({ bucket, key: 'kettle' }, (outcome) => heard.push(textOf(outcome)))
     await time.runFor(200)
@@ -80,8 +92,11 @@ describe.each(['siblings', 'lww', 'atomic'] as const)('in a bucket with conflict
     expect(heard).toEqual(['not-found', 'one'])
     await time.runFor(3500)
     expect(heard.splice(0)).toEqual(['not-found', 'one', 'not-found'])
+    await time.runFor(60_000)
     await scenario.cutOff(scenario.last)
-    await time.runFor(90_000)
+    await time.runFor(15_000)
+    expect(heard).toEqual(['quorum-not-met'])
+    await time.runFor(75_000)
     await put('kettle', 'two')
     await scenario.reunite()
     await time.runFor(2000)
@@ -96,7 +111,7 @@ describe.each(['siblings', 'lww', 'atomic'] as const)('in a bucket with conflict
   })
 
   test('a consumer follows through any node, falls silent, and expires only when it stays away', async () => {
-    const { scenario, time, run, put, remove } = await begin({ conflict, changesSeconds: 30 })
+    const { scenario, time, run, put, remove } = await begin({ conflict, changesSeconds: 30 }, QUIET)
     const ask = (host: Host, cursor: string | null, more: Partial<ChangesOptions> = {}): Promise<ChangesOutcome> =>
       nodeOf(host).changes({ bucket, cursor, prefix: '', shard: null, limit: 5, waitMs: 0, timeoutMs: 5000, ...more })
     let cursor: string | null = null
@@ -177,6 +192,28 @@ describe('the tombstones of a bucket with a feed', () => {
     await time.runFor(12_000)
     await scenario.stepClocks(-3_600_000)
     expect(await time.runUntilCondition(isPurged(scenario), 90_000)).toBe(true)
+  })
+
+  test.each([0, 5])('are purged soon after changesSeconds is lowered to %i', async (changesSeconds) => {
+    const { scenario, time, run, put, remove } = await begin({ changesSeconds: 86_400 }, SMALL)
+    await put('gone', 'value')
+    await remove('gone')
+    expect(await time.runUntilCondition(isPurged(scenario), 60_000)).toBe(false)
+    await run(nodeOf(scenario.r0).putBucket(bucket, { changesSeconds }))
+    expect(await time.runUntilCondition(isPurged(scenario), 60_000)).toBe(true)
+  })
+
+  test('cost a purge floor only in their own partitions', async () => {
+    const { scenario, time, put, remove } = await begin({ changesSeconds: 5 }, { nodes: 3 })
+    const floors = (): number => scenario.r0.node!.components!.storage.catalogNames('purge-floor/').length
+    for (const at of range(40)) await put(`k${at}`, 'value', { bucket: 'other' })
+    await time.runFor(30_000)
+    // One entry records that the bucket has a feed.
+    expect(floors()).toBe(1)
+    await put('gone', 'value')
+    await remove('gone')
+    await scenario.until(isPurged(scenario))
+    expect(floors()).toBe(2)
   })
 
   test('expire an old cursor also on a replica that was rebuilt after their purge', async () => {

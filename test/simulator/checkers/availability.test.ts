@@ -107,23 +107,27 @@ describe('a request may fail', () => {
       }),
     ).toEqual([]))
 
-  test('for four seconds after a fault ends, and no longer', async () => {
-    const over = (agoMs: number) => async (): Promise<string[]> => {
-      const scene = await Scene.open()
-      let now = 0
-      const stability = new Stability(() => now)
-      for (const { name } of scene.primaries) stability.disturb(name)
-      const [own = '', ...others] = scene.primaries.map(({ name }) => name)
-      for (const name of others) stability.disturb(routeOf(own, name))
-      stability.disturb('everything')
-      for (const name of others) stability.begin(name)
-      now = AT - agoMs
-      for (const name of others) stability.end(name)
-      checkAvailability(scene.world, stability, failureOf(scene, { kind: 'get', startedAt: AT, host: own }))
-      return scene.guarantees
-    }
-    expect(await over(3999)()).toEqual([])
-    expect(await over(4000)()).toEqual(['G11'])
+  test('after a fault until the links are up again, and for 2.5 seconds at most', async () => {
+    const over =
+      (agoMs: number, isLinked = false) =>
+      async (): Promise<string[]> => {
+        const scene = await Scene.open()
+        let now = 0
+        const stability = new Stability(() => now)
+        for (const { name } of scene.primaries) stability.disturb(name)
+        const [own = '', ...others] = scene.primaries.map(({ name }) => name)
+        for (const name of others) stability.disturb(routeOf(own, name))
+        stability.disturb('everything')
+        for (const name of others) stability.begin(name)
+        now = AT - agoMs
+        for (const name of others) stability.end(name)
+        for (const name of others) stability.noteLink(own, name, isLinked)
+        checkAvailability(scene.world, stability, failureOf(scene, { kind: 'get', startedAt: AT, host: own }))
+        return scene.guarantees
+      }
+    expect(await over(2499)()).toEqual([])
+    expect(await over(2500)()).toEqual(['G11'])
+    expect(await over(20, true)()).toEqual(['G11'])
   })
 
   test('if it is a read and replicas are bootstrapping, but not if it is a write', async () => {
@@ -134,9 +138,15 @@ describe('a request may fail', () => {
     expect(await runChecker({ kind: 'put', bootstrappingAtStart, options: { sloppy: false } })).toEqual(['G11'])
   })
 
-  test('if its timeout is under a second', async () => {
-    expect(await runChecker({ options: { timeoutMs: 999 } })).toEqual([])
-    expect(await runChecker({ options: { timeoutMs: 1000 } })).toEqual(['G11'])
+  test('G11: but not because its timeout is short', async () =>
+    expect(await runChecker({ options: { timeoutMs: 120 } })).toEqual(['G11']))
+
+  test('G11: but not because one member is down during a membership change', async () => {
+    const moving = (stage: Stage): void => {
+      stage.scene.world.membersMove.now++
+      away(2)(stage)
+    }
+    expect(await runChecker({}, moving)).toEqual(['G11'])
   })
 
   test('if a healthy replica refused it', async () => {
@@ -161,13 +171,12 @@ describe('a request may fail', () => {
     expect(await runChecker({ outcome: full('node-0', 'node-1'), options: { sloppy: true } })).toEqual(['G11'])
   })
 
-  test('if it is a write that needs fallbacks and the hints may not fit', async () => {
-    expect(await runChecker({}, away(1, 2), { plan: { hintBytesMax: 2000 } })).toEqual([])
-    expect(await runChecker({}, away(1, 2), { plan: { bytesMax: 12_000 } })).toEqual([])
-    expect(await runChecker({}, away(2), { plan: { hintBytesMax: 2000 } })).toEqual(['G11'])
-    expect(await runChecker({ kind: 'get' }, undefined, { plan: { hintBytesMax: 2000, bytesMax: 12_000 } })).toEqual([
-      'G11',
-    ])
+  test('if it is a write that needs fallbacks, and they have no room for hints', async () => {
+    const scene = await Scene.open({ nodes: 5 })
+    const fallbacks = scene.world.cluster.hosts.filter((host) => !scene.primaries.includes(host))
+    const refusals = fallbacks.map(({ name }) => ({ node: name, answer: 'refused:hints-full' }))
+    expect(await runChecker({ outcome: quorumNotMet(scene, 'write', refusals) }, away(1, 2))).toEqual([])
+    expect(await runChecker({ outcome: quorumNotMet(scene, 'write', refusals.slice(1)) }, away(1, 2))).toEqual(['G11'])
   })
 
   test('after a disk was rolled back, but not indefinitely after a clock jump', async () => {

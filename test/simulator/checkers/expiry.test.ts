@@ -40,16 +40,21 @@ test('G15: a value is returned after its expiry plus the clock error', async () 
   expect(scene.guarantees).toEqual(['G15'])
 })
 
-test('a write with an unknown outcome may have started its TTL late', async () => {
+test('G15: a write with an unknown outcome outlives its TTL', async () => {
   const { scene, staged, read } = await lifetime({ fate: 'unknown' })
   read(100_000, [staged])
-  expect(scene.found).toEqual([])
+  expect(scene.guarantees).toEqual(['G15'])
 })
 
-test('an idempotent write may expire according to a later attempt', async () => {
+test('an idempotent write expires with its last attempt at the latest, and for a strict read with its first', async () => {
   const { scene, staged, read } = await lifetime({ hasToken: true })
-  read(100_000, [staged])
+  scene.write('a', { again: staged, startedAt: 50_000 })
+  read(50_500, [staged], 'eventual')
   expect(scene.found).toEqual([])
+  read(100_000, [staged], 'eventual')
+  expect(scene.guarantees).toEqual(['G15'])
+  read(50_500, [staged], 'strict')
+  expect(scene.guarantees).toEqual(['G15', 'G15'])
 })
 
 test('G15: a clock step delays an expiry by its size at most', async () => {
@@ -146,7 +151,7 @@ test.for([900, 1100])(
     const { scene, staged, read } = await lifetime({ hasToken: true })
     const second = scene.write('a', { again: staged, startedAt })
     read(1050, [])
-    read(1200, [second])
+    read(1100, [second])
     expect(scene.guarantees).toEqual(['G15'])
   },
 )

@@ -59,7 +59,11 @@ describe('in an lww bucket', () => {
     expect(scenario.read([late])).toEqual([])
     // Check it like the final read of a run, which must include every acknowledged write.
     const answer = { versions: [late.version], seen: late.seen, startedAt: 900, endedAt: 901 }
-    expect(judge(scenario.scene.key, seenOf(late, tombstone), answer, 0)).toEqual({ missing: [], risen: [] })
+    expect(judge(scenario.scene.key, seenOf(late, tombstone), answer, 0)).toEqual({
+      missing: [],
+      risen: [],
+      isLate: true,
+    })
   })
 
   test('a late hint may appear if the winner lost to a delete that had not seen it', async () => {
@@ -75,7 +79,7 @@ describe('in an lww bucket', () => {
     const scenario = await Scenario.begin(lww)
     const early = scenario.write('a', { timestamp: 5 })
     const won = scenario.write('b', { timestamp: 6 })
-    scenario.write('d', { kind: 'delete', on: [won], timestamp: 7 })
+    scenario.write('d', { kind: 'delete', on: [won], timestamp: 7, startedAt: 10 })
     expect(scenario.read([early])).toEqual(['G4'])
     expect(scenario.read([early])).toEqual(['G4'])
   })
@@ -85,8 +89,26 @@ describe('in an lww bucket', () => {
     const gone = scenario.write('x', { timestamp: 3 })
     scenario.write('y', { kind: 'delete', on: [gone], timestamp: 4 })
     const early = scenario.write('a', { timestamp: 5 })
-    scenario.write('d', { kind: 'delete', on: [scenario.write('b', { timestamp: 6 })], timestamp: 7 })
+    scenario.write('d', { kind: 'delete', on: [scenario.write('b', { timestamp: 6 })], timestamp: 7, startedAt: 10 })
     expect(scenario.read([early])).toEqual(['G4'])
+  })
+
+  test('G4: a strict write that overlapped one delete survives another, which began after it', async () => {
+    const scenario = await Scenario.begin(lww)
+    scenario.write('x', { kind: 'delete', timestamp: 6 })
+    const strict = scenario.write('a', { timestamp: 5 })
+    expect(scenario.read([strict])).toEqual([])
+    scenario.write('d', { kind: 'delete', timestamp: 7, startedAt: 200 })
+    expect(scenario.read([strict], { startedAt: 300 })).toEqual(['G4'])
+  })
+
+  test('G4: a strict write comes back after a strict read has shown that it lost to a delete', async () => {
+    const scenario = await Scenario.begin(lww)
+    scenario.write('d', { kind: 'delete', timestamp: 6 })
+    const strict = scenario.write('a', { timestamp: 5 })
+    strict.write.strictAck = { at: 1, timestamp: 5, dot: strict.version.dot }
+    expect(scenario.read([])).toEqual([])
+    expect(scenario.read([strict], { startedAt: 200 })).toEqual(['G4'])
   })
 })
 

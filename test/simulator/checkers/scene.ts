@@ -23,6 +23,7 @@ import type { SeedPlan } from '../../../src/simulator/seed-plan.ts'
 import { type Host, SIMULATED_LIMITS, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { Stability } from '../../../src/simulator/stability.ts'
 import { valueFor } from '../../../src/simulator/values.ts'
 import { type Violation, Violations } from '../../../src/simulator/violation.ts'
 import type { World } from '../../../src/simulator/world.ts'
@@ -118,6 +119,7 @@ export class Scene {
         () => 0,
         () => {},
       ),
+      stability: new Stability(() => cluster.time.now),
       trace: () => {},
       operations: new Map(),
       faults: new Map(),

@@ -1,50 +1,50 @@
 // Tests `--merge FILE` from the command line, with the shipped examples and with faulty modules.
 
-import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { simulateMerge } from '../../../scripts/merge.ts'
+import { type Ended, runScript } from '../run-script.ts'
 
 const folder = { path: '' }
 beforeAll(() => void (folder.path = mkdtempSync(join(tmpdir(), 'quorate-merge-'))))
 afterAll(() => rmSync(folder.path, { recursive: true, force: true }))
 
-interface Ended {
-  readonly status: number | null
-  readonly stdout: string
-  readonly stderr: string
+/** Runs seed 1 in this process, where the simulator is already loaded and warm. */
+async function simulate(file: string): Promise<Ended> {
+  using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+  using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  const status = await simulateMerge(file, { from: 1, count: 1 })
+  return { status, stdout: stdout.mock.calls.join(''), stderr: stderr.mock.calls.join('') }
 }
 
-function simulate(file: string, ...args: readonly string[]): Promise<Ended> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, ['scripts/simulate.ts', '--merge', file, ...args])
-    const output = { stdout: '', stderr: '' }
-    child.stdout.on('data', (bytes: Buffer) => void (output.stdout += bytes.toString()))
-    child.stderr.on('data', (bytes: Buffer) => void (output.stderr += bytes.toString()))
-    child.on('error', reject)
-    child.on('close', (status) => resolve({ status, ...output }))
-  })
-}
-
-function simulateText(source: string): Promise<Ended> {
+function fileWith(source: string): string {
   const file = join(folder.path, `${Math.random().toString(36).slice(2)}.mjs`)
   writeFileSync(file, source)
-  return simulate(file, '--seed', '1')
+  return file
 }
+
+const simulateText = (source: string): Promise<Ended> => simulate(fileWith(source))
 
 describe('examples', { timeout: 180_000 }, () => {
   test('the union of carts converges and loses nothing', async () => {
-    const { status, stdout } = await simulate('scripts/simulate-merge/cart-union.ts', '--seeds', '1..2')
+    const { status, stdout } = await runScript(
+      'scripts/simulate.ts',
+      '--merge',
+      'scripts/simulate-merge/cart-union.ts',
+      '--seed',
+      '1',
+    )
     expect([status, stdout]).toEqual([0, expect.stringContaining('converges  yes')])
-    expect(stdout).toMatch(/2 seeds, \d{3,} operations, \d{2,} faults/)
+    expect(stdout).toMatch(/1 seeds, \d{3,} operations, \d{2,} faults/)
     expect(stdout).toMatch(/conflicts {2}\d{2,} merges of 2 to \d+ siblings/)
     expect(stdout).toMatch(/lost {7}nothing: the last values show all \d{2,} acknowledged edits/)
     expect(stdout).toContain('no violation')
   })
 
   test('last-writer-wins per field converges but loses acknowledged edits', async () => {
-    const { status, stdout } = await simulate('scripts/simulate-merge/last-writer-by-field.ts', '--seed', '1')
+    const { status, stdout } = await simulate('scripts/simulate-merge/last-writer-by-field.ts')
     expect([status, stdout]).toEqual([1, expect.stringContaining('converges  yes')])
     expect(stdout).toMatch(/lost {7}\d+ of \d+ acknowledged edits/)
     expect(stdout).toMatch(/seed 1: c\d merged at/)
@@ -59,7 +59,10 @@ describe('a custom merge', { timeout: 180_000 }, () => {
       export const initial = ''
       export const change = (value, edit) => edit.id
       export const lost = () => []
-      export default (siblings) => siblings.join('').slice(-6)`)
+      export default (siblings) => {
+        if (siblings.length < 2) throw new Error('called with fewer than two siblings')
+        return siblings.join('').slice(-6)
+      }`)
     expect([status, stdout]).toEqual([1, expect.stringContaining('converges  NO')])
     expect(stdout).toMatch(/NO {3}their order does not matter: broken \d+ times/)
     expect(stdout).toMatch(/in the order #2, #1: "/)
@@ -77,12 +80,6 @@ describe('a custom merge', { timeout: 180_000 }, () => {
     expect([status, stdout]).toEqual([1, expect.stringMatching(/did not return within 2 s; it was given\n +\[/)])
   })
 
-  test('is never called with fewer than two siblings', async () => {
-    const { status, stdout } = await simulateText(`
-      export default ([first, second, ...others]) => [...new Set([...first, ...second, ...others.flat()])].sort()`)
-    expect([status, stdout]).toEqual([0, expect.stringContaining('converges  yes')])
-  })
-
   test('that returns nothing is reported', async () => {
     const { status, stdout } = await simulateText(`export default (siblings) => { siblings.flat() }`)
     expect([status, stdout]).toEqual([1, expect.stringContaining('is a `return` missing?')])
@@ -97,10 +94,14 @@ describe('an unusable module is refused:', () => {
     expect(stderr).toContain('export default function merge(siblings)')
   })
 
+  test('a syntax error', async () => {
+    const { status, stderr } = await runScript('scripts/simulate.ts', '--merge', fileWith('export default ('))
+    expect([status, stderr]).toEqual([2, expect.stringContaining('cannot be loaded: SyntaxError')])
+  })
+
   test.for([
     ['no default export', 'export const merge = () => []', 'no function as its default export'],
     ['a default export that is not a function', 'export default 7', 'no function as its default export'],
-    ['a syntax error', 'export default (', 'cannot be loaded: SyntaxError'],
     ['a change that is not a function', 'export default () => []; export const change = 1', 'change is not a function'],
     [
       'an initial value that is not JSON',

@@ -1,14 +1,17 @@
-// `npm run simulate -- --seed N --shrink`: prints the shortest scenario found that still violates the guarantee.
-// `--html FILE` draws that scenario, or the whole seed.
+// `npm run simulate -- --seed N`: runs one seed in this process. `--trace` prints its events, `--shrink` prints the
+// shortest scenario found that still violates the guarantee, and `--html FILE` draws that scenario or the whole seed.
 
 import { writeFileSync } from 'node:fs'
 import { planOf } from '../src/simulator/full-plan.ts'
 import { drawPicture, type HistoryEvent } from '../src/simulator/picture.ts'
+import { Report } from '../src/simulator/report.ts'
 import type { SeedPlan } from '../src/simulator/seed-plan.ts'
 import { type RunOptions, runSeed, type SeedResult } from '../src/simulator/run.ts'
 import { type Ending, Shrinker, type Scenario } from '../src/simulator/shrink.ts'
 import { type Message, Wiretap } from '../src/simulator/wiretap.ts'
+import { type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
 import type { Actions, World } from '../src/simulator/world.ts'
+import { commandOf } from './many-seeds.ts'
 
 /** The maximum length of a printed line. */
 const WIDTH = 160
@@ -19,6 +22,24 @@ const WIDTH = 160
  */
 const REPORTED =
   /^(c\d+|fault|VIOLATION|all faults|enlarge|crash|fatal|start|serving|net cut|net heal|\S+ warn|\S+ error) /
+
+/** Resolves with the exit status. */
+export async function traceSeed(seed: number, trace: boolean, all: boolean, workload: Workload): Promise<number> {
+  const print = (at: number, what: string): void => void process.stdout.write(`${at.toFixed(2).padStart(10)} ${what}\n`)
+  const wiretap = new Wiretap(({ from, to, sentAt, cameAt, kind, text }) => {
+    if (kind !== 'other') print(cameAt, `${from} → ${to} ${text} (sent ${(cameAt - sentAt).toFixed(1)} ms ago)`)
+  })
+  const runOptions: RunOptions = {
+    onEvent: (at, event) => {
+      if (all || !isDetail(event)) print(at, event)
+    },
+    onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.capture(delivery)),
+  }
+  const result = await WORKLOADS[workload](seed, trace || all ? runOptions : {})
+  process.stdout.write(new Report([result], commandOf(workload)).text)
+  process.stdout.write(`seed ${seed}: ${result.hash}\n`)
+  return result.violations.length > 0 ? 1 : 0
+}
 
 export interface ShrinkParams {
   /** Null selects the first guarantee that is violated. */

@@ -1,0 +1,53 @@
+// Checks G11 for atomic keys, counters, sets and maps. Their writes may be forwarded to one primary replica and queue
+// behind the key's other writes, so a fault of any primary can fail them. They must succeed while there is none.
+
+import type { Failure, KeyOptions } from '../../coordinator/operations.ts'
+import { latestRing } from '../holdings.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { AFTER_PAUSE_MS, ALL_CLOCKS, RECONNECT_MS, spaceOf } from '../stability.ts'
+import { isMovingSince, type World } from '../world.ts'
+
+/** The longest timeout of the clients, and so how long a write that met a fault may hold up the next ones. */
+const QUEUE_MS = 400
+/** How often a node asks its file system for the free space. */
+const SPACE_NOTICED_MS = 1000
+
+export function checkForwardedAvailability(
+  world: World,
+  host: Host,
+  { bucket, key, timeoutMs, idempotencyKey }: KeyOptions & { readonly idempotencyKey?: string | undefined },
+  startedAt: number,
+  outcome: { readonly type: string } | null,
+): void {
+  if (outcome?.type !== ('quorum-not-met' satisfies Failure['type'])) return
+  const { cluster, plan, stability, violations } = world
+  const ring = latestRing(cluster)
+  const n = plan.buckets.find(({ name }) => name === bucket)?.settings.n
+  if (!ring || n === undefined) return
+  const partition = ring.partitionIdOf(bucket, key, n)
+  const primaries = ring.primaries(partition)
+  const isComplete = (name: string): boolean =>
+    cluster.host(name).node?.components?.bootstrap.isBootstrapping(partition) === false
+  const able = primaries.filter((name) => isComplete(name) && stability.isUnaffectedSince(host.name, name, startedAt))
+  if (2 * able.length <= primaries.length) return void violations.judges('G11 failed operations')
+  const since = startedAt - QUEUE_MS
+  const isWell = (to: string): boolean =>
+    isComplete(to) && [host.name, ...primaries].every((from) => stability.isReachableSince(from, to, since))
+  const isJudged = violations.judges(
+    'G11 failed operations',
+    !primaries.every(isWell) && 'a forwarded write may have met a fault',
+    idempotencyKey !== undefined &&
+      !stability.isClearSince(host.name, startedAt - AFTER_PAUSE_MS) &&
+      'an idempotent write followed a pause',
+    isMovingSince(world, since) && 'a forwarded write may have met a ring change',
+    !stability.isClearSince(ALL_CLOCKS, startedAt - RECONNECT_MS) && 'clocks disagreed',
+    primaries.some((name) => !stability.isClearSince(spaceOf(name), since - SPACE_NOTICED_MS)) &&
+      'a forwarded write may have met a full disk',
+    timeoutMs < QUEUE_MS && 'a short timeout on a contended key',
+  )
+  if (isJudged)
+    violations.add(
+      'G11',
+      `an operation on ${bucket}/${key} through ${host.name} since ${startedAt.toFixed(1)} failed without a fault: ${JSON.stringify(outcome)}`,
+    )
+}

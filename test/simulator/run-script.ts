@@ -1,0 +1,21 @@
+// Runs a script of the project to its end.
+
+import { execFile } from 'node:child_process'
+import { resolve } from 'node:path'
+import { onTestFinished } from 'vitest'
+
+export interface Ended {
+  readonly status: number | null
+  readonly stdout: string
+  readonly stderr: string
+}
+
+export function runScript(script: string, ...args: readonly string[]): Promise<Ended> {
+  const env = { ...process.env, NODE_COMPILE_CACHE: resolve('node_modules/.cache/quorate') }
+  return new Promise((settle) => {
+    const child = execFile(process.execPath, [script, ...args], { env, maxBuffer: 1 << 28 }, (_, stdout, stderr) =>
+      settle({ status: child.exitCode, stdout, stderr }),
+    )
+    onTestFinished(() => void child.kill())
+  })
+}
