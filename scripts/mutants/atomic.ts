@@ -1,10 +1,6 @@
 // The deliberate bugs of atomic buckets. Only `simulate --atomic` can catch them.
 
-import type { Edit, Mutant } from './list.ts'
-
-function edit(file: string, find: string, replace: string): Edit {
-  return { file: `src/${file}`, find, replace }
-}
+import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
 
 export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
@@ -21,6 +17,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-memory-node-votes-at-once',
     guarantee: 'G19',
+    needs: ({ memory }) => memory,
     edits: [
       edit(
         'atomic/acceptor.ts',
@@ -59,6 +56,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-one-layout-suffices',
     guarantee: 'G19',
+    needs: fault('split-minds'),
     edits: [
       edit(
         'core/atomic/paxos.ts',
@@ -115,6 +113,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-pause-goes-unnoticed',
     guarantee: 'G19',
+    needs: heldUpWrite,
     edits: [edit('coordinator/pauses.ts', 'if (wasBusy) return', 'if (wasBusy || gapMs > 0) return')],
   },
   {
@@ -131,6 +130,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-expiry-outside-round',
     guarantee: 'G19',
+    needs: fault('all-clocks-step'),
     edits: [
       edit(
         'core/atomic/proposal.ts',

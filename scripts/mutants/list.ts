@@ -1,33 +1,44 @@
-// Deliberate bugs that the simulator's checkers must catch. Each is a set of text replacements, applied to a copy of
-// the sources. Every `find` text must occur exactly once in its file. The names are values of `simulate --mutant`, so
-// they do not change.
+// Deliberate bugs that the simulator's checkers must catch. The names are values of `simulate --mutant`, so they do not
+// change.
 
 import { ATOMIC_MUTANTS } from './atomic.ts'
+import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
 import { VALUE_MUTANTS } from './values.ts'
 import { WATCH_MUTANTS } from './watch.ts'
-
-export interface Edit {
-  readonly file: string
-  readonly find: string
-  readonly replace: string
-}
-
-export interface Mutant {
-  readonly name: string
-  /** The guarantees that it breaks, separated by commas. */
-  readonly guarantee: string
-  readonly edits: readonly Edit[]
-}
-
-function edit(file: string, find: string, replace: string): Edit {
-  return { file: `src/${file}`, find, replace }
-}
 
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'last-write-wins',
     guarantee: 'G1, G2',
     edits: [edit('core/causality/key-state.ts', 'if (MERGE_POLICIES[conflict].ordersByTimestamp)', 'if (conflict)')],
+  },
+  {
+    name: 'broken-invariant-in-background',
+    guarantee: 'crash',
+    edits: [
+      edit('repair/tombstone-gc.ts', 'import { reportIfBug }', 'import { invariant, reportIfBug }'),
+      edit(
+        'repair/tombstone-gc.ts',
+        '    return passed\n',
+        "    return passed.then(() => invariant(false, 'mutant'))\n",
+      ),
+    ],
+  },
+  {
+    name: 'type-error-in-handler',
+    guarantee: 'crash',
+    edits: [
+      edit(
+        'replica/peer-handlers.ts',
+        "'scan', async (_from, request, budgetMs) => {",
+        "'scan', async (_from, request, budgetMs) => { if (request.after !== null) throw new TypeError('mutant')",
+      ),
+    ],
+  },
+  {
+    name: 'removal-ignores-rebuild',
+    guarantee: 'G1, G9',
+    edits: [edit('node/change-guard.ts', ' || reply.bootstrapping)', ')')],
   },
   {
     name: 'coalesced-read-joins-older-fan-out',
@@ -53,14 +64,15 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'crashed-replica-counts-as-strict',
     guarantee: 'G9, G4, G18',
+    needs: fault('forgetful-quorum'),
     edits: [edit('replica/replica-service.ts', "durability === 'memory' && this.#isResyncing(partition)", 'false')],
   },
   {
-    name: 'opening-ignores-disagreement',
+    name: 'fast-path-ignores-disagreement',
     guarantee: 'G9',
     edits: [
-      edit('coordinator/read-opening.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
-      edit('coordinator/read-opening.ts', '!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'false'),
+      edit('coordinator/fast-read.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
+      edit('coordinator/fast-read.ts', '!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'false'),
     ],
   },
   {
@@ -76,11 +88,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'all-reads-left-to-the-transfer',
     guarantee: 'G9, G12',
+    needs: fault('split-minds'),
     edits: [edit('replica/bootstrap-state.ts', 'lsn <= this.#lastBeforeMove && ', '')],
   },
   {
-    name: 'pending-homes-ignored',
+    name: 'pending-primaries-ignored',
     guarantee: 'G1, G7, G9',
+    needs: fault('split-minds'),
     edits: [
       edit(
         'coordinator/plan.ts',
@@ -108,6 +122,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'placement-retired-before-others-know',
     guarantee: 'G1, G9, G12',
+    needs: fault('split-minds'),
     edits: [
       edit(
         'core/membership/transitions.ts',
@@ -122,7 +137,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G7, G9',
     edits: [
       edit(
-        'coordinator/reading.ts',
+        'coordinator/write-back.ts',
         '  return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)',
         '  void repairUntil(deps, plan, keyState, members, [], () => false)\n  return { holding: needed, refused: [], hasMovedOn: false }',
       ),
@@ -186,6 +201,24 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'admission-keeps-failed-operations',
+    guarantee: 'G14',
+    edits: [
+      edit(
+        'service/intake.ts',
+        'MethodRules<Method>\n    this.#release?.()',
+        "MethodRules<Method>\n    if (outcome.type !== 'quorum-not-met') this.#release?.()",
+      ),
+    ],
+  },
+  {
+    name: 'reads-never-hedge',
+    guarantee: 'G11',
+    edits: [
+      edit('coordinator/read-round.ts', 'this.#hasHedged = true', 'this.#hasHedged = true; if (this.open) return'),
+    ],
+  },
+  {
     name: 'nobody-stands-in',
     guarantee: 'G11',
     edits: [
@@ -221,6 +254,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'merkle-leaf-skipped',
     guarantee: 'G5',
+    needs: fault('lost-record'),
     edits: [
       edit(
         'core/merkle/diff.ts',
@@ -278,6 +312,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'filling-replica-counts',
     guarantee: 'G7, G9',
+    needs: fault('wipe', 'bit-rot'),
     edits: [
       edit('core/quorum/read-tally.ts', "return event.bootstrapping ? 'filling' : 'complete'", "return 'complete'"),
       edit('coordinator/read-round.ts', '    if (answer.bootstrapping) return\n', ''),
@@ -285,8 +320,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'duplicate-reply-counts-twice',
-    // The link and the tally each drop duplicates, so both must be broken.
-    guarantee: 'G1, G7',
+    // The link and the tally each drop duplicates, so both must be broken. An assertion may notice the duplicate first.
+    guarantee: 'G1, G7, crash',
+    needs: fault('duplicates', 'lossy-network'),
     edits: [
       edit(
         'link/in-flight.ts',
@@ -322,22 +358,20 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'storage/wal-reader.ts',
-        '      const first = isFirst\n',
-        '      if (gap >= 0) return\n      const first = isFirst\n',
+        '      isFirstFrame = false\n',
+        '      if (tailOffset >= 0) return\n      isFirstFrame = false\n',
       ),
-      edit('storage/wal-reader.ts', '      gap = part.offset\n', '      if (gap < 0) gap = part.offset\n'),
+      edit(
+        'storage/wal-reader.ts',
+        '      tailOffset = gap.offset\n',
+        '      if (tailOffset < 0) tailOffset = gap.offset\n',
+      ),
     ],
   },
   {
     name: 'gap-in-the-log-overlooked',
     guarantee: 'G13, G1',
-    edits: [
-      edit(
-        'storage/wal-reader.ts',
-        'const isGap = this.#expected > 0 && sequence > this.#expected',
-        'const isGap = this.#expected > 0 && sequence < 0',
-      ),
-    ],
+    edits: [edit('storage/wal-reader.ts', 'position.nextBatch > 0 && batch > position.nextBatch', 'false')],
   },
   {
     name: 'read-ignores-its-context',
@@ -367,8 +401,9 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lives-closed-without-an-exchange',
+    name: 'actors-retired-without-a-sync',
     guarantee: 'G1',
+    needs: ({ endedActorsMax }) => endedActorsMax < 0,
     edits: [
       edit('repair/actor-retirement.ts', 'if (!antiEntropy.hasSyncedWithAll(syncDigest))', 'if (false)'),
       edit('core/membership/actor-epochs.ts', 'retired: lastActorOf(epoch - 4)', 'retired: lastActorOf(epoch - 1)'),
@@ -392,7 +427,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'life-reused-after-a-crash',
+    name: 'actor-reused-after-a-crash',
     guarantee: 'G3',
     edits: [
       edit(
@@ -403,8 +438,9 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'twin-not-refused',
+    name: 'clone-not-refused',
     guarantee: 'G3',
+    needs: fault('clone'),
     edits: [
       edit('link/handshake.ts', "return isLater(hello, mine) ? refuse('name-taken', detail) :", 'return'),
       edit('link/links.ts', 'if (!isEstablished && !isLater(hello, before)) return null', 'return null'),
@@ -425,6 +461,7 @@ export const MUTANTS: readonly Mutant[] = [
     // This bug shows only in seeds without anti-entropy, where read repair is the only repair.
     name: 'read-repair-off',
     guarantee: 'G5',
+    needs: ({ repairOptions }) => !repairOptions.antiEntropy,
     edits: [edit('node/data-plane.ts', 'readRepair: options.repairOptions.readRepair,', 'readRepair: false,')],
   },
   {
@@ -441,6 +478,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'timestamp-ignores-its-context',
     guarantee: 'G16',
+    needs: fault('all-clocks-step'),
     edits: [
       edit(
         'coordinator/new-version.ts',
@@ -457,11 +495,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'future-timestamp-always-refused',
     guarantee: 'G16',
+    needs: fault('all-clocks-step'),
     edits: [edit('replica/write-limits.ts', ', time, timestampAfter(stored))', ', time)')],
   },
   {
     name: 'expiry-not-recorded',
     guarantee: 'G15',
+    needs: fault('all-clocks-step'),
     edits: [
       edit(
         'coordinator/expiry-recorder.ts',
@@ -476,8 +516,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'storage/storage.ts',
-        'hint: (hint) => logged((sink) => encodeHintEntry(sink, hint)),',
-        "hint: () => logged((sink) => encodeCatalogEntry(sink, 'x', null)),",
+        'hint: (hint) => this.#logged((sink) => encodeHintEntry(sink, hint)),',
+        "hint: () => this.#logged((sink) => encodeCatalogEntry(sink, 'x', null)),",
       ),
     ],
   },
@@ -496,11 +536,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'eviction-uncovers-an-older-value',
     guarantee: 'G18',
+    needs: fault('missed-eviction'),
     edits: [edit('replica/eviction/marks.ts', 'return this.#marks.get(partition)?.timestamp ?? 0', 'return 0')],
   },
   {
     name: 'stale-lease-writes',
     guarantee: 'G18',
+    needs: fault('missed-eviction'),
     edits: [
       edit('coordinator/lease-writing.ts', "if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }", ''),
     ],
@@ -508,11 +550,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'evicted-writes-not-synced',
     guarantee: 'G1, G18',
+    needs: fault('missed-eviction'),
     edits: [edit('repair/anti-entropy.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +=')],
   },
   {
     name: 'failed-sync-retried',
     guarantee: 'G1',
+    needs: fault('failed-sync'),
     edits: [
       edit(
         'storage/segments.ts',
@@ -551,11 +595,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'deletion-acknowledged-early',
     guarantee: 'G17',
+    needs: fault('bucket-deletion'),
     edits: [edit('cluster/bucket-deletion.ts', 'next.length > 0;', 'next.length < 0;')],
   },
   {
     name: 'hints-outlive-their-bucket',
     guarantee: 'G17',
+    needs: fault('bucket-deletion'),
     edits: [
       edit('repair/bucket-sweeper.ts', 'this.#isDeleted(hint.bucket) &&', 'false &&'),
       edit(
@@ -571,6 +617,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'old-contexts-count',
     guarantee: 'G17',
+    needs: fault('bucket-deletion'),
     edits: [
       edit(
         'coordinator/bucket-finalization.ts',
@@ -582,11 +629,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'writes-follow-a-deletion',
     guarantee: 'G17',
+    needs: fault('bucket-deletion'),
     edits: [edit('coordinator/bucket-finalization.ts', "return this.method === 'get' ||", 'return true ||')],
   },
   {
     name: 'deleted-records-stay',
     guarantee: 'G17',
+    needs: fault('bucket-deletion'),
     edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
   },
   ...ATOMIC_MUTANTS,
@@ -600,6 +649,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'increment-goes-to-second-primary',
     guarantee: 'G20',
+    needs: heldUpWrite,
     edits: [
       edit(
         'data-types/increments.ts',
@@ -617,6 +667,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'held-up-write-ignores-window',
     guarantee: 'G20',
+    needs: heldUpWrite,
     edits: [edit('coordinator/held-up.ts', 'if (later >= lengthMax ||', 'if (later >= lengthMax) return false\nif (')],
   },
   {

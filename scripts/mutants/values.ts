@@ -1,10 +1,6 @@
 // Deliberate bugs in the handling of values on disk (G21). See `list.ts`.
 
-import type { Edit, Mutant } from './list.ts'
-
-function edit(file: string, find: string, replace: string): Edit {
-  return { file: `src/${file}`, find, replace }
-}
+import { edit, fault, type Mutant } from './mutant.ts'
 
 export const VALUE_MUTANTS: readonly Mutant[] = [
   {
@@ -48,6 +44,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'sync-omits-lost-value',
     guarantee: 'G1, G2, G4, G5, G9',
+    needs: fault('value-rot'),
     edits: [
       edit(
         'repair/sync-service.ts',

@@ -1,10 +1,6 @@
 // Deliberate bugs in ordered listings (G22), watches and the change feed (G23). See `list.ts`.
 
-import type { Edit, Mutant } from './list.ts'
-
-function edit(file: string, find: string, replace: string): Edit {
-  return { file: `src/${file}`, find, replace }
-}
+import { edit, type Mutant } from './mutant.ts'
 
 export const WATCH_MUTANTS: readonly Mutant[] = [
   {
@@ -28,6 +24,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     name: 'sync-omits-floors',
     guarantee: 'G23',
+    needs: ({ nodes }) => nodes === 3,
     edits: [edit('repair/sync-service.ts', '...(floors && { floors }),', '')],
   },
   {

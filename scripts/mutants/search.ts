@@ -1,0 +1,105 @@
+// Searches for a seed that catches one mutant. The seed must violate a guarantee that the mutant breaks, and must pass
+// without the mutant. A mutant that fails to load, ends its worker or hangs is not caught.
+
+import { atomicPlanOf } from '../../src/simulator/atomic/plan.ts'
+import { dataTypePlanOf } from '../../src/simulator/data-types/plan.ts'
+import { planOf } from '../../src/simulator/full-plan.ts'
+import type { Workload } from '../../src/simulator/workloads.ts'
+import { seedPool, type SeedTask } from '../seed-worker.ts'
+import { type Mutant, mutantEnvironment } from './mutant.ts'
+
+const SEED_MS_MAX = 300_000
+const PLANS = { ordinary: planOf, atomic: atomicPlanOf, 'data-types': dataTypePlanOf }
+
+export interface SearchOptions {
+  /** The seeds to try, in this order. */
+  readonly seeds: readonly number[]
+  readonly passesUnmutated: (task: SeedTask) => Promise<boolean>
+  readonly onVerdict: (verdict: Verdict) => void
+}
+
+export interface Verdict {
+  /** Null if the mutant was not caught. */
+  readonly seed: number | null
+  readonly text: string
+  /** The simulated time of all seeds that were tried, up to the violation. */
+  readonly simulatedMinutes: number
+}
+
+export class Search {
+  readonly #mutant: Mutant
+  readonly #options: SearchOptions
+  readonly #broken: readonly string[]
+  readonly #workload: Workload
+  readonly #seeds: IteratorObject<number>
+  readonly #decided = new AbortController()
+  /** What happened in seeds that failed without catching the mutant. */
+  readonly #remarks = new Set<string>()
+  #jobs = 0
+  #tried = 0
+  #simulatedMs = 0
+
+  constructor(mutant: Mutant, options: SearchOptions) {
+    this.#mutant = mutant
+    this.#options = options
+    this.#broken = mutant.guarantee.split(', ')
+    // G19 and G20 are checked by workloads of their own.
+    this.#workload = this.#broken.includes('G19') ? 'atomic' : this.#broken.includes('G20') ? 'data-types' : 'ordinary'
+    const { needs = () => true } = mutant
+    this.#seeds = options.seeds
+      .values()
+      .filter((seed) => this.#broken.some((one) => isChecked(one, seed)) && needs(PLANS[this.#workload](seed)))
+  }
+
+  /** Tries seeds in a new worker until there is a verdict or no seed is left. Concurrent calls share the seeds. */
+  async work(): Promise<void> {
+    if (this.#decided.signal.aborted) return
+    this.#jobs++
+    try {
+      await this.#trySeeds()
+    } catch (error) {
+      this.#decide(null, `NOT RUN: ${error instanceof Error ? error.message : String(error)}`)
+    }
+    if (--this.#jobs === 0) this.#decide(null, 'NOT CAUGHT')
+  }
+
+  async #trySeeds(): Promise<void> {
+    await using pool = seedPool({ jobs: 1, env: mutantEnvironment(this.#mutant) })
+    const [stopAt = ''] = this.#broken
+    for (const seed of this.#seeds) {
+      const task = { seed, workload: this.#workload }
+      const hang = setTimeout(() => this.#decide(null, `NOT RUN: seed ${seed} hangs`), SEED_MS_MAX)
+      const { result } = await pool.run({ ...task, stopAt }, this.#decided.signal).finally(() => clearTimeout(hang))
+      const violation = result.violations.find(({ guarantee }) => this.#broken.includes(guarantee))
+      this.#tried++
+      this.#simulatedMs += violation?.at ?? result.simulatedMs
+      if (violation === undefined) {
+        for (const { guarantee } of result.violations) this.#remark(`some seeds violate ${guarantee} instead`)
+        continue
+      }
+      if (await this.#options.passesUnmutated(task))
+        return this.#decide(seed, `caught by ${violation.guarantee} in seed ${seed}`)
+      this.#remark(`seed ${seed} FAILS WITHOUT THE MUTANT`)
+    }
+  }
+
+  /** A search can take minutes, so each remark is also printed at once. */
+  #remark(text: string): void {
+    if (!this.#remarks.has(text)) console.error(`${this.#mutant.name}: ${text}`)
+    this.#remarks.add(text)
+  }
+
+  #decide(seed: number | null, outcome: string): void {
+    if (this.#decided.signal.aborted) return
+    this.#decided.abort()
+    const simulatedMinutes = this.#simulatedMs / 60_000
+    const effort = `${this.#workload} seeds tried: ${this.#tried}, simulated minutes: ${simulatedMinutes.toFixed(1)}`
+    this.#options.onVerdict({ seed, simulatedMinutes, text: [outcome, effort, ...this.#remarks].join('; ') })
+  }
+}
+
+/** Only seeds with values on disk check G21, and only those with followers check G22 and G23. */
+function isChecked(guarantee: string, seed: number): boolean {
+  if (guarantee === 'G21') return planOf(seed).valueLimits !== null
+  return (guarantee !== 'G22' && guarantee !== 'G23') || planOf(seed).followers !== null
+}
