@@ -6,7 +6,7 @@ import { expireAtOnce, replayOnQuorate } from './eviction/quorate.ts'
 import { replayOnRedis } from './eviction/redis.ts'
 import { readTrace, type Replayed, replayOnLru, type Trace, zipfWithScans } from './eviction/traces.ts'
 import { machineLine, printStatus, tableOf, verdict, whole } from './parts/report.ts'
-import { RedisServer } from './parts/servers.ts'
+import { redisVersion } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
 
 const USAGE = `npm run bench -- eviction [--requests COUNT] [--percent P] [--quorum] [TRACE…]
@@ -38,13 +38,13 @@ const { values: flags, positionals: files } = readArguments(
 )
 const requestsMax = wholeNumber('requests', flags.requests, 1000, USAGE)
 const percent = wholeNumber('percent', flags.percent, 1, USAGE)
-const redisVersion = RedisServer.version()
+const redis = redisVersion()
 
 async function compare(session: Session, trace: Trace): Promise<string> {
   const keys = Math.max(1, Math.round((trace.keys * percent) / 100))
   const rivals = new Map<string, Replayed>([['exact LRU', replayOnLru(trace, keys)]])
-  for (const policy of redisVersion === null ? [] : ['allkeys-lru', 'allkeys-lfu'])
-    rivals.set(`Redis ${policy}`, await replayOnRedis(session, policy, trace, keys))
+  for (const policy of redis === null ? [] : ['allkeys-lru', 'allkeys-lfu'])
+    rivals.set(`Redis ${policy}`, await session.scoped((scope) => replayOnRedis(scope, policy, trace, keys)))
   const best = Math.max(...rivals.values().map(({ hitRatio }) => hitRatio))
   const rowOf = (name: string, { hitRatio, keys: held }: Replayed, target = ''): string[] => [
     name,
@@ -76,7 +76,7 @@ await inSession(async (session) => {
     )
     return
   }
-  process.stdout.write(`${redisVersion ?? 'redis-server is not on the PATH, so exact LRU is the only comparison'}\n`)
+  process.stdout.write(`${redis ?? 'redis-server is not on the PATH, so exact LRU is the only comparison'}\n`)
   for (const trace of [...files.map((file) => readTrace(file, requestsMax)), zipfWithScans(requestsMax)])
     process.stdout.write(await compare(session, trace))
 })

@@ -7,7 +7,7 @@ import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { checkOut, PROJECT_ROOT, whyUnavailable } from '../release/checkout.ts'
 import { releaseOf } from '../release/releases.ts'
 import { machineLine, printStatus } from './parts/report.ts'
-import { RedisServer } from './parts/servers.ts'
+import { redisVersion } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { etcdVersion, startEtcd } from './requests/etcd.ts'
 import { type Footprint, footprintOf } from './requests/footprint.ts'
@@ -44,7 +44,7 @@ const { values: flags, positionals } = readArguments(
 )
 /** More than the writes that any scenario has in flight. */
 const KEYS_MIN = 2000
-const OTHER_STORES = { etcd: etcdVersion, redis: () => RedisServer.version()?.replace(/ server v=(\S+).*/, ' $1') }
+const OTHER_STORES = { etcd: etcdVersion, redis: () => redisVersion()?.replace(/ server v=(\S+).*/, ' $1') }
 
 const schedule = {
   rounds: wholeNumber('rounds', flags.rounds, 1, USAGE),

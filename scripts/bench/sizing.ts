@@ -12,7 +12,7 @@ import { keptOf, memoryOf } from './sizing/holding.ts'
 import { estimatedRebuild, type Rebuild, rebuildOf } from './sizing/rebuild.ts'
 
 const PARTS = 'holding,refill'
-const USAGE = `npm run bench -- sizing [--scale 1] [--only ${PARTS}] [--dir DIRECTORY] [--json]`
+const USAGE = `npm run bench -- sizing [--scale 1] [--only ${PARTS}] [--dir DIRECTORY]`
 const { values: flags } = readArguments(
   {
     options: {
@@ -20,7 +20,6 @@ const { values: flags } = readArguments(
       scale: { type: 'string', default: '1' },
       only: { type: 'string', default: PARTS },
       dir: { type: 'string', default: tmpdir() },
-      json: { type: 'boolean', default: false },
     },
   },
   USAGE,
@@ -58,10 +57,6 @@ async function holding(
 }
 
 function report(now: Partial<CostModel>, rebuild: Rebuild | null): void {
-  if (flags.json) {
-    process.stdout.write(`${JSON.stringify({ machine: machineLine(), figures: now, refill: rebuild }, null, 2)}\n`)
-    return
-  }
   const before = flat(MEASURED)
   const rows = [...flat(now)].map(([name, value]) => {
     const previous = before.get(name) ?? Number.NaN

@@ -3,8 +3,8 @@
 
 import { join } from 'node:path'
 import { readArguments, wholeNumber } from '../command-line.ts'
+import { runCommand, writeRecords } from '../harness/command.ts'
 import { startCluster } from './parts/cluster.ts'
-import { runCommand, writeRecords } from './parts/command.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'
 

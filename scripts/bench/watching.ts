@@ -2,17 +2,17 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { readArguments, wholeNumber } from '../command-line.ts'
-import type { Answer } from '../torture/http-client.ts'
-import { configure, startCluster } from './parts/cluster.ts'
-import { BUCKET, RedisDialect } from './parts/dialects.ts'
-import { checked, drive } from './parts/driver.ts'
-import { keyOf } from './parts/key-space.ts'
-import { median } from './parts/metrics.ts'
-import { cpuSeconds } from './parts/proc.ts'
+import { type Answer, jsonBody, type Method } from '../harness/http-client.ts'
+import { BUCKET, RedisDialect } from '../harness/load/dialects.ts'
+import { checked, drive } from '../harness/load/driver.ts'
+import { keyOf } from '../harness/load/key-space.ts'
+import { socketCallers } from '../harness/load/socket-caller.ts'
+import { loading } from '../harness/load/tasks.ts'
+import { cpuSeconds } from '../harness/proc.ts'
+import { median } from '../harness/statistics.ts'
+import { startCluster } from './parts/cluster.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
 import { inSession } from './parts/session.ts'
-import { socketCallers } from './parts/socket-caller.ts'
-import { loading } from './parts/tasks.ts'
 
 const USAGE = 'npm run bench -- watching [--keys 1000000]'
 const { values: flags } = readArguments({ options: { keys: { type: 'string', default: '1000000' } } }, USAGE)
@@ -31,16 +31,8 @@ await inSession(async (session) => {
   const rows: string[][] = []
   const report = (what: string, result: string): void =>
     printStatus(`${what}: ${rows[rows.push([what, result]) - 1]?.[1]}`)
-  const call = async (node: number, method: 'GET' | 'POST' | 'PUT', path: string, body?: string): Promise<Answer> => {
-    const options = {
-      headers: { 'content-type': 'application/json' },
-      timeoutMs: 60_000,
-      ...(body !== undefined && { body }),
-    }
-    const answer = await cluster.http.call(cluster.node(node).url, method, path, options)
-    if (answer.status >= 400) throw new Error(`${path}: ${answer.status} ${answer.body.toString()}`)
-    return answer
-  }
+  const call = (node: number, method: Method, path: string, body?: object): Promise<Answer> =>
+    cluster.call(cluster.node(node), method, path, { timeoutMs: 60_000, ...(body && jsonBody(body)) })
   const timed = async (work: () => Promise<unknown>): Promise<number> => {
     const from = performance.now()
     await work()
@@ -62,14 +54,12 @@ await inSession(async (session) => {
       `Ten keys by prefix among ${whole(count)}, median`,
       `${median(await sampled((at) => timed(() => range(at)))).toFixed(1)} ms`,
     )
-  const page = async (cursor: string | null, wait = 0): Promise<FeedPage> =>
-    JSON.parse(
-      (
-        await call(1, 'POST', `/v1/changes/${BUCKET}`, JSON.stringify({ ...(cursor && { cursor }), limit: 1000, wait }))
-      ).body.toString(),
-    ) as FeedPage
+  const page = async (cursor: string | null, wait = 0): Promise<FeedPage> => {
+    const { body } = await call(1, 'POST', `/v1/changes/${BUCKET}`, { ...(cursor && { cursor }), limit: 1000, wait })
+    return JSON.parse(body.toString()) as FeedPage
+  }
 
-  await configure(cluster, { conflict: 'lww', ordered: true, changesSeconds: 3600 })
+  await cluster.configure(BUCKET, { conflict: 'lww', ordered: true, changesSeconds: 3600 })
   await load(0, keys / 10)
   await reportRange(keys / 10)
   let [cursor, count] = [null as string | null, 0]
@@ -83,7 +73,7 @@ await inSession(async (session) => {
   if (count < keys / 10) throw new Error(`the feed delivered ${count} of ${keys / 10} keys`)
   report('Changes a second, in pages of 1,000', whole((1000 * count) / feedMs))
 
-  const pids = cluster.nodes.map(({ pid }) => pid ?? 0)
+  const { pids } = cluster
   const share = async (work: () => Promise<unknown>): Promise<string> => {
     const before = cpuSeconds(pids)
     await work()
@@ -94,11 +84,11 @@ await inSession(async (session) => {
   report('CPU of the idle cluster, without and with a consumer', idle.join(' and '))
 
   const path = `/v1/kv/${BUCKET}/watched`
-  let etag = (await call(0, 'PUT', path, '0')).headers['etag'] ?? ''
+  let etag = (await call(0, 'PUT', path, {})).headers['etag'] ?? ''
   const delays = await sampled(async (at) => {
     const heard = call(1, 'GET', `${path}/watch?after=${encodeURIComponent(etag)}`)
     await delay(10)
-    const ms = await timed(() => Promise.all([heard, call(0, 'PUT', path, String(at))]))
+    const ms = await timed(() => Promise.all([heard, call(0, 'PUT', path, { at })]))
     etag = (await heard).headers['etag'] ?? ''
     return ms
   })
@@ -107,7 +97,7 @@ await inSession(async (session) => {
     `${delays[Math.floor(SAMPLES * 0.99)]?.toFixed(1)} ms`,
   )
 
-  await configure(cluster, { ordered: false, changesSeconds: 0 })
+  await cluster.configure(BUCKET, { ordered: false, changesSeconds: 0 })
   await load(keys / 10, keys)
   let [isBuilt, slowestMs] = [false, 0]
   const probe = async (): Promise<void> => {
@@ -115,7 +105,7 @@ await inSession(async (session) => {
       slowestMs = Math.max(slowestMs, await timed(() => call(at % 3, 'GET', `/v1/kv/${BUCKET}/${keyOf(at % keys)}`)))
   }
   const build = async (): Promise<void> => {
-    await configure(cluster, { ordered: true })
+    await cluster.configure(BUCKET, { ordered: true })
     while (!isBuilt) isBuilt = (await range(0).catch(() => null)) !== null
   }
   const buildMs = await timed(() => Promise.all([probe(), build()]))

@@ -6,20 +6,19 @@
 
 import { getHeapStatistics } from 'node:v8'
 import fc from 'fast-check'
-import { Rng } from './rng.ts'
-import { type Harness, PropertyViolation, type Target } from './harness.ts'
+import { onBug } from '../../src/errors.ts'
+import { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import { type Harness, PropertyViolation } from './harness.ts'
 import { InputBuilder } from './input-builder.ts'
 import { minimised } from './minimise.ts'
-import { mutated } from './mutate.ts'
+import { MutationPool } from './mutate.ts'
 
-/** The CPU time limit for one execution. */
-export const CPU_MS_MAX = 50
 /**
  * An execution may allocate this many bytes per input byte, on top of `BYTES_FREE`. The factor is large because an
  * empty MessagePack array takes one input byte, and an eight-byte actor becomes a string and an entry in three lists.
  */
-export const BYTES_PER_BYTE_MAX = 512
-export const BYTES_FREE: number = 160 << 10
+const BYTES_PER_BYTE_MAX = 512
+const BYTES_FREE: number = 160 << 10
 
 export interface Sample {
   readonly harness: string
@@ -40,21 +39,21 @@ export interface Tally {
   readonly failures: Failure[]
   /** The CPU time of the slowest execution, after repeats. */
   worstMs: number
-  worstBytes: number
   /** The most bytes allocated per input byte, beyond the fixed allowance. */
   worstRatio: number
-  bytesFed: number
-  seconds: number
 }
 
-export interface EngineOptions {
-  readonly target: Target
-  readonly seed: number
+export interface Limits {
   readonly executions: number
   readonly seconds: number
+  /** The CPU time that one execution may take. */
+  readonly cpuMsMax: number
+}
+
+export interface EngineOptions extends Limits {
+  readonly harnesses: readonly Harness[]
+  readonly seed: number
   readonly corpus: readonly Sample[]
-  /** The time limit for minimizing one failure (default 15 s). */
-  readonly minimiseMs?: number
   /** Called before each execution, so that a supervisor can identify the input that hangs. */
   readonly before?: (harness: string, bytes: Buffer) => void
 }
@@ -73,52 +72,34 @@ const DRAFTS = 8
 const MALFORMATIONS_PER_DRAFT = 12
 const MUTATIONS_PER_DRAFT = 30
 const ROUND = DRAFTS * (1 + MALFORMATIONS_PER_DRAFT + MUTATIONS_PER_DRAFT)
-const POOL_MAX = 2000
 /** Larger inputs rarely enter the mutation pool, because each costs as much as hundreds of small ones. */
 const POOLED_BYTES_MAX = 8192
 const DISTINCT_FAILURES_MAX = 40
 const AGAIN_MAX = 12
 
 export function emptyTally(): Tally {
-  return {
-    executions: 0,
-    accepted: 0,
-    kinds: new Map(),
-    failures: [],
-    worstMs: 0,
-    worstBytes: 0,
-    worstRatio: 0,
-    bytesFed: 0,
-    seconds: 0,
-  }
+  return { executions: 0, accepted: 0, kinds: new Map(), failures: [], worstMs: 0, worstRatio: 0 }
 }
 
 /** Runs one input and checks the result and the resource limits. */
-export async function judge(harness: Harness, bytes: Buffer): Promise<Outcome> {
+export async function judge(harness: Harness, bytes: Buffer, cpuMsMax: number): Promise<Outcome> {
   const first = await measured(harness, bytes)
   let { ms, allocated } = first
-  const allowed = allowedBytes(harness, bytes)
-  const isSuspect = (): boolean => ms > CPU_MS_MAX / 2 || allocated > allowed
-  if (isSuspect()) {
-    // Heap statistics move in whole pages and a busy machine inflates timings, so take the minimum of several runs.
-    for (let again = 0; again < AGAIN_MAX && isSuspect(); again++) {
-      const next = await measured(harness, bytes)
-      ms = Math.min(ms, next.ms)
-      allocated = Math.min(allocated, next.allocated)
-    }
+  const allowed = BYTES_FREE + (harness.reservedBytes ?? 0) + BYTES_PER_BYTE_MAX * bytes.length
+  const isSuspect = (): boolean => ms > cpuMsMax / 2 || allocated > allowed
+  // Heap statistics move in whole pages and a busy machine inflates timings, so take the minimum of several runs.
+  for (let again = 0; again < AGAIN_MAX && isSuspect(); again++) {
+    const next = await measured(harness, bytes)
+    ms = Math.min(ms, next.ms)
+    allocated = Math.min(allocated, next.allocated)
   }
-  const { failure } = first
   const spent =
-    ms > CPU_MS_MAX
+    ms > cpuMsMax
       ? { signature: 'slow', detail: `${ms.toFixed(1)} ms of CPU time for ${bytes.length} bytes` }
       : allocated > allowed
         ? { signature: 'memory', detail: `${allocated} bytes allocated for ${bytes.length} bytes` }
         : null
-  return { ...first, ms, allocated, failure: failure ?? spent }
-}
-
-function allowedBytes(harness: Harness, bytes: Buffer): number {
-  return BYTES_FREE + (harness.reservedBytes ?? 0) + BYTES_PER_BYTE_MAX * bytes.length
+  return { ...first, ms, allocated, failure: first.failure ?? spent }
 }
 
 async function measured(harness: Harness, bytes: Buffer): Promise<Outcome> {
@@ -127,6 +108,9 @@ async function measured(harness: Harness, bytes: Buffer): Promise<Outcome> {
   let value: unknown
   let error: unknown = null
   let threw = false
+  // The code under test may catch a bug, or wrap it in an error that the harness declares.
+  const bugs: unknown[] = []
+  using _listening = onBug((bug) => bugs.push(bug))
   const held = heldBytes()
   const spent = process.threadCpuUsage()
   try {
@@ -141,6 +125,7 @@ async function measured(harness: Harness, bytes: Buffer): Promise<Outcome> {
   // Negative if a garbage collection ran.
   const allocated = heldBytes() - held
   const done = { ms, allocated, accepted: !threw }
+  if (bugs.length > 0) return { ...done, kind: 'undeclared', failure: failureOf(bugs[0]) }
   if (threw) {
     if (!harness.isDeclared(error)) return { ...done, kind: 'undeclared', failure: failureOf(error) }
     return { ...done, kind: `refused: ${shapeOf(error)}`, failure: null }
@@ -171,93 +156,73 @@ function failureOf(error: unknown): { signature: string; detail: string } {
 }
 
 export async function fuzz(options: EngineOptions): Promise<Tally> {
-  const { target, seed, executions, seconds, before } = options
+  const { harnesses, seed, executions, seconds, cpuMsMax, before } = options
   const tally = emptyTally()
-  const rng = new Rng(seed)
+  const rng = new SeededRandom(seed)
   const began = performance.now()
-  const signatures = new Set<string>()
-  const pools = new Map<Harness, Buffer[]>()
-  const kinds = new Map<Harness, Map<string, number>>()
-  for (const harness of target.harnesses) {
+  const pools = new Map<Harness, MutationPool>()
+  for (const harness of harnesses) {
     const given = options.corpus.filter((sample) => sample.harness === harness.name).map(({ bytes }) => bytes)
-    pools.set(harness, [...(await harness.samples()), ...given])
-    kinds.set(harness, new Map())
+    pools.set(harness, new MutationPool([...(await harness.samples()), ...given], rng))
   }
-  const [first] = target.harnesses
+  const [first] = harnesses
   let atFirst = 0
   const isOver = (): boolean => tally.executions >= executions || performance.now() - began > seconds * 1000
 
   const execute = async (harness: Harness, bytes: Buffer): Promise<void> => {
     before?.(harness.name, bytes)
-    const outcome = await judge(harness, bytes)
+    const outcome = await judge(harness, bytes, cpuMsMax)
     tally.executions++
     if (harness === first) atFirst++
-    tally.bytesFed += bytes.length
     if (outcome.accepted) tally.accepted++
-    if (outcome.ms > tally.worstMs) {
-      tally.worstMs = outcome.ms
-      tally.worstBytes = bytes.length
-    }
+    tally.worstMs = Math.max(tally.worstMs, outcome.ms)
     const beyond = outcome.allocated - BYTES_FREE - (harness.reservedBytes ?? 0)
     tally.worstRatio = Math.max(tally.worstRatio, beyond / Math.max(1, bytes.length))
-    const known = kinds.get(harness) as Map<string, number>
-    const times = known.get(outcome.kind) ?? 0
-    known.set(outcome.kind, times + 1)
-    const pool = pools.get(harness) as Buffer[]
-    // Pool the first few inputs of each kind of outcome. Half of all mutations start from the pool, which favours rare
-    // outcomes.
-    if (times < 8 && (bytes.length <= POOLED_BYTES_MAX || rng.chance(0.05))) {
-      if (pool.length < POOL_MAX) pool.push(bytes)
-      else pool[rng.below(POOL_MAX)] = bytes
-    }
+    const kind = `${harness.name} | ${outcome.kind}`
+    const times = tally.kinds.get(kind) ?? 0
+    tally.kinds.set(kind, times + 1)
+    const pool = pools.get(harness) as MutationPool
+    // Pool the first few inputs of each kind of outcome.
+    if (times < 8 && (bytes.length <= POOLED_BYTES_MAX || rng.chance(0.05))) pool.add(bytes)
     const { failure } = outcome
-    if (failure === null || signatures.size >= DISTINCT_FAILURES_MAX) return
+    if (failure === null || tally.failures.length >= DISTINCT_FAILURES_MAX) return
     const signature = `${harness.name} ${failure.signature}`
-    if (signatures.has(signature)) return
-    signatures.add(signature)
+    if (tally.failures.some((known) => known.signature === signature)) return
     const fails = async (smaller: Buffer): Promise<boolean> => {
       before?.(harness.name, smaller)
-      return (await judge(harness, smaller)).failure?.signature === failure.signature
+      return (await judge(harness, smaller, cpuMsMax)).failure?.signature === failure.signature
     }
-    const smallest = await minimised(bytes, fails, options.minimiseMs)
-    const { detail } = (await judge(harness, smallest)).failure ?? failure
+    const smallest = await minimised(bytes, fails)
+    const { detail } = (await judge(harness, smallest, cpuMsMax)).failure ?? failure
     tally.failures.push({ harness: harness.name, bytes: smallest, signature, detail })
   }
 
-  for (const harness of target.harnesses)
-    for (const bytes of pools.get(harness)?.slice() ?? []) await execute(harness, bytes)
-  const weights = target.harnesses.flatMap((harness) =>
-    Array.from({ length: Math.round(harness.weight * 4) }, () => harness),
-  )
+  for (const harness of harnesses)
+    for (const bytes of pools.get(harness)?.inputs.slice() ?? []) await execute(harness, bytes)
+  const weights = harnesses.flatMap((harness) => Array.from({ length: Math.round(harness.weight * 4) }, () => harness))
   while (!isOver()) {
     // The first harness always gets its share, so a total number of executions guarantees a minimum for it.
     const isBehind = atFirst < (tally.executions + ROUND) * FIRST_SHARE
     const drawn = rng.pick(weights)
     const harness = isBehind ? (first ?? drawn) : drawn
-    const pool = pools.get(harness) as Buffer[]
-    const drafts = fc.sample(harness.grammar, { numRuns: DRAFTS, seed: rng.next() | 0 })
+    const pool = pools.get(harness) as MutationPool
+    const drafts = fc.sample(harness.grammar, { numRuns: DRAFTS, seed: rng.uint32() | 0 })
     for (const draft of drafts) {
       if (isOver()) break
       const { bytes: honest, fields } = InputBuilder.render(draft, [])
       await execute(harness, honest)
       for (let left = MALFORMATIONS_PER_DRAFT; left > 0; left--) {
-        const malformations = Array.from({ length: 1 + (rng.chance(0.3) ? rng.below(3) : 0) }, () => ({
-          at: rng.below(fields),
-          form: rng.next(),
+        const malformations = Array.from({ length: 1 + (rng.chance(0.3) ? rng.integer(0, 3) : 0) }, () => ({
+          at: rng.integer(0, fields),
+          form: rng.uint32(),
         }))
         await execute(harness, InputBuilder.render(draft, malformations).bytes)
       }
       for (let left = MUTATIONS_PER_DRAFT; left > 0; left--) {
-        const base = pool.length === 0 || rng.chance(0.5) ? honest : rng.pick(pool)
-        const other = pool.length === 0 ? honest : rng.pick(pool)
-        const changed = mutated(base, other, rng)
-        const isSealed = harness.reseal !== undefined && rng.chance(0.8)
-        await execute(harness, isSealed && harness.reseal ? harness.reseal(changed, rng) : changed)
+        const changed = pool.mutate(honest)
+        await execute(harness, harness.reseal && rng.chance(0.8) ? harness.reseal(changed, rng) : changed)
       }
     }
   }
-  for (const [harness, counts] of kinds)
-    for (const [kind, times] of counts) tally.kinds.set(`${harness.name} | ${kind}`, times)
-  tally.seconds = (performance.now() - began) / 1000
   return tally
 }

@@ -2,9 +2,10 @@
 // production does with the bytes. Properties are checked afterwards, so they do not count against the time and memory
 // limits.
 
-import type { Arbitrary } from 'fast-check'
-import type { Rng } from './rng.ts'
-import type { Draft } from './input-builder.ts'
+import fc, { type Arbitrary } from 'fast-check'
+import { MalformedBytes } from '../../src/core/bytes.ts'
+import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import { type Draft, InputBuilder } from './input-builder.ts'
 
 export interface Harness<T = unknown> {
   readonly name: string
@@ -17,7 +18,7 @@ export interface Harness<T = unknown> {
   /** Valid inputs to mutate. */
   readonly samples: () => readonly Buffer[] | Promise<readonly Buffer[]>
   /** Fixes checksums and lengths after a mutation, so that the input reaches the code behind those checks. */
-  readonly reseal?: (bytes: Buffer, rng: Rng) => Buffer
+  readonly reseal?: (bytes: Buffer, rng: SeededRandom) => Buffer
   /** Extra bytes that any input may cause to be allocated, up to a limit of the format. */
   readonly reservedBytes?: number
   /** Decodes the input. It may throw only errors that `isDeclared` accepts. */
@@ -30,29 +31,24 @@ export interface Harness<T = unknown> {
   readonly kindOf: (value: T) => string
 }
 
-export interface Target {
-  readonly name: 'frames' | 'records' | 'contexts'
-  /** The source files that the coverage report includes. */
-  readonly sources: readonly string[]
-  /** The first harness is the target's main decoder. */
-  readonly harnesses: readonly Harness[]
-}
-
 /** A decoder accepted invalid input, or a value changed in a round trip. */
-export class PropertyViolation extends Error {
-  constructor(message: string) {
-    super(message)
-    this.name = 'PropertyViolation'
-  }
-}
+export class PropertyViolation extends Error {}
 
 export function assertProperty(holds: boolean, message: string): asserts holds {
   if (!holds) throw new PropertyViolation(message)
 }
 
-/** Erases the value type, so that the engine can treat all harnesses alike. */
-export function harness<T>(given: Harness<T>): Harness {
-  return given as Harness
+/** Fills in the defaults and erases the value type, so that the engine can treat all harnesses alike. */
+export function harness<T>(
+  given: Partial<Harness<T>> & Omit<Harness<T>, 'weight' | 'samples' | 'isDeclared'>,
+): Harness {
+  const isDeclared = (error: unknown): boolean => error instanceof MalformedBytes
+  return { weight: 1, samples: () => honest(given.grammar), isDeclared, ...given } as Harness
+}
+
+/** Renders drafts without malformations, for use as valid samples. */
+export function honest(grammar: Arbitrary<Draft>, count = 40): Buffer[] {
+  return fc.sample(grammar, { numRuns: count, seed: 7 }).map((draft) => InputBuilder.render(draft, []).bytes)
 }
 
 /** Rounds a count down to a power of two, so that structures of similar size count as one kind of outcome. */

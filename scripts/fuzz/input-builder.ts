@@ -2,6 +2,8 @@
 // malformations the output is what a correct encoder writes. A malformation is a pair of numbers, so it can be
 // reproduced.
 
+import { pack } from 'msgpackr'
+
 export interface Malformation {
   /** The index of the field, in writing order. */
   readonly at: number
@@ -33,30 +35,26 @@ export class InputBuilder {
     return -1
   }
 
-  #put(...bytes: number[]): void {
+  #put(bytes: number[]): void {
     this.#parts.push(Uint8Array.from(bytes))
   }
 
-  u8(value: number): void {
+  /** The malformation of the next field, or undefined if it stays valid. */
+  #next<T>(forms: readonly T[]): T | undefined {
     const form = this.#form()
-    if (form < 0) this.#put(value)
-    else this.#put(...(U8_MALFORMATIONS[form % U8_MALFORMATIONS.length] as (value: number) => number[])(value))
+    return form < 0 ? undefined : forms[form % forms.length]
+  }
+
+  u8(value: number): void {
+    this.#put(this.#next(U8_MALFORMATIONS)?.(value) ?? [value])
   }
 
   varint(value: number): void {
-    const form = this.#form()
-    this.#put(
-      ...(form < 0
-        ? leb(value)
-        : (VARINT_MALFORMATIONS[form % VARINT_MALFORMATIONS.length] as MalformingBuilder)(value)),
-    )
+    this.#put(this.#next(VARINT_MALFORMATIONS)?.(value) ?? leb(value))
   }
 
   raw(bytes: Uint8Array): void {
-    const form = this.#form()
-    if (form < 0) this.#parts.push(bytes)
-    else
-      this.#parts.push((RAW_MALFORMATIONS[form % RAW_MALFORMATIONS.length] as (bytes: Uint8Array) => Uint8Array)(bytes))
+    this.#parts.push(this.#next(RAW_MALFORMATIONS)?.(bytes) ?? bytes)
   }
 
   hex(hex: string): void {
@@ -86,37 +84,9 @@ export class InputBuilder {
     // Every third malformation is a prefix to the real item; the others replace it.
     if (form >= 0 && form % 3 > 0) return
     if (Array.isArray(value)) {
-      this.#put(...(value.length < 16 ? [0x90 | value.length] : [0xdc, value.length >> 8, value.length & 0xff]))
+      this.#put(value.length < 16 ? [0x90 | value.length] : [0xdc, value.length >> 8, value.length & 0xff])
       for (const item of value) this.pack(item)
-    } else this.#item(value)
-  }
-
-  #item(value: unknown): void {
-    if (value === null) this.#put(0xc0)
-    else if (typeof value === 'boolean') this.#put(value ? 0xc3 : 0xc2)
-    else if (typeof value === 'number') this.#number(value)
-    else if (typeof value === 'string') {
-      const bytes = Buffer.from(value)
-      this.#put(...(bytes.length < 32 ? [0xa0 | bytes.length] : [0xda, bytes.length >> 8, bytes.length & 0xff]))
-      this.#parts.push(bytes)
-    } else if (value instanceof Uint8Array) {
-      this.#put(0xc5, value.length >> 8, value.length & 0xff)
-      this.#parts.push(value)
-    }
-  }
-
-  #number(value: number): void {
-    if (Number.isInteger(value) && value >= 0 && value < 0x80) return this.#put(value)
-    const bytes = Buffer.alloc(9)
-    if (Number.isInteger(value) && value >= 0 && value <= 0xffffffff) {
-      bytes[0] = 0xce
-      bytes.writeUInt32BE(value, 1)
-      this.#parts.push(bytes.subarray(0, 5))
-      return
-    }
-    bytes[0] = 0xcb
-    bytes.writeDoubleBE(value, 1)
-    this.#parts.push(bytes)
+    } else this.#parts.push(pack(value))
   }
 }
 

@@ -4,12 +4,8 @@
 const TRIES_MAX = 3000
 const MS_MAX = 15_000
 
-export async function minimised(
-  bytes: Buffer,
-  fails: (bytes: Buffer) => Promise<boolean>,
-  msMax: number = MS_MAX,
-): Promise<Buffer> {
-  const until = performance.now() + msMax
+export async function minimised(bytes: Buffer, fails: (bytes: Buffer) => Promise<boolean>): Promise<Buffer> {
+  const until = performance.now() + MS_MAX
   let tries = 0
   const holds = async (candidate: Buffer): Promise<boolean> =>
     ++tries <= TRIES_MAX && performance.now() < until && (await fails(candidate))

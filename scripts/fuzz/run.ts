@@ -7,11 +7,10 @@ import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { keep } from './corpus.ts'
 import { judge, type Tally } from './engine.ts'
 import { fuzzHttp, replayHttp } from './http/run.ts'
-import { fuzzInThreads } from './pool.ts'
 import { TARGETS } from './targets.ts'
-import type { WorkDone } from './worker.ts'
+import { fuzzInThreads } from './worker.ts'
 
-const USAGE = `fuzz [frames | records | contexts | http | all] [--executions N] [--seconds N] [--seed N] [--jobs N] [--coverage]
+const USAGE = `fuzz [frames | records | contexts | http | all] [--executions N] [--seconds N] [--seed N] [--jobs N]
 fuzz --replay FILE
 
   --executions N  inputs for the main decoder of each target; its other harnesses get half as many (default 2000000);
@@ -19,21 +18,21 @@ fuzz --replay FILE
   --seconds N     time limit for each target
   --seed N        random seed (default: chosen at random and printed)
   --jobs N        threads for each target except http (default 2)
-  --coverage      report line coverage of the decoders (slower)
   --kinds N       show the N most frequent kinds of outcome (default 12)
   --replay FILE   run one input from test/fuzz/corpus
 `
 
+/** The CPU time limit for one execution, and for one turn of a node's event loop. */
+const CPU_MS_MAX = 50
 const EXECUTIONS = { frames: 2_000_000, records: 2_000_000, contexts: 2_000_000, http: 200_000 }
 const NAMES = ['frames', 'records', 'contexts', 'http'] as const
 type Name = (typeof NAMES)[number]
 
-process.exitCode = await main(process.argv.slice(2))
+process.exitCode = await main()
 
-async function main(args: readonly string[]): Promise<number> {
+async function main(): Promise<number> {
   const { values, positionals } = readArguments(
     {
-      args: [...args],
       allowPositionals: true,
       options: {
         executions: { type: 'string' },
@@ -41,7 +40,6 @@ async function main(args: readonly string[]): Promise<number> {
         seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
         jobs: { type: 'string', default: '2' },
         kinds: { type: 'string', default: '12' },
-        coverage: { type: 'boolean', default: false },
         replay: { type: 'string' },
       },
     },
@@ -62,59 +60,41 @@ async function main(args: readonly string[]): Promise<number> {
   let failures = 0
   for (const name of names) {
     const executions = asked ?? EXECUTIONS[name]
+    const options = { executions, seconds, seed, cpuMsMax: CPU_MS_MAX }
     if (name === 'http') {
-      failures += await fuzzHttp({ executions, seconds, seed, printStatus })
+      failures += await fuzzHttp({ ...options, printStatus: console.log })
       continue
     }
-    printStatus(`${name}: seed ${seed}, ${executions} executions, plus half as many for its other harnesses`)
-    const done = await fuzzInThreads({
-      ...{ target: name, executions, seconds, seed, coverage: values.coverage },
-      jobs: number('jobs', 1),
-      onProgress: progressOf(name),
-    })
-    report(name, done, number('kinds', 0))
-    failures += done.tally.failures.length
+    console.log(`${name}: seed ${seed}, ${executions} executions, plus half as many for its other harnesses`)
+    const began = performance.now()
+    const tally = await fuzzInThreads({ ...options, target: name }, number('jobs', 1))
+    report(name, tally, (performance.now() - began) / 1000, number('kinds', 0))
+    failures += tally.failures.length
   }
   return verdict(failures)
 }
 
 function verdict(failures: number): number {
-  printStatus(failures === 0 ? 'nothing found' : `${failures} failures`)
+  console.log(failures === 0 ? 'nothing found' : `${failures} failures`)
   return failures === 0 ? 0 : 1
 }
 
-function printStatus(line: string): void {
-  console.log(line)
-}
-
-function progressOf(name: string): (done: number) => void {
-  let reportedAt = performance.now()
-  return (done) => {
-    if (performance.now() - reportedAt < 30_000) return
-    reportedAt = performance.now()
-    printStatus(`${name}: ${done} so far`)
-  }
-}
-
-function report(name: keyof typeof TARGETS, { tally, coverage }: WorkDone, kindsMax: number): void {
-  const { executions, accepted, kinds, seconds, worstMs, worstBytes, worstRatio, bytesFed } = tally
+function report(name: Name, tally: Tally, seconds: number, kindsMax: number): void {
+  const { executions, accepted, kinds, worstMs, worstRatio } = tally
   const share = (count: number): string => `${((100 * count) / Math.max(1, executions)).toFixed(1)} %`
   const rate = Math.round(executions / seconds)
-  printStatus(`${name}: ${executions} executions in ${seconds.toFixed(0)} s (${rate} a second), ${bytesFed} bytes fed`)
-  printStatus(`  ${share(accepted)} accepted; ${kinds.size} kinds of outcome; by harness:`)
+  console.log(`${name}: ${executions} executions in ${seconds.toFixed(0)} s (${rate} a second)`)
+  console.log(`  ${share(accepted)} accepted; ${kinds.size} kinds of outcome; by harness:`)
   for (const [harness, { all, taken }] of byHarness(tally))
-    printStatus(`    ${harness.padEnd(10)} ${String(all).padStart(9)}, ${((100 * taken) / all).toFixed(1)} % accepted`)
+    console.log(`    ${harness.padEnd(10)} ${String(all).padStart(9)}, ${((100 * taken) / all).toFixed(1)} % accepted`)
   const ordered = [...kinds].sort((a, b) => b[1] - a[1])
-  for (const [kind, times] of ordered.slice(0, kindsMax)) printStatus(`    ${share(times).padStart(7)}  ${kind}`)
-  printStatus(
-    `  worst: ${worstMs.toFixed(1)} ms of CPU time (${worstBytes} bytes), ${worstRatio.toFixed(0)} bytes allocated per input byte`,
-  )
-  printStatus(`  resident at the end: ${Math.round(process.memoryUsage().rss / 2 ** 20)} MiB`)
-  for (const { file, reached, lines } of coverage) printStatus(`  ${file}: ${reached} of ${lines} lines reached`)
+  for (const [kind, times] of ordered.slice(0, kindsMax)) console.log(`    ${share(times).padStart(7)}  ${kind}`)
+  console.log(`  worst: ${worstMs.toFixed(1)} ms of CPU time, ${worstRatio.toFixed(0)} bytes allocated per input byte`)
+  console.log(`  resident at the end: ${Math.round(process.memoryUsage().rss / 2 ** 20)} MiB`)
   for (const failure of tally.failures) {
     const file = relative(process.cwd(), keep(name, failure))
-    printStatus(`FAILED ${name} ${failure.signature}\n  ${failure.detail.split('\n').slice(0, 6).join('\n  ')}`)
-    printStatus(`  reproduce: npm run fuzz -- --replay ${file}`)
+    console.log(`FAILED ${name} ${failure.signature}\n  ${failure.detail.split('\n').slice(0, 6).join('\n  ')}`)
+    console.log(`  reproduce: npm run fuzz -- --replay ${file}`)
   }
 }
 
@@ -132,17 +112,15 @@ function byHarness({ kinds }: Tally): Map<string, { all: number; taken: number }
 
 async function replay(file: string): Promise<number> {
   const [, target = '', harness = ''] = /([a-z]+)\/([a-z]+)--[^/]*$/.exec(file) ?? []
-  if (target === 'http') return verdict(await replayHttp(readFileSync(file), printStatus))
-  const found = Object.values(TARGETS)
-    .find(({ name }) => name === target)
-    ?.harnesses.find(({ name }) => name === harness)
+  if (target === 'http') return verdict(await replayHttp(readFileSync(file), CPU_MS_MAX))
+  const found = new Map(Object.entries(TARGETS)).get(target)?.find(({ name }) => name === harness)
   if (found === undefined)
     refuse(
       `${file}: the path must end in <target>/<harness>--<description>.bin, with a known target and harness`,
       USAGE,
     )
-  const { kind, failure, ms, allocated } = await judge(found, readFileSync(file))
-  printStatus(`${target}, ${harness}: ${kind}; ${ms.toFixed(2)} ms of CPU time, ${allocated} bytes allocated`)
-  if (failure !== null) printStatus(`FAILED ${failure.signature}\n${failure.detail}`)
+  const { kind, failure, ms, allocated } = await judge(found, readFileSync(file), CPU_MS_MAX)
+  console.log(`${target}, ${harness}: ${kind}; ${ms.toFixed(2)} ms of CPU time, ${allocated} bytes allocated`)
+  if (failure !== null) console.log(`FAILED ${failure.signature}\n${failure.detail}`)
   return failure === null ? 0 : 1
 }

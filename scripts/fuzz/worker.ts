@@ -1,104 +1,108 @@
-// A worker thread that fuzzes one target. It publishes the current input in shared memory, so that the parent can
-// report an input that hangs or kills the thread.
+// Fuzzes one target in the threads of the worker pool. A thread publishes its current input in shared memory, so that
+// one that hangs, crashes or runs out of memory is reported as a failure with that input.
 
-import { Session } from 'node:inspector/promises'
-import { parentPort, workerData } from 'node:worker_threads'
+import { WorkerPool } from '../worker-pool.ts'
 import { corpusOf } from './corpus.ts'
-import type { Target } from './harness.ts'
-import { emptyTally, fuzz, judge, type Tally } from './engine.ts'
-import { TARGETS } from './targets.ts'
+import { emptyTally, type Failure, FIRST_SHARE, fuzz, type Limits, type Tally } from './engine.ts'
+import { type TargetName, TARGETS } from './targets.ts'
 
-export interface Work {
-  readonly target: Target['name']
+/** A thread hangs if it starts no execution between two checks. */
+const CHECK_MS = 30_000
+const HEAD_BYTES = 12
+const SHARED_BYTES = 1 << 22
+
+export interface ThreadOptions extends Limits {
+  readonly target: TargetName
   readonly seed: number
-  readonly executions: number
-  readonly seconds: number
-  readonly coverage: boolean
-  /** If set, run only this input, once. */
-  readonly again: { readonly harness: string; readonly bytes: Uint8Array } | null
-  /**
-   * Three 32-bit integers (executions started, length of the harness name, length of the input), then the name and the
-   * input.
-   */
+}
+
+interface Task extends ThreadOptions {
   readonly shared: SharedArrayBuffer
 }
 
-export const SHARED_HEAD_BYTES = 12
-export const SHARED_BYTES: number = 1 << 22
-
-export interface WorkDone {
-  readonly tally: Tally
-  /** Covered and coverable lines per file. */
-  readonly coverage: readonly { readonly file: string; readonly reached: number; readonly lines: number }[]
+/** `options.executions` are those of the target's first harness. The other harnesses add to this number. */
+export async function fuzzInThreads(options: ThreadOptions, jobs: number): Promise<Tally> {
+  await using pool = new WorkerPool(import.meta.url, fuzzInThread, { jobs, usesThreads: true })
+  const executions = Math.ceil(options.executions / FIRST_SHARE / jobs)
+  const runs = Array.from({ length: jobs }, (_, job) =>
+    supervise(pool, { ...options, executions, seed: options.seed + job, shared: new SharedArrayBuffer(SHARED_BYTES) }),
+  )
+  return together(await Promise.all(runs))
 }
 
-if (parentPort !== null) parentPort.postMessage(await work(workerData as Work))
+export function fuzzInThread(task: Task): Promise<Tally> {
+  const current = new CurrentInput(task.shared)
+  return fuzz({
+    ...task,
+    harnesses: TARGETS[task.target],
+    corpus: corpusOf(task.target),
+    before: (harness, bytes) => current.publish(harness, bytes),
+  })
+}
 
-async function work({ target: name, seed, executions, seconds, coverage, again, shared }: Work): Promise<WorkDone> {
-  const head = new Int32Array(shared, 0, SHARED_HEAD_BYTES / 4)
-  const place = Buffer.from(shared, SHARED_HEAD_BYTES)
-  const target = TARGETS[name]
-  if (again !== null) {
-    const harness = target.harnesses.find((one) => one.name === again.harness)
-    Atomics.add(head, 0, 1)
-    if (harness) await judge(harness, Buffer.from(again.bytes))
-    return { tally: emptyTally(), coverage: [] }
+async function supervise(pool: WorkerPool<Task, Tally>, task: Task): Promise<Tally> {
+  const current = new CurrentInput(task.shared)
+  const hang = new AbortController()
+  let last = 0
+  const watch = setInterval(() => {
+    // A count of zero means that the thread is still loading.
+    if (last > 0 && current.executions === last) hang.abort()
+    last = current.executions
+    console.log(`${task.target}, seed ${task.seed}: ${last} of ${task.executions}`)
+  }, CHECK_MS)
+  try {
+    return await pool.run(task, hang.signal)
+  } catch (error) {
+    if (current.executions === 0) throw error
+    const why = hang.signal.aborted ? `hangs: still running after ${CHECK_MS} ms` : String(error)
+    return { ...emptyTally(), executions: current.executions, failures: [current.failure(why)] }
+  } finally {
+    clearInterval(watch)
   }
-  const session = coverage ? await startCoverage() : null
-  const tally = await fuzz({
-    target,
-    seed,
-    executions,
-    seconds,
-    corpus: corpusOf(name),
-    before: (harness, bytes) => {
-      const length = place.write(harness, 0, 'latin1')
-      head[1] = length
-      head[2] = Math.min(bytes.length, place.length - length)
-      bytes.copy(place, length)
-      Atomics.add(head, 0, 1)
-    },
-  })
-  return { tally, coverage: session === null ? [] : await coverageOf(session, target.sources) }
 }
 
-async function startCoverage(): Promise<Session> {
-  const session = new Session()
-  session.connect()
-  await session.post('Profiler.enable')
-  await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true })
-  return session
+class CurrentInput {
+  /** The executions started, the length of the harness name, and the length of the input. */
+  readonly #head: Int32Array
+  /** The harness name, followed by the input. */
+  readonly #body: Buffer
+
+  constructor(shared: SharedArrayBuffer) {
+    this.#head = new Int32Array(shared, 0, HEAD_BYTES / 4)
+    this.#body = Buffer.from(shared, HEAD_BYTES)
+  }
+
+  get executions(): number {
+    return Atomics.load(this.#head, 0)
+  }
+
+  publish(harness: string, bytes: Buffer): void {
+    this.#head[1] = this.#body.write(harness)
+    this.#head[2] = bytes.copy(this.#body, this.#head[1])
+    Atomics.add(this.#head, 0, 1)
+  }
+
+  failure(why: string): Failure {
+    const [count = 0, nameBytes = 0, length = 0] = this.#head
+    const harness = this.#body.toString('utf8', 0, nameBytes)
+    const bytes = Buffer.from(this.#body.subarray(nameBytes, nameBytes + length))
+    return { harness, bytes, signature: `${harness} ${why}`, detail: `${why}, in the thread's execution ${count}` }
+  }
 }
 
-/** Node replaces type annotations with blanks, so coverage offsets match the source. */
-async function coverageOf(session: Session, sources: readonly string[]): Promise<WorkDone['coverage']> {
-  const { readFileSync } = await import('node:fs')
-  const { fileURLToPath } = await import('node:url')
-  const { result } = await session.post('Profiler.takePreciseCoverage')
-  return sources.flatMap((file) => {
-    const script = result.find(({ url }) => url.endsWith(file))
-    if (script === undefined) return [{ file, reached: 0, lines: 0 }]
-    const text = readFileSync(fileURLToPath(script.url), 'utf8')
-    const counts = new Int32Array(text.length).fill(-1)
-    // Apply outer ranges first, so that inner ranges override them.
-    const ranges = script.functions.flatMap((one) => one.ranges)
-    for (const { startOffset, endOffset, count } of ranges.sort(
-      (a, b) => a.startOffset - b.startOffset || b.endOffset - a.endOffset,
-    ))
-      counts.fill(count, startOffset, endOffset)
-    let reached = 0
-    let lines = 0
-    let at = 0
-    for (const line of text.split('\n')) {
-      const code = line.trim()
-      const isCode =
-        /[;(){}=]|return|throw/.test(code) && !/^(?:\/\/|\*|\/\*|import|export (?:interface|type)|\})/.test(code)
-      if (isCode) {
-        lines++
-        if (counts.subarray(at, at + line.length).some((count, i) => count > 0 && (line[i] ?? ' ') !== ' ')) reached++
-      }
-      at += line.length + 1
+function together(tallies: readonly Tally[]): Tally {
+  const all = emptyTally()
+  for (const tally of tallies) {
+    all.executions += tally.executions
+    all.accepted += tally.accepted
+    all.worstMs = Math.max(all.worstMs, tally.worstMs)
+    all.worstRatio = Math.max(all.worstRatio, tally.worstRatio)
+    for (const [kind, times] of tally.kinds) all.kinds.set(kind, (all.kinds.get(kind) ?? 0) + times)
+    for (const failure of tally.failures) {
+      if (all.failures.some(({ signature }) => signature === failure.signature)) continue
+      // Buffers arrive from another thread as plain `Uint8Array`s.
+      all.failures.push({ ...failure, bytes: Buffer.from(failure.bytes) })
     }
-    return [{ file, reached, lines }]
-  })
+  }
+  return all
 }

@@ -2,10 +2,20 @@
 // acknowledged, not applied or unknown, and checks each strict read against the log as soon as the response arrives.
 
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
-import type { Audit, Outcome, Write } from './audit.ts'
-import type { Cluster } from './cluster.ts'
-import { type Answer, isStrict, kvPath, NoAnswer, problemCode } from './http-client.ts'
-import type { NodeProcess } from './node-process.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import {
+  type Answer,
+  isNotApplied,
+  isStrict,
+  kvPath,
+  NoAnswer,
+  problemCode,
+  resendAfterPause,
+} from '../harness/http-client.ts'
+import type { NodeProcess } from '../harness/node-process.ts'
+import { until } from '../harness/waiting.ts'
+import { Audit, type Outcome, type Write } from './audit.ts'
+import type { ScenarioOptions } from './scenario.ts'
 import type { Verdict } from './verdict.ts'
 
 export interface Done {
@@ -37,11 +47,13 @@ const FILLER = 'abcdefghijklmnopqrstuvwxyz012345'
 
 export class AuditedClient {
   readonly cluster: Cluster
-  readonly audit: Audit
+  readonly audit: Audit = new Audit()
   readonly verdict: Verdict
-  readonly bucket: string
+  readonly bucket: string = 'torture'
   readonly random: SeededRandom
   readonly #nodes: SeededRandom
+  /** In milliseconds. The short form shares its machine with other tests, which can stall a node for seconds. */
+  readonly #nodeTimeout: string
   /**
    * Identifies the current period during which the node has been able to reach W nodes, or returns null while it
    * cannot. A sloppy put that starts and ends within one period is expected to succeed.
@@ -61,13 +73,18 @@ export class AuditedClient {
   /** Maps a key and a `Quorate-Version` header to the id of the write that received that version. */
   readonly #versions = new Map<string, string>()
 
-  constructor(cluster: Cluster, audit: Audit, verdict: Verdict, bucket: string, random: SeededRandom) {
+  constructor(cluster: Cluster, { verdict, random, short }: ScenarioOptions) {
     this.cluster = cluster
-    this.audit = audit
     this.verdict = verdict
-    this.bucket = bucket
     this.random = random
     this.#nodes = random.fork('nodes')
+    this.#nodeTimeout = short ? '15000' : '3000'
+  }
+
+  /** Waits until this many more writes are acknowledged. */
+  untilWritten(count: number): Promise<void> {
+    const enough = this.audit.acknowledgedCount + count
+    return until('clients have written', () => this.audit.acknowledgedCount >= enough, 60_000)
   }
 
   anyNode(): NodeProcess {
@@ -76,7 +93,7 @@ export class AuditedClient {
   }
 
   async write(write: Write, options: WriteOptions, node: NodeProcess = this.anyNode()): Promise<Done> {
-    const headers: Record<string, string> = { 'quorate-timeout': '3000' }
+    const headers: Record<string, string> = { 'quorate-timeout': this.#nodeTimeout }
     if (options.context) headers['quorate-context'] = options.context
     if (options.idempotencyKey !== undefined) headers['idempotency-key'] = options.idempotencyKey
     if (options.sloppy === false) headers['quorate-sloppy'] = '?0'
@@ -85,11 +102,11 @@ export class AuditedClient {
     const reach = this.reachOf(node)
     const startedAt = performance.now()
     this.audit.attempt(write)
-    const { strict, version, ...done } = await this.#attempt(() =>
+    const send = (): Promise<Answer> =>
       write.kind === 'put'
         ? this.cluster.http.call(node.url, 'PUT', path, { headers, body: valueOf(write), timeoutMs })
-        : this.cluster.http.call(node.url, 'DELETE', path, { headers, timeoutMs }),
-    )
+        : this.cluster.http.call(node.url, 'DELETE', path, { headers, timeoutMs })
+    const { strict, version, ...done } = await this.#attempt(options.idempotencyKey ? resendAfterPause(send) : send())
     // Deletes and idempotent writes read before they write, so the availability target for sloppy puts excludes them.
     const isPlain = write.kind === 'put' && options.sloppy !== false && options.idempotencyKey === undefined
     if (isPlain && reach !== null && reach === this.reachOf(node))
@@ -159,7 +176,7 @@ export class AuditedClient {
   ): Promise<Read | null> {
     const { audit, verdict, cluster } = this
     const node = options.node ?? this.anyNode()
-    const headers: Record<string, string> = { 'quorate-timeout': '3000' }
+    const headers: Record<string, string> = { 'quorate-timeout': this.#nodeTimeout }
     if (options.context) headers['quorate-context'] = options.context
     if (options.strictly !== false) headers['quorate-sloppy'] = '?0'
     const wanted = audit.freshNow(key)
@@ -187,12 +204,10 @@ export class AuditedClient {
     return { visible, context: answer.headers['quorate-context'] ?? null, strict }
   }
 
-  async #attempt(
-    send: () => Promise<Answer>,
-  ): Promise<Done & { readonly strict: boolean; readonly version: string | null }> {
+  async #attempt(sent: Promise<Answer>): Promise<Done & { readonly strict: boolean; readonly version: string | null }> {
     let answer: Answer
     try {
-      answer = await send()
+      answer = await sent
     } catch (error) {
       if (!(error instanceof NoAnswer)) throw error
       const outcome = error.sent ? 'unknown' : 'not-applied'
@@ -211,7 +226,7 @@ export class AuditedClient {
     if (status >= 500 && status !== 503 && status !== 507)
       this.verdict.violate(`a write was answered with ${status} ${code}`)
     return {
-      outcome: status < 300 ? 'acknowledged' : outcomeOf(answer, code),
+      outcome: status < 300 ? 'acknowledged' : isNotApplied(answer) ? 'not-applied' : 'unknown',
       context: headers['quorate-context'] ?? null,
       siblings: Number(headers['quorate-siblings'] ?? 0),
       why: code ?? String(status),
@@ -220,11 +235,6 @@ export class AuditedClient {
       version: status < 300 ? (headers['quorate-version'] ?? null) : null,
     }
   }
-}
-
-function outcomeOf({ status, body }: Answer, code: string | null): Outcome {
-  if (status < 500 || code === 'not-ready') return 'not-applied'
-  return body.includes('"outcome":"not-applied"') ? 'not-applied' : 'unknown'
 }
 
 export function valueOf(write: Write): string {

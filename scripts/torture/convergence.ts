@@ -4,9 +4,9 @@
 // A long run only observes the nodes until they report that they agree, so that it tests background repair. It then
 // triggers a repair, which must find nothing more.
 
-import type { Cluster } from './cluster.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import { until } from '../harness/waiting.ts'
 import type { Verdict } from './verdict.ts'
-import { until } from './waiting.ts'
 
 const SECONDS_FOR = 30
 const KEYS = 100_000
@@ -15,7 +15,7 @@ const TIMEOUT = 6
 const POLL_MS = 250
 
 export interface ConvergenceParams {
-  /** Whether to trigger repair at once instead of waiting for the background rounds, which are ten seconds apart. */
+  /** Triggers repair at once, because the background rounds are ten seconds apart. The time is then not judged. */
   readonly short: boolean
   /**
    * The least number of keys that must have been missed, each leaving one hint. If it is set, only hints are counted,
@@ -51,7 +51,7 @@ export async function converge(cluster: Cluster, verdict: Verdict, params: Conve
   verdict.hold(unaided === null || isDone, `${repaired - (unaided?.repaired ?? 0)} keys were repaired only on request`)
   verdict.hold(keys >= (params.hintsMin ?? 0), `only ${keys} keys diverged; the scenario needs ${params.hintsMin}`)
   verdict.hold(
-    seconds * 1000 <= boundMs(keys),
+    params.short || seconds * 1000 <= boundMs(keys),
     `${keys} divergent keys took ${seconds.toFixed(1)} s to converge; the limit is ${(boundMs(keys) / 1000).toFixed(0)} s`,
   )
 }
@@ -85,12 +85,12 @@ async function repairsByItself(cluster: Cluster, withinMs: number): Promise<{ re
 async function sampleCluster(cluster: Cluster): Promise<Sample> {
   const { nodes } = cluster
   const askedAt = performance.now()
-  const hints = await Promise.all(nodes.map((node) => cluster.json<{ readonly hints: number }>(node, '/v1/hints')))
+  const hints = await cluster.hints()
   const repairs = await Promise.all(nodes.map((node) => cluster.repair(node)))
   const rounds = repairs.flatMap(({ peers }) => peers)
   const ages = rounds.map(({ differing, lastRoundMs }) => (differing === 0 ? (lastRoundMs ?? Infinity) : Infinity))
   return {
-    hints: hints.reduce((sum, each) => sum + each.hints, 0),
+    hints,
     bootstrapping: repairs.reduce((sum, each) => sum + each.filling, 0),
     repaired: repairs.reduce((sum, each) => sum + each.keysRepaired + each.readRepairs, 0),
     inSyncSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...ages),

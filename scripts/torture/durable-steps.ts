@@ -5,7 +5,7 @@
 
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeProcess } from './node-process.ts'
+import type { NodeProcess } from '../harness/node-process.ts'
 
 /** `before`: nothing of the step is on disk. `after`: the step is durable, but the node has not acted on that yet. */
 export type Moment = 'before' | 'after'

@@ -2,8 +2,10 @@
 // compares the replicas with each other. A read that fails is a violation too.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { type Answer, kvPath } from '../harness/http-client.ts'
+import { repeat } from '../harness/load/loop.ts'
 import { type AuditedClient, visibleOf } from './audited-client.ts'
-import { type Answer, kvPath } from './http-client.ts'
+import { converge, type ConvergenceParams } from './convergence.ts'
 
 /** The name of the metric that counts lost writes. `without-fsync.ts` looks for it in a run's output. */
 export const MISSING = 'acknowledged writes that were missing'
@@ -11,9 +13,13 @@ const TIMEOUT_MS = 30_000
 const RETRY_MS = 200
 const AT_A_TIME = 16
 const COMPARED_THROUGH_EACH_NODE = 200
+/** In a sloppy read a fallback would answer for a slow primary replica, and be compared in its place. */
+const PRIMARIES_ONLY = { 'quorate-sloppy': '?0' }
 
-export async function checkEverything(client: AuditedClient): Promise<void> {
-  const { audit, verdict } = client
+/** Waits for convergence, and checks all keys. The faults and the load must have ended. */
+export async function checkEverything(client: AuditedClient, params: ConvergenceParams): Promise<void> {
+  const { cluster, audit, verdict } = client
+  await converge(cluster, verdict, params)
   verdict.count('keys', audit.keys.length)
   verdict.count('acknowledged writes', audit.acknowledgedCount)
   await checkKeys(client, audit.keys)
@@ -29,10 +35,12 @@ export async function checkKeys(client: AuditedClient, keys: readonly string[]):
   const step = Math.max(1, Math.floor(keys.length / COMPARED_THROUGH_EACH_NODE))
   await judgeKeys(client, keys, async (key, index, answer) => {
     const replicas = new Set(versionsOfReplicas(answer))
+    // Each replica purges a tombstone in its own time.
+    if (answer.status === 404) replicas.delete('')
     verdict.hold(replicas.size <= 1, `${key}: replicas differ: ${answer.headers['quorate-explain']}`)
     if (index % step !== 0) return
     verdict.count('keys compared through each node')
-    const results = (await cluster.fromEach(kvPath(client.bucket, key))).map(
+    const results = (await cluster.fromEach(kvPath(client.bucket, key), PRIMARIES_ONLY)).map(
       ({ status, headers }) => `${status} ${headers['etag'] ?? ''}`,
     )
     verdict.hold(new Set(results).size === 1, `${key}: nodes answer differently: ${results.join(', ')}`)
@@ -47,14 +55,15 @@ export async function judgeKeys(
 ): Promise<void> {
   const { cluster, audit, verdict } = client
   const giveUpAt = performance.now() + TIMEOUT_MS
-  await inParallel(keys, async (key, index) => {
+  await repeat(keys.length, AT_A_TIME, async (index) => {
+    const key = keys[index] as string
     const node = cluster.node(index % cluster.nodes.length)
     const path = `${kvPath(client.bucket, key)}?explain=1`
-    let answer = await cluster.http.call(node.url, 'GET', path, { headers: { 'quorate-r': 'all' } })
+    let answer = await cluster.http.call(node.url, 'GET', path, { headers: { ...PRIMARIES_ONLY, 'quorate-r': 'all' } })
     // A node that has just started may still be bootstrapping. All keys share one deadline for retries.
     while (answer.status === 503 && performance.now() < giveUpAt) {
       await delay(RETRY_MS)
-      answer = await cluster.http.call(node.url, 'GET', path, { headers: { 'quorate-r': 'all' } })
+      answer = await cluster.http.call(node.url, 'GET', path, { headers: { ...PRIMARIES_ONLY, 'quorate-r': 'all' } })
     }
     const visible = visibleOf(answer)
     if (visible === null) {
@@ -74,17 +83,5 @@ function versionsOfReplicas({ headers }: Answer): string[] {
   const explained = headers['quorate-explain'] ?? ''
   return [...explained.matchAll(/answer="answered";versions="([^"]*)"/g)].map(([, text = '']) =>
     text.split(' ').sort().join(' '),
-  )
-}
-
-export async function inParallel<T>(
-  items: readonly T[],
-  work: (item: T, index: number) => Promise<void>,
-): Promise<void> {
-  let next = 0
-  await Promise.all(
-    Array.from({ length: Math.min(AT_A_TIME, items.length) }, async () => {
-      for (let index = next++; index < items.length; index = next++) await work(items[index] as T, index)
-    }),
   )
 }

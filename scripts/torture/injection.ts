@@ -6,7 +6,7 @@
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { readFileSync, rmSync } from 'node:fs'
-import { until } from './waiting.ts'
+import { until } from '../harness/waiting.ts'
 
 /**
  * The calls that write the WAL. It is opened with O_DSYNC, so they also sync it (`src/io/file-disk.ts`). Sockets use

@@ -1,9 +1,10 @@
 // Scripted operator actions ("plays") on a three-node cluster. Each play runs two membership changes concurrently and
 // ends with three members and no change in progress. A node may be killed during a play; the caller restarts it.
 
-import { CHANGED_WITHIN_MS, type Cluster } from './cluster.ts'
-import type { NodeProcess } from './node-process.ts'
-import { until } from './waiting.ts'
+import { CHANGED_WITHIN_MS, type Cluster } from '../harness/cluster.ts'
+import { jsonBody } from '../harness/http-client.ts'
+import type { NodeProcess } from '../harness/node-process.ts'
+import { until } from '../harness/waiting.ts'
 
 export type Role = 'joiner' | 'leaver' | 'stayer'
 /** The node that takes each role. The observer is never killed. */
@@ -39,7 +40,7 @@ const replacement: Play = {
     await giveUp(cluster, leaver, joiner, observer)
     joiner.start()
     await taken(cluster, joiner, observer)
-    const weight = (await memberAt(cluster, observer, stayer.name))?.weight === 1 ? 2 : 1
+    const weight = (await cluster.member(observer, stayer))?.weight === 1 ? 2 : 1
     const isWeighed = (): Promise<boolean> => ask(cluster, observer, 'PATCH', `members/${stayer.name}`, { weight })
     await until(`the weight of ${stayer.name} is changed`, isWeighed, CHANGED_WITHIN_MS)
     await awaitJoin(cluster, joiner)
@@ -57,22 +58,15 @@ export async function giveUp(
 ): Promise<void> {
   cluster.nodes = cluster.nodes.filter((node) => node !== dead)
   await dead.kill()
-  const isMissed = async (): Promise<boolean> =>
-    (await memberAt(cluster, observer, dead.name))?.status === 'unreachable'
+  const isMissed = async (): Promise<boolean> => (await cluster.member(observer, dead))?.status === 'unreachable'
   await until(`${dead.name} is reported unreachable`, isMissed, CHANGED_WITHIN_MS)
   const replace = `members/${dead.name}/replace`
   const isAsked = (): Promise<boolean> => ask(cluster, observer, 'POST', replace, { with: joiner.name })
   await until(`the replacement of ${dead.name} is accepted`, isAsked, CHANGED_WITHIN_MS)
 }
 
-type MemberJson = NonNullable<Awaited<ReturnType<Cluster['members']>>>['members'][number]
-
-async function memberAt(cluster: Cluster, node: NodeProcess, name: string): Promise<MemberJson | undefined> {
-  return (await cluster.members(node))?.members.find((member) => member.name === name)
-}
-
 function taken(cluster: Cluster, joiner: NodeProcess, observer: NodeProcess): Promise<void> {
-  const isKnown = async (): Promise<boolean> => (await memberAt(cluster, observer, joiner.name)) !== undefined
+  const isKnown = async (): Promise<boolean> => (await cluster.member(observer, joiner)) !== undefined
   return until(() => `${joiner.name} is admitted; its log ends:\n${joiner.logTail()}`, isKnown, CHANGED_WITHIN_MS)
 }
 
@@ -90,6 +84,5 @@ async function ask(
   what: string,
   body?: object,
 ): Promise<boolean> {
-  const options = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-  return (await cluster.http.tryCall(url, method, `/v1/cluster/${what}`, options))?.status === 200
+  return (await cluster.http.tryCall(url, method, `/v1/cluster/${what}`, body && jsonBody(body)))?.status === 200
 }

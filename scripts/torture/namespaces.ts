@@ -7,7 +7,8 @@
 
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import type { Network } from './cluster.ts'
+import type { Network } from '../harness/cluster.ts'
+import { whyFails } from './probe.ts'
 
 /** The number of /24 blocks in 198.18.0.0/15, which is reserved for network benchmarks (RFC 2544). */
 const BLOCKS = 512
@@ -72,6 +73,10 @@ export class Namespaces implements Network {
     this.#remove()
   }
 
+  [Symbol.dispose](): void {
+    this.remove()
+  }
+
   get #router(): string {
     return `${this.#name}-r`
   }
@@ -117,32 +122,20 @@ export class Namespaces implements Network {
 export function whyNoNamespaces(): string | null {
   if (process.platform !== 'linux') return 'this needs Linux'
   if (process.getuid?.() !== 0) return 'network namespaces need root'
-  let network: Namespaces | null = null
-  try {
-    network = new Namespaces(2)
+  return whyFails(() => {
+    using network = new Namespaces(2)
     network.cut([[0, 1]])
-    return null
-  } catch (error) {
-    return error instanceof Error ? error.message : String(error)
-  } finally {
-    network?.remove()
-  }
+  })
 }
 
 /** Returns why random packet loss is unavailable on this machine, or null if it works. */
 export function whyNoLoss(): string | null {
   const why = whyNoNamespaces()
   if (why !== null) return why
-  let network: Namespaces | null = null
-  try {
-    network = new Namespaces(0)
+  return whyFails(() => {
+    using network = new Namespaces(0)
     network.lose(1)
-    return null
-  } catch (error) {
-    return error instanceof Error ? error.message : String(error)
-  } finally {
-    network?.remove()
-  }
+  })
 }
 
 function freeBlock(): string {

@@ -4,13 +4,15 @@
 //
 // The disk is unmounted when this process exits.
 
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { whyFails } from './probe.ts'
 
 /** EXT4_IOC_SHUTDOWN, which is FS_IOC_SHUTDOWN, and EXT4_GOING_FLAGS_NOLOGFLUSH (include/uapi/linux/ext4.h). */
 const CUT =
   'open(my $d, "<", $ARGV[0]) or die $!; my $how = pack("L", 2); defined ioctl($d, 0x8004587d, $how) or die $!'
+const QUIET = { stdio: 'pipe' } as const
 const IMAGE_SIZE = '256M'
 /** The number of remount attempts, half a second apart. */
 const RESTORES_MAX = 100
@@ -24,19 +26,19 @@ export class PowerCutDisk {
     this.mountPoint = join(folder, `${name}-disk`)
     this.#image = join(folder, `${name}.img`)
     mkdirSync(this.mountPoint)
-    run('truncate', '-s', IMAGE_SIZE, this.#image)
-    run('mkfs.ext4', '-q', '-F', this.#image)
+    execFileSync('truncate', ['-s', IMAGE_SIZE, this.#image], QUIET)
+    execFileSync('mkfs.ext4', ['-q', '-F', this.#image], QUIET)
     this.mount()
     process.on('exit', this.#onExit)
   }
 
   mount(): void {
-    run('mount', '-o', 'loop', this.#image, this.mountPoint)
+    execFileSync('mount', ['-o', 'loop', this.#image, this.mountPoint], QUIET)
   }
 
   /** Cuts the power: unsynced data is lost, and no later write reaches the disk. */
   cut(): void {
-    run('perl', '-e', CUT, this.mountPoint)
+    execFileSync('perl', ['-e', CUT, this.mountPoint], QUIET)
   }
 
   /**
@@ -47,7 +49,7 @@ export class PowerCutDisk {
    */
   restore(): void {
     for (let attempt = 1; ; attempt++) {
-      run('umount', this.mountPoint)
+      execFileSync('umount', [this.mountPoint], QUIET)
       this.mount()
       if (spawnSync('touch', [this.mountPoint]).status === 0) return
       if (attempt === RESTORES_MAX)
@@ -56,7 +58,7 @@ export class PowerCutDisk {
     }
   }
 
-  remove(): void {
+  [Symbol.dispose](): void {
     process.off('exit', this.#onExit)
     this.#unmount()
     rmSync(this.#image, { force: true })
@@ -73,21 +75,9 @@ export class PowerCutDisk {
 export function whyNoPowerCut(folder: string): string | null {
   if (process.platform !== 'linux') return 'this needs Linux'
   if (process.getuid?.() !== 0) return 'mounting needs root'
-  let disk: PowerCutDisk | null = null
-  try {
-    disk = new PowerCutDisk(folder, 'probe')
+  return whyFails(() => {
+    using disk = new PowerCutDisk(folder, 'probe')
     disk.cut()
     disk.restore()
-    return null
-  } catch (error) {
-    return error instanceof Error ? error.message : String(error)
-  } finally {
-    disk?.remove()
-  }
-}
-
-function run(command: string, ...args: readonly string[]): void {
-  const { status, stderr, error } = spawnSync(command, args, { encoding: 'utf8' })
-  if (error !== undefined) throw new Error(`${command}: ${error.message}`)
-  if (status !== 0) throw new Error(`${command} exited with ${status}: ${stderr.trim()}`)
+  })
 }

@@ -5,12 +5,12 @@ import { randomInt } from 'node:crypto'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { type Row, sloppyRate, tableOf } from './report.ts'
+import type { Scenario } from './scenario.ts'
 import { atomic } from './scenarios/atomic.ts'
 import { checkpoints } from './scenarios/checkpoints.ts'
 import { disk } from './scenarios/disk.ts'
 import { elastic } from './scenarios/elastic.ts'
 import { hostile } from './scenarios/hostile.ts'
-import { idempotency } from './scenarios/idempotency.ts'
 import { identity } from './scenarios/identity.ts'
 import { kill } from './scenarios/kill.ts'
 import { listing } from './scenarios/listing.ts'
@@ -20,11 +20,10 @@ import { partition } from './scenarios/partition.ts'
 import { pause } from './scenarios/pause.ts'
 import { power, powerWithoutFsync } from './scenarios/power.ts'
 import { reachability } from './scenarios/reachability.ts'
-import { restart } from './scenarios/restart.ts'
-import { wipe } from './scenarios/wipe.ts'
 import { steps } from './scenarios/steps.ts'
 import { upgrade, upgradeNoSecret } from './scenarios/upgrade.ts'
-import type { Scenario } from './verdict.ts'
+import { wipe } from './scenarios/wipe.ts'
+import { Verdict } from './verdict.ts'
 
 interface Entry {
   readonly scenario: Scenario
@@ -44,14 +43,12 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
   ['members', { scenario: members, seconds: 0, cycles: 10, shortCycles: 1 }],
   ['elastic', { scenario: elastic, seconds: 0, cycles: 0 }],
   ['steps', { scenario: steps, seconds: 0, cycles: 1, shortCycles: 4 }],
-  ['checkpoints', { scenario: checkpoints, seconds: 90, cycles: 0 }],
+  ['checkpoints', { scenario: checkpoints, seconds: 0, cycles: 30, shortCycles: 4 }],
   ['wipe', { scenario: wipe, seconds: 30, cycles: 0 }],
-  ['idempotency', { scenario: idempotency, seconds: 60, cycles: 0 }],
   ['atomic', { scenario: atomic, seconds: 0, cycles: 30, shortCycles: 2 }],
   ['listing', { scenario: listing, seconds: 0, cycles: 0 }],
   ['hostile', { scenario: hostile, seconds: 0, cycles: 0 }],
   ['overload', { scenario: overload, seconds: 60, cycles: 0 }],
-  ['restart', { scenario: restart, seconds: 40, cycles: 0 }],
   ['upgrade', { scenario: upgrade, seconds: 60, cycles: 0 }],
   ['upgrade-no-secret', { scenario: upgradeNoSecret, seconds: 60, cycles: 0 }],
   ['power', { scenario: power, seconds: 0, cycles: 50 }],
@@ -64,7 +61,7 @@ const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--see
 
   scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
   --cycles N       faults of each kind, for scenarios that count faults (defaults: ${counted()})
-  --seconds N      duration of timed scenarios; kill, partition, pause and power use it instead of their default count
+  --seconds N      duration of timed scenarios; those that count faults use it instead of their default count
   --short          run each scenario for a few seconds
   --without-fsync  in the power scenario, only check that a build without fsync is caught
   --from VERSION   in the upgrade scenarios, the recorded release to start from (default: the latest)
@@ -81,15 +78,10 @@ const { values, positionals } = readArguments(
       'without-fsync': { type: 'boolean', default: false },
       from: { type: 'string' },
       seed: { type: 'string' },
-      help: { type: 'boolean', default: false },
     },
   },
   USAGE,
 )
-if (values.help) {
-  process.stdout.write(USAGE)
-  process.exit(0)
-}
 const wantedCycles = values.cycles === undefined ? null : wholeNumber('cycles', values.cycles, 1, USAGE)
 const wanted = values.seconds === undefined ? null : wholeNumber('seconds', values.seconds, 0, USAGE)
 const seed = values.seed === undefined ? randomInt(2 ** 31) : wholeNumber('seed', values.seed, 0, USAGE)
@@ -113,12 +105,13 @@ for (const name of names) {
   const printStatus = (line: string): void => console.log(`${secondsSoFar().toFixed(1).padStart(6)} s  ${line}`)
   console.log(`── ${name}, --seed ${seed}`)
   try {
-    const seconds = wanted ?? (values.short ? Math.min(entry.seconds, 8) : entry.seconds)
+    const seconds = wanted ?? (values.short ? 0 : entry.seconds)
     const usual = wanted !== null ? 0 : values.short ? (entry.shortCycles ?? 1) : entry.cycles
     const cycles = entry.cycles === 0 ? 0 : (wantedCycles ?? usual)
     const random = new SeededRandom(seed).fork(name)
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario
-    const verdict = await scenario({ seconds, cycles, short: values.short, from: values.from, random, printStatus })
+    const verdict = new Verdict()
+    await scenario({ seconds, cycles, short: values.short, from: values.from, random, verdict, printStatus })
     for (const [metric, value] of Object.entries(verdict.metrics)) console.log(`  ${metric}: ${value}`)
     if (verdict.sloppy.sent > 0)
       console.log(`  sloppy puts on coordinators that could reach W nodes: ${sloppyRate(verdict)}`)

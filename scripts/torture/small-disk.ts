@@ -1,9 +1,10 @@
 // A small tmpfs that can be filled completely with a ballast file and freed again. It is unmounted when this process
 // exits, unless the process is killed with SIGKILL.
 
-import { spawnSync } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
+import { whyFails } from './probe.ts'
 
 const CHUNK = Buffer.alloc(1 << 20)
 
@@ -15,14 +16,7 @@ export class SmallDisk {
   constructor(folder: string, name: string, size: string) {
     this.mountPoint = join(folder, `${name}-disk`)
     mkdirSync(this.mountPoint)
-    const { status, stderr, error } = spawnSync(
-      'mount',
-      ['-t', 'tmpfs', '-o', `size=${size}`, 'tmpfs', this.mountPoint],
-      {
-        encoding: 'utf8',
-      },
-    )
-    if (status !== 0) throw new Error(`a tmpfs cannot be mounted: ${error?.message ?? stderr.trim()}`)
+    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${size}`, 'tmpfs', this.mountPoint], { stdio: 'pipe' })
     process.on('exit', this.#onExit)
   }
 
@@ -47,12 +41,7 @@ export class SmallDisk {
     rmSync(this.#ballast, { force: true })
   }
 
-  get bytesFree(): number {
-    const { bavail, bsize } = statfsSync(this.mountPoint)
-    return bavail * bsize
-  }
-
-  remove(): void {
+  [Symbol.dispose](): void {
     process.off('exit', this.#onExit)
     this.#unmount()
   }
@@ -70,10 +59,5 @@ export class SmallDisk {
 
 /** Returns why a tmpfs cannot be mounted on this machine, or null if it can. */
 export function whyNoSmallDisk(folder: string): string | null {
-  try {
-    new SmallDisk(folder, 'probe', '1m').remove()
-    return null
-  } catch (error) {
-    return error instanceof Error ? error.message : String(error)
-  }
+  return whyFails(() => new SmallDisk(folder, 'probe', '1m')[Symbol.dispose]())
 }

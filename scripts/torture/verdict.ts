@@ -1,26 +1,5 @@
-// The options and the result of a scenario: violations, injected faults and metrics. Every violation is counted, but
+// The result of a scenario: violations, injected faults and metrics. Every violation is counted, but
 // only the first messages are kept.
-
-import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
-
-export interface ScenarioOptions {
-  /** The duration of the load and faults, if the scenario is not limited by `cycles`. */
-  readonly seconds: number
-  /** The number of faults of each kind, or 0 to inject faults until `seconds` have passed. */
-  readonly cycles: number
-  /** Whether to run the short form that the integration tests use. */
-  readonly short: boolean
-  /** For the upgrade scenarios: the version of the release to start from, if not the latest. */
-  readonly from?: string | undefined
-  /**
-   * The source of all random choices; each user takes its own fork. A seed repeats the choices, but not the timing of
-   * the processes.
-   */
-  readonly random: SeededRandom
-  readonly printStatus: (line: string) => void
-}
-
-export type Scenario = (options: ScenarioOptions) => Promise<Verdict>
 
 /** One convergence after faults: the number of divergent keys and the time to repair them. */
 export interface Convergence {
@@ -65,9 +44,8 @@ export class Verdict {
     this.injected[fault] = (this.injected[fault] ?? 0) + 1
   }
 
-  skip(what: string, why: string): this {
+  skip(what: string, why: string): void {
     this.skipped[what] = why
-    return this
   }
 
   get violated(): number {

@@ -2,6 +2,7 @@
 // read, merge and write shared keys, idempotent writers, and readers. All of them use the audited client.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { type RunningLoad, startLoad } from '../harness/load/loop.ts'
 import type { AuditedClient, Done } from './audited-client.ts'
 
 const WRITES_PER_BLIND_KEY = 12
@@ -11,65 +12,55 @@ const WRITES_PER_SHARED_KEY = 40
 const RETRIES_MAX = 60
 let workloads = 0
 
-export interface WorkloadOptions {
-  /** The number of clients of each kind. */
-  readonly clients: number
-  /** The pause between a client's operations, which leaves CPU time for the nodes on small machines. */
-  readonly paceMs: number
+/** A client yields between its operations. */
+type Client = AsyncGenerator<void, never>
+
+/** The short form has one client of each kind, and leaves most CPU time to the nodes and to other tests. */
+export function startWorkload(client: AuditedClient, { short }: { readonly short: boolean }): RunningLoad {
+  const clients = new Workload(client).clients(short ? 1 : 2)
+  return startLoad(clients.length, { pauseMs: short ? 50 : 2 }, async ({ caller }) => {
+    // While no node serves, requests would test nothing and take CPU time from the starting nodes.
+    if (client.cluster.serving.length > 0) await clients[caller]?.next()
+  })
 }
 
-export class Workload {
+class Workload {
   readonly #client: AuditedClient
-  readonly #options: WorkloadOptions
   /** Makes keys unique to this workload, because its clients have no contexts for an earlier workload's writes. */
   readonly #run: number = ++workloads
-  #stopping = false
-  #work: Promise<unknown> = Promise.resolve()
   /** Recently written keys, from which the readers choose. */
   readonly #recent: string[] = []
 
-  constructor(client: AuditedClient, options: WorkloadOptions) {
+  constructor(client: AuditedClient) {
     this.#client = client
-    this.#options = options
   }
 
-  begin(): void {
+  clients(ofEachKind: number): Client[] {
     const kinds = [this.#blind, this.#chain, this.#shared, this.#idempotent, this.#reader, this.#reader]
-    this.#work = Promise.all(
-      kinds.flatMap((kind, place) =>
-        Array.from({ length: this.#options.clients }, (_, number) =>
-          kind.call(this, `${this.#run}.${place}.${number}`),
-        ),
-      ),
+    return kinds.flatMap((kind, place) =>
+      Array.from({ length: ofEachKind }, (_, number) => kind.call(this, `${this.#run}.${place}.${number}`)),
     )
-    // Avoid an unhandled rejection. `end` rethrows the failure.
-    this.#work.catch(() => {})
   }
 
-  async end(): Promise<void> {
-    this.#stopping = true
-    await this.#work
-  }
-
-  async #blind(name: string): Promise<void> {
+  async *#blind(name: string): Client {
     const { audit } = this.#client
-    for (let count = 0; !this.#stopping; count++) {
+    for (let count = 0; ; count++) {
       const key = this.#touched(`blind-${name}-${Math.floor(count / WRITES_PER_BLIND_KEY)}`)
       await this.#client.write(audit.begin(key, 'put', new Set()), { sloppy: count % 2 === 0 })
-      await this.#pause()
+      yield
     }
   }
 
   /**
    * A single client that always sends its last context must never see siblings while all its writes are acknowledged.
    */
-  async #chain(name: string): Promise<void> {
+  async *#chain(name: string): Client {
     const { audit, verdict } = this.#client
-    for (let round = 0; !this.#stopping; round++) {
+    for (let round = 0; ; round++) {
       const key = this.#touched(`chain-${name}-${round}`)
       let context: string | null = null
       let saw = new Set<string>()
-      for (let i = 0; i < WRITES_PER_CHAIN && !this.#stopping; i++) {
+      for (let i = 0; i < WRITES_PER_CHAIN; i++) {
         const isTombstone = i % 10 === 9
         const write = audit.begin(key, isTombstone ? 'delete' : 'put', saw)
         const done: Done = await this.#client.write(write, { context, sloppy: i % 3 !== 0 })
@@ -78,7 +69,7 @@ export class Workload {
         verdict.hold(done.siblings <= 1, `${key}: a chain's put saw ${done.siblings} siblings`)
         context = done.context ?? context
         saw = new Set([...saw, write.id])
-        await this.#pause()
+        yield
         const read = await this.#client.read(key, { context, strictly: i % 2 === 0 })
         if (read === null) continue
         verdict.count('chain reads')
@@ -89,46 +80,47 @@ export class Workload {
         )
         context = read.context ?? context
       }
-      await this.#pause()
+      yield
     }
   }
 
-  async #shared(name: string): Promise<void> {
+  async *#shared(name: string): Client {
     const { audit } = this.#client
     const random = this.#client.random.fork(name)
-    for (let count = 0; !this.#stopping; count++) {
+    for (let count = 0; ; count++) {
       const generation = Math.floor(count / WRITES_PER_SHARED_KEY)
       const key = this.#touched(`shared-${this.#run}-${generation}-${random.integer(0, SHARED_KEYS)}`)
       const read = await this.#client.read(key, { strictly: count % 2 === 0 })
-      await this.#pause()
+      yield
       if (read === null || (read.visible.length > 0 && read.context === null)) continue
       const saw = audit.closure(key, read.visible)
       await this.#client.write(audit.begin(key, 'put', saw), { context: read.context, sloppy: count % 3 !== 0 })
-      await this.#pause()
+      yield
     }
   }
 
   /** Retries each write on random nodes until it is acknowledged, and sends every third write once more after that. */
-  async #idempotent(name: string): Promise<void> {
+  async *#idempotent(name: string): Client {
     const { audit } = this.#client
-    for (let count = 0; !this.#stopping; count++) {
+    for (let count = 0; ; count++) {
       const key = this.#touched(`idem-${name}-${Math.floor(count / 6)}`)
       const write = audit.begin(key, 'put', new Set())
       for (let attempt = 0; attempt < RETRIES_MAX; attempt++) {
         const done = await this.#client.write(write, { idempotencyKey: write.id })
         if (done.outcome === 'acknowledged') break
         await delay(50)
+        yield
       }
       if (count % 3 === 0) await this.#client.write(write, { idempotencyKey: write.id })
-      await this.#pause()
+      yield
     }
   }
 
-  async #reader(name: string): Promise<void> {
+  async *#reader(name: string): Client {
     const random = this.#client.random.fork(name)
-    while (!this.#stopping) {
+    for (;;) {
       if (this.#recent.length > 0) await this.#client.read(random.pick(this.#recent))
-      await this.#pause()
+      yield
     }
   }
 
@@ -136,14 +128,5 @@ export class Workload {
     if (this.#recent.at(-1) !== key) this.#recent.push(key)
     if (this.#recent.length > 200) this.#recent.shift()
     return key
-  }
-
-  /**
-   * Pauses between operations, and for as long as no node is serving. Requests would test nothing then, and would take
-   * CPU time from the starting nodes.
-   */
-  async #pause(): Promise<void> {
-    do await delay(this.#options.paceMs)
-    while (!this.#stopping && this.#client.cluster.serving.length === 0)
   }
 }

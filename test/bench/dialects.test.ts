@@ -1,9 +1,9 @@
 // Checks how the benchmark dialects encode tasks, and that they accept only correct responses.
 
 import { expect, test } from 'vitest'
-import { ABSENT, type Dialect, HttpDialect, RedisDialect, type Task } from '../../scripts/bench/parts/dialects.ts'
-import { keyOf, valueOf } from '../../scripts/bench/parts/key-space.ts'
-import { RESP } from '../../scripts/bench/parts/wire.ts'
+import { ABSENT, type Dialect, HttpDialect, RedisDialect, type Task } from '../../scripts/harness/load/dialects.ts'
+import { keyOf, valueOf } from '../../scripts/harness/load/key-space.ts'
+import { RESP } from '../../scripts/harness/load/wire.ts'
 
 const PUT: Task = { kind: 'put', index: 5, version: 2, ttlSeconds: null, creates: false }
 const GET: Task = { ...PUT, kind: 'get' }

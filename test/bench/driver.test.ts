@@ -3,11 +3,11 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { RedisDialect } from '../../scripts/bench/parts/dialects.ts'
-import { type Caller, checked, drive } from '../../scripts/bench/parts/driver.ts'
-import { socketCallers } from '../../scripts/bench/parts/socket-caller.ts'
-import { loading } from '../../scripts/bench/parts/tasks.ts'
-import { Versions } from '../../scripts/bench/parts/versions.ts'
+import { RedisDialect } from '../../scripts/harness/load/dialects.ts'
+import { type Caller, checked, drive } from '../../scripts/harness/load/driver.ts'
+import { socketCallers } from '../../scripts/harness/load/socket-caller.ts'
+import { loading } from '../../scripts/harness/load/tasks.ts'
+import { Versions } from '../../scripts/harness/load/versions.ts'
 
 /** One caller with pipelines of two commands, whose server does this on each pipeline. */
 async function callersOf(onPipeline: (socket: Socket) => void): Promise<Caller[]> {
@@ -56,6 +56,6 @@ test('concurrent writes get different keys, and reads avoid a key whose write fa
   const versions = new Versions(3, null)
   const writes = [versions.take('put'), versions.take('put'), versions.take('put')]
   expect(new Set(writes.map(({ index }) => index)).size).toBe(3)
-  for (const write of writes) versions.done(write, write.index === 1)
+  for (const write of writes) versions.done(write, write.index === 1 ? null : 'refused')
   for (let read = 0; read < 20; read++) expect(versions.take('get')).toMatchObject({ index: 1, version: 2 })
 })

@@ -10,7 +10,7 @@ import {
   valueOf,
   writeKey,
   writeValue,
-} from '../../scripts/bench/parts/key-space.ts'
+} from '../../scripts/harness/load/key-space.ts'
 
 test('keys are fixed-length, distinct and deterministic', () => {
   const keys = Array.from({ length: 20_000 }, (_, index) => keyOf(index))

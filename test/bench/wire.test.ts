@@ -1,7 +1,7 @@
 // Checks that the response parsers handle any chunk boundaries and reject malformed input.
 
 import { expect, test } from 'vitest'
-import { type AnswerReader, HttpReader, type OnAnswer, RESP, RespReader } from '../../scripts/bench/parts/wire.ts'
+import { type AnswerReader, HttpReader, type OnAnswer, RESP, RespReader } from '../../scripts/harness/load/wire.ts'
 
 type Parsed = [status: number, body: string][]
 

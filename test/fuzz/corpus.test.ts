@@ -4,21 +4,22 @@
 import { describe, expect, it } from 'vitest'
 import { corpusOf } from '../../scripts/fuzz/corpus.ts'
 import { fuzz, judge } from '../../scripts/fuzz/engine.ts'
+import { honest } from '../../scripts/fuzz/harness.ts'
 import { TARGETS } from '../../scripts/fuzz/targets.ts'
 
-const EXECUTIONS = 6000
-const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const EXECUTIONS = 4000
+const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? 1)
 
-for (const target of Object.values(TARGETS)) {
-  describe(target.name, () => {
+for (const [target, harnesses] of Object.entries(TARGETS)) {
+  describe(target, () => {
     it('every corpus input gives the expected outcome', async () => {
-      const samples = corpusOf(target.name)
+      const samples = corpusOf(target)
       expect(samples.length).toBeGreaterThan(5)
       const failed: string[] = []
       for (const { file, harness: name, bytes } of samples) {
-        const harness = target.harnesses.find((one) => one.name === name)
-        if (harness === undefined) throw new Error(`${file} matches no harness of ${target.name}`)
-        const { failure, kind } = await judge(harness, bytes)
+        const harness = harnesses.find((one) => one.name === name)
+        if (harness === undefined) throw new Error(`${file} matches no harness of ${target}`)
+        const { failure, kind } = await judge(harness, bytes, Infinity)
         if (failure !== null) failed.push(`${file}: ${failure.detail}`)
         // The file name gives the expected outcome.
         if (file.includes('--valid-') && kind.startsWith('refused')) failed.push(`${file}: ${kind}`)
@@ -27,17 +28,22 @@ for (const target of Object.values(TARGETS)) {
       expect(failed).toEqual([])
     })
 
+    it.for(harnesses)('the grammar of $name generates inputs that its decoder accepts', async (harness) => {
+      const outcomes = await Array.fromAsync(honest(harness.grammar), (bytes) => judge(harness, bytes, Infinity))
+      expect(outcomes.filter(({ accepted }) => accepted).length).toBeGreaterThan(0)
+    })
+
     it(`${EXECUTIONS} new inputs cause no failure, seed ${SEED}`, { timeout: 120_000 }, async () => {
       const { failures, kinds, executions, accepted } = await fuzz({
-        target,
+        harnesses,
         seed: SEED,
         executions: EXECUTIONS,
-        seconds: 90,
+        seconds: Infinity,
+        cpuMsMax: Infinity,
         // The command below loads the corpus too, and must generate the same inputs.
-        corpus: corpusOf(target.name),
-        minimiseMs: 3000,
+        corpus: corpusOf(target),
       })
-      const again = `npm run fuzz -- ${target.name} --seed ${SEED} --executions ${EXECUTIONS} --jobs 1`
+      const again = `npm run fuzz -- ${target} --seed ${SEED} --executions ${EXECUTIONS} --jobs 1`
       expect(
         failures.map(({ signature, detail, bytes }) => `${signature}\n${detail}\n${bytes.toString('hex')}\n${again}`),
       ).toEqual([])

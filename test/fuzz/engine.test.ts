@@ -1,15 +1,16 @@
 // Tests of the fuzzer itself: it finds planted bugs, minimizes inputs, is deterministic, and its grammars match the
 // real formats.
 
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import fc from 'fast-check'
 import { type Harness, harness, assertProperty } from '../../scripts/fuzz/harness.ts'
 import { keyStateGrammar } from '../../scripts/fuzz/harnesses/core-drafts.ts'
 import { fuzz, judge, type Tally } from '../../scripts/fuzz/engine.ts'
 import { InputBuilder } from '../../scripts/fuzz/input-builder.ts'
-import { fuzzInThreads } from '../../scripts/fuzz/pool.ts'
+import { fuzzInThreads } from '../../scripts/fuzz/worker.ts'
 import { ByteReader, MalformedBytes } from '../../src/core/bytes.ts'
 import { decodeKeyState, encodeKeyState } from '../../src/core/causality/key-state.ts'
+import { invariant } from '../../src/errors.ts'
 import { FrameReader, writeLength } from '../../src/link/framing.ts'
 import { LENGTH_BYTES, PART } from '../../src/protocol/messages.ts'
 
@@ -32,9 +33,20 @@ function mistaken(read: (reader: ByteReader) => number[], encode?: (numbers: num
   })
 }
 
-function run(only: Harness, executions = 3000): Promise<Tally> {
-  const target = { name: 'frames', sources: [], harnesses: [only] } as const
-  return fuzz({ target, seed: 7, executions, seconds: 10, corpus: [], minimiseMs: 1500 })
+const OPTIONS = { seed: 7, executions: 1000, seconds: Infinity, cpuMsMax: Infinity, corpus: [] }
+
+function run(only: Harness, cpuMsMax = Infinity): Promise<Tally> {
+  return fuzz({ ...OPTIONS, harnesses: [only], cpuMsMax })
+}
+
+/** Replaces the thread's CPU clock with one that only the test advances. */
+function fakeCpu(): { microseconds: number } {
+  const cpu = { microseconds: 0 }
+  vi.spyOn(process, 'threadCpuUsage').mockImplementation((since) => ({
+    user: cpu.microseconds - (since?.user ?? 0),
+    system: 0,
+  }))
+  return cpu
 }
 
 const countAt = (name: string, kinds: Tally['kinds']): number =>
@@ -58,6 +70,19 @@ function encoded(numbers: number[]): Buffer {
 describe('fuzzing a decoder', () => {
   it('reports nothing if the decoder is correct', async () => {
     expect((await run(mistaken(right, encoded))).failures).toEqual([])
+  })
+
+  it('finds a broken invariant that the decoder turns into a declared error', async () => {
+    const hiding = mistaken((reader) => {
+      try {
+        const numbers = right(reader)
+        invariant(numbers.length < 5, 'planted')
+        return numbers
+      } catch {
+        throw new MalformedBytes('not a list')
+      }
+    })
+    expect(JSON.stringify((await run(hiding)).failures)).toContain('invariant broken')
   })
 
   it('finds a missing bounds check and minimizes the input', async () => {
@@ -94,24 +119,22 @@ describe('fuzzing a decoder', () => {
   })
 
   it('finds exponential running time', async () => {
-    const tries = (numbers: readonly number[], at: number): number =>
-      at >= numbers.length ? 0 : tries(numbers, at + 1) + tries(numbers, at + 1)
+    const cpu = fakeCpu()
     const { failures } = await run(
       mistaken((reader) => {
         const numbers = right(reader)
-        tries(numbers.slice(0, 24), 0)
+        cpu.microseconds += 2 ** Math.min(numbers.length, 24)
         return numbers
       }),
-      200,
+      50,
     )
     expect(failures.map(({ signature }) => signature)).toEqual(['list slow'])
-  }, 300_000)
+  })
 })
 
 it('the same seed gives the same outcomes, and another seed gives different ones', async () => {
   const kinds = async (seed: number): Promise<string> => {
-    const target = { name: 'frames', sources: [], harnesses: [mistaken(right)] } as const
-    return JSON.stringify([...(await fuzz({ target, seed, executions: 500, seconds: 60, corpus: [] })).kinds])
+    return JSON.stringify([...(await fuzz({ ...OPTIONS, harnesses: [mistaken(right)], seed })).kinds])
   }
   expect(await kinds(1)).toBe(await kinds(1))
   expect(await kinds(1)).not.toBe(await kinds(2))
@@ -123,10 +146,8 @@ it('the first harness gets its share of executions regardless of weights', async
     name,
     weight: name === 'list' ? 1 : 9,
   }))
-  const { kinds } = await fuzz({
-    ...{ target: { name: 'frames', sources: [], harnesses }, seed: 3, executions: 3000, seconds: 60, corpus: [] },
-  })
-  expect(countAt('list', kinds)).toBeGreaterThanOrEqual(2000)
+  const { kinds } = await fuzz({ ...OPTIONS, harnesses, executions: 6000 })
+  expect(countAt('list', kinds)).toBeGreaterThanOrEqual(4000)
   expect(countAt('other', kinds)).toBeGreaterThan(0)
 })
 
@@ -144,16 +165,11 @@ it('without malformations, the key state grammar matches the production encoder'
   expect(same).toBeGreaterThan(100)
 })
 
-it('worker threads report their executions and coverage', { timeout: 60_000 }, async () => {
-  const { tally, coverage } = await fuzzInThreads({
-    ...{ target: 'contexts', executions: 400, seconds: 60, seed: 1, jobs: 1, coverage: true },
-    onProgress: () => {},
-  } as const)
-  expect(tally.executions).toBeGreaterThanOrEqual(600)
-  expect(countAt('payload', tally.kinds)).toBeGreaterThanOrEqual(400)
+it('worker threads add up their executions', { timeout: 60_000 }, async () => {
+  const tally = await fuzzInThreads({ ...OPTIONS, target: 'contexts', executions: 1000 }, 2)
+  expect(tally.executions).toBeGreaterThanOrEqual(1500)
+  expect(countAt('payload', tally.kinds)).toBeGreaterThanOrEqual(1000)
   expect(tally.failures).toEqual([])
-  const token = coverage.find(({ file }) => file.endsWith('context-token.ts'))
-  expect(token?.reached).toBeGreaterThan((token?.lines ?? Infinity) / 2)
 })
 
 it('a frame reader uses memory for the bytes received, not for the announced length', async () => {
@@ -178,12 +194,12 @@ it('a frame reader uses memory for the bytes received, not for the announced len
 })
 
 it('an execution that is slow only once is not a failure', async () => {
+  const cpu = fakeCpu()
   let times = 0
   const slowOnce = mistaken((reader) => {
-    const before = process.threadCpuUsage()
-    if (times++ === 0) while (process.threadCpuUsage(before).user < 120_000);
+    if (times++ === 0) cpu.microseconds += 120_000
     return right(reader)
   })
-  const { failure, ms } = await judge(slowOnce, Buffer.of(0))
+  const { failure, ms } = await judge(slowOnce, Buffer.of(0), 50)
   expect([failure, times > 1, ms < 50]).toEqual([null, true, true])
 })

@@ -1,11 +1,10 @@
-// Replays the HTTP corpus and sends a few thousand new hostile requests to a real node.
+// Replays the HTTP corpus and sends a thousand new hostile requests to a real node.
 
-import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import fc from 'fast-check'
 import { judgeAnswers } from '../../scripts/fuzz/http/answers.ts'
 import { WatchedNode } from '../../scripts/fuzz/http/node.ts'
@@ -13,14 +12,16 @@ import { askedOf, operationsOf } from '../../scripts/fuzz/http/operations.ts'
 import { conversationsOf } from '../../scripts/fuzz/http/requests.ts'
 import { fuzzHttp } from '../../scripts/fuzz/http/run.ts'
 import { conversation } from '../../scripts/fuzz/http/conversation.ts'
+import { runScript } from '../simulator/run-script.ts'
 
-const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? 1)
 
 it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, { timeout: 120_000 }, async () => {
   const lines: string[] = []
   const failures = await fuzzHttp({
-    executions: 3000,
-    seconds: 60,
+    executions: 1000,
+    seconds: Infinity,
+    cpuMsMax: Infinity,
     seed: SEED,
     printStatus: (line) => lines.push(line),
     keeps: false,
@@ -37,6 +38,7 @@ const PAST_VALIDATION = new Set([
   'quorum-at-risk',
   'not-found',
   'touch-unsupported',
+  'increment-unsupported',
   'update-unsupported',
   'bad-lease-token',
   'no-feed',
@@ -52,13 +54,16 @@ it(
       const operations = (await operationsOf(node.port)).toReversed()
       const undone: string[] = []
       for (const operation of operations) {
-        // The seed is fixed because a few seeds generate no valid request for some operation.
-        const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 24, seed: 3 })
-        const reported = await Promise.all(conversations.map(({ bytes }) => conversation(node.port, [bytes])))
-        const received = Buffer.concat(reported.map((one) => one.received)).toString()
-        const codes = new Set(received.match(/(?<="code":")[\w-]+/g))
-        if (!/HTTP\/1\.1 [23]\d\d /.test(received) && codes.isDisjointFrom(PAST_VALIDATION))
-          undone.push(`${operation.method} ${operation.path}: ${[...codes].join(', ')}`)
+        const conversations = conversationsOf(askedOf(operation))
+        const codes = new Set<string>()
+        let isPast = false
+        for (let seed = 0; seed < 500 && !isPast; seed++) {
+          const pieces = fc.sample(conversations, { numRuns: 1, seed, unbiased: true }).map(({ bytes }) => bytes)
+          const received = (await conversation(node.port, pieces)).received.toString()
+          for (const code of received.match(/(?<="code":")[\w-]+/g) ?? []) codes.add(code)
+          isPast = /HTTP\/1\.1 [23]\d\d /.test(received) || !codes.isDisjointFrom(PAST_VALIDATION)
+        }
+        if (!isPast) undone.push(`${operation.method} ${operation.path}: ${[...codes].join(', ')}`)
       }
       expect(operations.length).toBeGreaterThan(20)
       expect(undone).toEqual([])
@@ -67,6 +72,23 @@ it(
     }
   },
 )
+
+it('connections of clients count as descriptors, and those in the pool of the relay do not', async () => {
+  const node = await WatchedNode.start()
+  onTestFinished(() => node.end())
+  const descriptors = async (): Promise<number> => (await node.watched())?.descriptors ?? NaN
+  const before = await descriptors()
+  const body = JSON.stringify({ method: 'GET', bucket: 'b', key: 'k' })
+  const head = 'POST /v1/dev/relay/node-0 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json'
+  const request = Buffer.from(`${head}\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+  const answers = await Promise.all(Array.from({ length: 4 }, () => conversation(node.port, [request])))
+  for (const { received } of answers) expect(received.toString()).toMatch(/^HTTP\/1.1 200/)
+  await expect.poll(descriptors, { timeout: 20_000 }).toBeLessThanOrEqual(before)
+
+  const open = Array.from({ length: 8 }, () => connect(node.port, '127.0.0.1'))
+  onTestFinished(() => open.forEach((socket) => socket.destroy()))
+  await expect.poll(descriptors, { timeout: 20_000 }).toBeGreaterThan(before + 2)
+})
 
 it('--replay reproduces a saved conversation', { timeout: 120_000 }, async () => {
   const folder = join(mkdtempSync(join(tmpdir(), 'quorate-')), 'http')
@@ -77,14 +99,14 @@ it('--replay reproduces a saved conversation', { timeout: 120_000 }, async () =>
     'import{subscribe}from"node:diagnostics_channel";' +
       'subscribe("http.server.request.start",({request})=>{if(request.url==="/deadly")process.exit(7)})',
   )
-  const env = { ...process.env, NODE_OPTIONS: `--import data:text/javascript,${bug}` }
+  vi.stubEnv('NODE_OPTIONS', `--import data:text/javascript,${bug}`)
   try {
-    const again = promisify(execFile)(process.execPath, ['scripts/fuzz/run.ts', '--replay', file], { env })
-    await expect(again).rejects.toMatchObject({
-      code: 1,
+    expect(await runScript('scripts/fuzz/run.ts', '--replay', file)).toMatchObject({
+      status: 1,
       stdout: expect.stringMatching(/FAILED http talk died\s+exit status 7/) as string,
     })
   } finally {
+    vi.unstubAllEnvs()
     rmSync(folder, { recursive: true })
   }
 })

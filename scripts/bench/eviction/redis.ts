@@ -3,7 +3,7 @@
 
 import { connect } from 'node:net'
 import { createInterface } from 'node:readline'
-import { RedisServer } from '../parts/servers.ts'
+import { startRedisServer } from '../parts/servers.ts'
 import type { Session } from '../parts/session.ts'
 import { keyOf, type Replayed, type Trace } from './traces.ts'
 
@@ -14,7 +14,7 @@ const PIPELINED = 16
 const USED_MEMORY = `EVAL "return tonumber(string.match(redis.call('info','memory'),'used_memory:(%d+)'))" 0`
 
 export async function replayOnRedis(session: Session, policy: string, trace: Trace, keys: number): Promise<Replayed> {
-  const server = await RedisServer.start(session)
+  const server = await startRedisServer(session, ['--save', '', '--appendonly', 'no'])
   const socket = connect(server.port, '127.0.0.1').setNoDelay()
   const lines = createInterface({ input: socket })[Symbol.asyncIterator]()
   const ask = async (commands: readonly string[]): Promise<string[]> => {
@@ -45,6 +45,5 @@ export async function replayOnRedis(session: Session, policy: string, trace: Tra
     return { hitRatio: hits / trace.requests.length, keys: heldSum / samples }
   } finally {
     socket.destroy()
-    await server.stop()
   }
 }

@@ -1,15 +1,15 @@
 // Three etcd members with default durability, and callers that use gRPC. etcd's JSON gateway would be easier to call, but
 // it translates each request inside the server, and that CPU time would count against etcd.
 
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { spawnSync } from 'node:child_process'
 import { type ClientHttp2Session, connect } from 'node:http2'
 import { join } from 'node:path'
-import { freePorts } from '../../torture/ports.ts'
-import { until } from '../../torture/waiting.ts'
-import type { Task } from '../parts/dialects.ts'
-import type { Caller } from '../parts/driver.ts'
-import { keyOf, valueOf } from '../parts/key-space.ts'
+import type { Task } from '../../harness/load/dialects.ts'
+import type { Caller } from '../../harness/load/driver.ts'
+import { keyOf, valueOf } from '../../harness/load/key-space.ts'
+import { freePorts } from '../../harness/ports.ts'
+import { until } from '../../harness/waiting.ts'
+import { spawnServer } from '../parts/servers.ts'
 import type { Session } from '../parts/session.ts'
 import type { Scenario } from './rows.ts'
 import { loadedStore, type Store } from './store.ts'
@@ -38,15 +38,7 @@ export async function startEtcd(session: Session, scenario: Scenario): Promise<S
       ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
       ...['--initial-cluster', members.map((member) => `${member.name}=${member.peerUrl}`).join()],
     ]
-    const child = spawn('etcd', args, { stdio: 'ignore' })
-    const exited = once(child, 'exit')
-    // Unlike a Quorate node, etcd does not exit with its parent.
-    process.once('exit', () => child.kill('SIGKILL'))
-    session.onEnd(() => {
-      child.kill('SIGKILL')
-      return exited
-    })
-    return child.pid ?? 0
+    return spawnServer(session, 'etcd', args)
   })
   const isHealthy = (url: string): Promise<boolean> =>
     fetch(`${url}/health`, { signal: AbortSignal.timeout(2000) }).then(

@@ -5,14 +5,14 @@ import { execFileSync } from 'node:child_process'
 import { copyFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { BUCKET, HttpDialect } from '../../harness/load/dialects.ts'
+import { checked, drive } from '../../harness/load/driver.ts'
+import { socketCallers } from '../../harness/load/socket-caller.ts'
+import { loading } from '../../harness/load/tasks.ts'
+import { residentBytes } from '../../harness/proc.ts'
 import { PROJECT_ROOT } from '../../release/checkout.ts'
-import { configure, startCluster } from '../parts/cluster.ts'
-import { HttpDialect } from '../parts/dialects.ts'
-import { checked, drive } from '../parts/driver.ts'
-import { residentOf } from '../parts/proc.ts'
+import { startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
-import { socketCallers } from '../parts/socket-caller.ts'
-import { loading } from '../parts/tasks.ts'
 
 export interface Footprint {
   /** The resident size of a single empty node that has served no request. */
@@ -30,7 +30,7 @@ export async function footprintOf(session: Session, root: string): Promise<Footp
   const single = await startCluster(session, { main, nodes: 1 })
   const idle = delay(IDLE_MS)
   const cluster = await startCluster(session, { main })
-  await configure(cluster, {})
+  await cluster.configure(BUCKET, {})
   const ports = cluster.nodes.map(({ plan }) => plan.clientPort)
   const callers = socketCallers(ports, new HttpDialect({ context: 'none' }), { connections: 64, depth: 1 })
   checked('loading the keys', await drive(callers, loading(0, BUSY_WRITES, null)))
@@ -39,7 +39,7 @@ export async function footprintOf(session: Session, root: string): Promise<Footp
   )
   await idle
   const busyBytes = Math.max(...stats.map(({ storage }) => storage.memory.overheadBytes))
-  return { idleBytes: residentOf(single.node(0).pid ?? 0).rss, busyBytes }
+  return { idleBytes: residentBytes(single.node(0).pid ?? 0), busyBytes }
 }
 
 /** Compiles the tree's sources into a temporary package, and returns its entry point. */

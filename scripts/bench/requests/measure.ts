@@ -8,9 +8,9 @@
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { RunResult } from '../parts/driver.ts'
-import { median } from '../parts/metrics.ts'
-import { cpuSeconds } from '../parts/proc.ts'
+import type { RunResult } from '../../harness/load/driver.ts'
+import { cpuSeconds } from '../../harness/proc.ts'
+import { median } from '../../harness/statistics.ts'
 import { summaryOf } from '../parts/profiles.ts'
 import type { Question } from './probe.ts'
 import type { Operation } from './rows.ts'
@@ -54,7 +54,7 @@ export async function measure(
   isPaced: boolean,
   { rounds, seconds, warmUpOperations }: Schedule,
 ): Promise<Figures[]> {
-  const entries = stores.map((store) => ({ store, warmUp: [] as RunResult[], runs: [] as Round[] }))
+  const entries = stores.map((store) => ({ store, warmUp: [] as RunResult[], runs: [] as MeasuredRound[] }))
   for (let second = 0; second < WARM_UP_SECONDS_MAX; second++) {
     for (const { store, warmUp } of entries)
       if (second === 0 || store.served(operation) < warmUpOperations) warmUp.push(await store.run(operation, 1))
@@ -70,7 +70,7 @@ export async function measure(
   await Promise.all(stores.map(untilQuiet))
 
   return entries.map(({ store, warmUp, runs }, at) => {
-    const each = (cost: Exclude<keyof Round, keyof RunResult>): number =>
+    const each = (cost: Exclude<keyof MeasuredRound, keyof RunResult>): number =>
       median(runs.map((run) => run[cost] / run.operations))
     const all = [...warmUp, ...runs]
     return {
@@ -105,10 +105,10 @@ export async function profile(store: Store, operation: Operation, seconds: numbe
   return summaries
 }
 
-type Round = RunResult & Readonly<Record<'cpuSeconds' | 'heapBytes' | 'clientBytes' | 'peerBytes', number>>
+type MeasuredRound = RunResult & Readonly<Record<'cpuSeconds' | 'heapBytes' | 'clientBytes' | 'peerBytes', number>>
 
 /** The readings are nested so that none includes the cost of taking another. */
-async function roundOf(store: Store, run: () => Promise<RunResult>): Promise<Round> {
+async function roundOf(store: Store, run: () => Promise<RunResult>): Promise<MeasuredRound> {
   const [peer, heap, client] = [await store.peerBytes(), await heapBytesOf(store), store.clientBytes()]
   const cpu = cpuSeconds(store.pids)
   return {

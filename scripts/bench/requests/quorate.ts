@@ -5,18 +5,18 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { formatAuthFile, hashToken, newToken } from '../../../src/cli/auth-file.ts'
-import type * as Runtime from '../../../src/cli/runtime.ts'
-import type * as Client from '../../../src/client/index.ts'
-import type { Cluster } from '../../torture/cluster.ts'
-import { configure, startCluster } from '../parts/cluster.ts'
-import { runCommand, writeRecords } from '../parts/command.ts'
-import { HttpDialect, RedisDialect, type Task } from '../parts/dialects.ts'
-import type { Caller } from '../parts/driver.ts'
-import { keyOf, VALUE_BYTES, valueOf } from '../parts/key-space.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import { runCommand, writeRecords } from '../../harness/command.ts'
+import { HttpDialect, RedisDialect, type Task } from '../../harness/load/dialects.ts'
+import type { Caller } from '../../harness/load/driver.ts'
+import { keyOf, VALUE_BYTES, valueOf } from '../../harness/load/key-space.ts'
+import { socketCallers } from '../../harness/load/socket-caller.ts'
+import { startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
-import { socketCallers } from '../parts/socket-caller.ts'
 import type { Scenario } from './rows.ts'
 import { loadedStore, type Store } from './store.ts'
+import type * as Runtime from '../../../src/cli/runtime.ts'
+import type * as Client from '../../../src/client/index.ts'
 
 const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
 /** An import cannot be stopped after a given time, so it gets this many records per second of the round. */
@@ -45,7 +45,6 @@ export async function startQuorate(
   const auth = token === null ? [] : ['--auth-file', authFileOf(session, token)]
   const options = { main: join(root, 'src/main.ts'), runtimeFlags: () => [...serverFlags({}), PROBE] }
   const cluster = await startCluster(session, { ...options, args: [...args, ...auth, ...DATABASES] }, true)
-  const pids = cluster.nodes.map(({ pid }) => pid ?? 0)
   const headers = token === null ? {} : { authorization: `Bearer ${token}` }
   const urls = cluster.nodes.map(({ url }) => url)
   const served = new Map<string, number>()
@@ -53,12 +52,12 @@ export async function startQuorate(
   let database = 0
   return async (clients, scenario) => {
     const target = { cluster, bucket: BUCKETS[++database] as string, token }
-    await configure(cluster, scenario.bucket, target.bucket, headers)
+    await cluster.configure(target.bucket, scenario.bucket, headers)
     const callers =
       scenario.via === 'client'
         ? await clientCallers(clients, urls, target.bucket, scenario, root)
         : callersOf(target, scenario)
-    const store = { ...(await loadedStore(pids, callers, scenario, served)), nodes: cluster.nodes }
+    const store = { ...(await loadedStore(cluster.pids, callers, scenario, served)), nodes: cluster.nodes }
     if (!scenario.operations.includes('import')) return { ...store, peerBytes: () => peerBytesOf(cluster, headers) }
     // One import has enough records to warm the nodes up.
     return { ...store, run: importer(target), served: () => Infinity, clientBytes: () => Number.NaN }

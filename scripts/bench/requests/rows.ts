@@ -1,7 +1,7 @@
 // What the requests benchmark measures. A scenario is a bucket with its keys and its clients. Each of its
 // operations is a row, named `<scenario>-<operation>`.
 
-import type { Task } from '../parts/dialects.ts'
+import type { Task } from '../../harness/load/dialects.ts'
 
 export type Operation = Exclude<Task['kind'], 'delete'> | 'import'
 

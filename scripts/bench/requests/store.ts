@@ -1,10 +1,10 @@
 // A running store under test, and the workload that every store gets.
 
-import type { NodeProcess } from '../../torture/node-process.ts'
-import type { Task } from '../parts/dialects.ts'
-import { type Caller, checked, drive, type RunResult } from '../parts/driver.ts'
-import { loading } from '../parts/tasks.ts'
-import { Versions } from '../parts/versions.ts'
+import type { Task } from '../../harness/load/dialects.ts'
+import { type Caller, checked, drive, type RunResult } from '../../harness/load/driver.ts'
+import { loading } from '../../harness/load/tasks.ts'
+import { Versions } from '../../harness/load/versions.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
 import type { Operation, Scenario } from './rows.ts'
 
 export interface Store {
@@ -49,7 +49,8 @@ export async function loadedStore(
       // A run at a constant rate sends all that was due, however late, so that a stall shows in its latency.
       const isOver = (): boolean => (ratePerSecond ? taken++ >= ratePerSecond * seconds : performance.now() >= endAt)
       const next = (): Task | null => (isOver() ? null : versions.take(operation))
-      return counted(operation, await drive(callers, next, { ratePerSecond, onJudged: versions.done }))
+      const callsPerSecond = ratePerSecond && ratePerSecond / scenario.depth
+      return counted(operation, await drive(callers, next, { ratePerSecond: callsPerSecond, onJudged: versions.done }))
     },
     served: (operation) => served.get(pathOf(operation)) ?? 0,
     clientBytes: () => callers.reduce((sum, { bytes = Number.NaN }) => sum + bytes, 0),

@@ -4,19 +4,19 @@
 import { totalmem } from 'node:os'
 import { lossOfOne, type Span } from '../../../src/capacity/loss.ts'
 import type { CostModel } from '../../../src/capacity/measured.ts'
-import { planFor, type CapacityQuery } from '../../../src/capacity/plan.ts'
-import type { Cluster } from '../../torture/cluster.ts'
-import type { NodeProcess } from '../../torture/node-process.ts'
-import { until } from '../../torture/waiting.ts'
-import { configure, startCluster } from '../parts/cluster.ts'
-import { HttpDialect, type Task } from '../parts/dialects.ts'
-import { type Caller, checked, drive } from '../parts/driver.ts'
-import { KEY_BYTES, VALUE_BYTES } from '../parts/key-space.ts'
-import { cpuSeconds } from '../parts/proc.ts'
+import { type CapacityQuery, planFor } from '../../../src/capacity/plan.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import { BUCKET, HttpDialect, type Task } from '../../harness/load/dialects.ts'
+import { type Caller, checked, drive } from '../../harness/load/driver.ts'
+import { KEY_BYTES, VALUE_BYTES } from '../../harness/load/key-space.ts'
+import { socketCallers } from '../../harness/load/socket-caller.ts'
+import { loading } from '../../harness/load/tasks.ts'
+import { Versions } from '../../harness/load/versions.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { cpuSeconds } from '../../harness/proc.ts'
+import { until } from '../../harness/waiting.ts'
+import { startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
-import { socketCallers } from '../parts/socket-caller.ts'
-import { loading } from '../parts/tasks.ts'
-import { Versions } from '../parts/versions.ts'
 import type { Total } from './costs.ts'
 
 export interface Records {
@@ -43,7 +43,7 @@ const POLL_MS = 200
 
 export async function rebuildOf(session: Session, sizes: readonly Records[]): Promise<Rebuild> {
   const cluster = await startCluster(session, { nodes: NODES })
-  await configure(cluster, { sloppy: false })
+  await cluster.configure(BUCKET, { sloppy: false })
   const [emptied, ...others] = cluster.nodes as [NodeProcess, ...NodeProcess[]]
   const ports = others.map((node) => node.plan.clientPort)
   const callersFor = (valueBytes: number): Caller[] =>
@@ -71,10 +71,7 @@ async function rebuilt(
   cluster: Cluster,
   node: NodeProcess,
 ): Promise<{ readonly cpu: number; readonly seconds: number }> {
-  await node.kill()
-  node.wipe()
-  node.start()
-  await node.ready()
+  await node.restart({ isWiped: true })
   const pids = [node.pid ?? 0]
   const [cpu, from] = [cpuSeconds(pids), performance.now()]
   const isFull = async (): Promise<boolean> => {

@@ -6,6 +6,7 @@ import { Packr } from 'msgpackr'
 import { type Defaults, FIELD_NAMES } from '../../../src/http/batch/fields.ts'
 import { requestFormat } from '../../../src/http/batch/formats.ts'
 import { type Entry, OPERATIONS, parseBatch } from '../../../src/http/batch/operations.ts'
+import { HTTP_LIMITS } from '../../../src/http/limits.ts'
 import { Refusal } from '../../../src/http/problems.ts'
 import { ANONYMOUS } from '../../../src/service/access-control.ts'
 import { about, assertProperty, type Harness, harness } from '../harness.ts'
@@ -23,6 +24,7 @@ const DEFAULTS: Defaults = {
   leaseMs: undefined,
   leaseToken: undefined,
   conditions: {},
+  limits: HTTP_LIMITS,
 }
 
 function encode(isPacked: boolean, ops: readonly unknown[]): Buffer {

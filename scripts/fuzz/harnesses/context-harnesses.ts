@@ -18,7 +18,7 @@ import { judgeConditions, parseEntityTags } from '../../../src/http/conditions.t
 import { createSealer } from '../../../src/node/sealer.ts'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
 import { type Draft, InputBuilder } from '../input-builder.ts'
-import { checkNormal, honest } from './core-harnesses.ts'
+import { checkNormal } from './core-harnesses.ts'
 import { keyStateDraft, writeDots, writeTokens } from './core-drafts.ts'
 
 const sealer: Sealer = createSealer(() => '6f1c8c1e-0d6b-4c63-9d43-1f0c9d1f7a11', [])
@@ -102,7 +102,6 @@ const payloads: Harness = harness<Opened>({
   name: 'payload',
   weight: 5,
   grammar: payload,
-  samples: () => honest(payload, 40),
   isDeclared: isRefused,
   // Seal the payload here, so that it is never rejected for its seal. The reason only classifies the outcome.
   read: (bytes) => {
@@ -152,7 +151,6 @@ const tokens: Harness = harness<Opened>({
   name: 'token',
   weight: 3,
   grammar: texts(token),
-  samples: () => honest(texts(token), 40),
   isDeclared: isRefused,
   read: (bytes) => opened(bytes.toString('latin1'), secretive),
   check: (found) => checkContext(found, secretive),
@@ -181,9 +179,7 @@ const cursor: fc.Arbitrary<Draft> = fc
 
 const cursorHarness: Harness = harness<{ readonly text: string; readonly position: ListPosition }>({
   name: 'cursor',
-  weight: 1,
   grammar: cursor,
-  samples: () => honest(cursor, 20),
   isDeclared: isRefused,
   read: (bytes) => {
     // An input that ends in "!" is taken as the cursor text itself, so that mutations also reach the base64url
@@ -286,7 +282,6 @@ export const headText: fc.Arbitrary<string> = fc
 
 const etags: Harness = harness<ReturnType<typeof parseEntityTags>>({
   name: 'etags',
-  weight: 1,
   grammar: texts(headText),
   samples: () => ['"a"', '*', 'W/"a", "b"', ', "x" ,'].map((text) => Buffer.from(text)),
   isDeclared: isRefused,

@@ -129,9 +129,7 @@ export function writeVersions(builder: InputBuilder, { actors: table, versions }
     if (validFlags & 1) validFlags &= ~8
     builder.u8(validFlags)
     builder.varint(place)
-    builder.varint(
-      (table[place] as ActorDraft).intervals[0]?.[0] === undefined ? 1 : firstCounter(table[place] as ActorDraft),
-    )
+    builder.varint((table[place]?.intervals[0]?.[0] ?? 0) + 1)
     builder.varint(timestamp)
     if (validFlags & 2) builder.varint(timestamp + 5000 > Number.MAX_SAFE_INTEGER ? timestamp : timestamp + 5000)
     if (validFlags & 4) {
@@ -153,44 +151,18 @@ export function writeVersions(builder: InputBuilder, { actors: table, versions }
   }
 }
 
-function firstCounter({ intervals }: ActorDraft): number {
-  return (intervals[0]?.[0] ?? 0) + 1
-}
-
 export const dotsGrammar: fc.Arbitrary<Draft> = actors.map((drafts) => (builder) => writeDots(builder, drafts))
 
 /** Key states with thousands of actors or token tombstones, which expose quadratic behaviour. */
-const crowds: fc.Arbitrary<Draft> = fc
-  .tuple(fc.nat(6000), fc.nat(4000), fc.boolean())
-  .map(([count, tokens, named]): Draft => (builder) => {
-    builder.varint(count)
-    const bytes = Buffer.alloc(11 * count)
-    for (let i = 0; i < count; i++) {
-      bytes.writeUInt32BE(i + 1, 11 * i + 4)
-      bytes[11 * i + 8] = 1
-    }
-    builder.raw(bytes)
-    builder.varint(tokens)
-    const table = Buffer.alloc(23 * tokens)
-    for (let i = 0; i < tokens; i++) {
-      table.writeUInt32BE(i, 23 * i + 4)
-      // 2 refers to the first actor in the table; 0 means that the actor follows inline.
-      table[23 * i + 12] = named ? 2 : 0
-      table.fill(named ? 1 : 0x77, 23 * i + 13, 23 * i + 21)
-      table[23 * i + 21] = 1
-    }
-    // A token tombstone takes 12 + 1 + 8 + 1 + 1 bytes with an inline actor, and eight fewer without.
-    builder.raw(named ? without(table, tokens) : table)
-    builder.varint(0)
-  })
-
-function without(table: Buffer, tokens: number): Buffer {
-  return Buffer.concat(
-    Array.from({ length: tokens }, (_, i) =>
-      Buffer.concat([table.subarray(23 * i, 23 * i + 13), table.subarray(23 * i + 21, 23 * i + 23)]),
-    ),
-  )
-}
+const crowds = fc.tuple(fc.nat(6000), fc.nat(4000), fc.nat(1)).map(([count, tokens, place]): KeyStateDraft => {
+  const ids = (length: number): string[] => Array.from({ length }, (_, i) => (i + 1).toString(16).padStart(16, '0'))
+  const token = { fingerprint: '00000000', place, counter: 1, timestamp: 0, replaces: false }
+  return {
+    actors: ids(count).map((id) => ({ actor: id, intervals: [[0, 0]] })),
+    tokenTombstones: ids(tokens).map((id) => ({ ...token, id })),
+    versions: [],
+  }
+})
 
 /** Key states with thousands of versions from one actor. */
 const siblings: fc.Arbitrary<Draft> = fc.nat(5000).map((count): Draft => (builder) => {
@@ -205,16 +177,17 @@ const siblings: fc.Arbitrary<Draft> = fc.nat(5000).map((count): Draft => (builde
   builder.raw(table)
 })
 
+function keyStateWriter(draft: KeyStateDraft): Draft {
+  return (builder) => {
+    writeDots(builder, draft.actors)
+    writeTokens(builder, draft)
+    writeVersions(builder, draft)
+  }
+}
+
 export const keyStateGrammar: fc.Arbitrary<Draft> = fc.oneof(
-  {
-    weight: 500,
-    arbitrary: keyStateDraft.map((draft): Draft => (builder) => {
-      writeDots(builder, draft.actors)
-      writeTokens(builder, draft)
-      writeVersions(builder, draft)
-    }),
-  },
-  { weight: 1, arbitrary: crowds },
+  { weight: 500, arbitrary: keyStateDraft.map(keyStateWriter) },
+  { weight: 1, arbitrary: crowds.map(keyStateWriter) },
   { weight: 1, arbitrary: siblings },
 )
 

@@ -1,22 +1,12 @@
 // Harnesses for key states and dot sets, which appear inside peer frames and stored records. Key states are decoded and
 // then merged, as a replica would do.
 
-import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { decodeDotSet, encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { decodeRecord, encodeRecord, mergeIntoRecord, keyStateOf } from '../../../src/core/causality/record.ts'
 import { decodeKeyState, encodeKeyState, mergeKeyStates, type KeyState } from '../../../src/core/causality/key-state.ts'
 import { type Harness, harness, assertProperty } from '../harness.ts'
-import { InputBuilder } from '../input-builder.ts'
-import fc from 'fast-check'
 import { dotsGrammar, shapeOfDots, shapeOfKeyState, keyStateGrammar } from './core-drafts.ts'
-
-export const isMalformed = (error: unknown): boolean => error instanceof MalformedBytes
-
-/** Renders drafts without malformations, for use as valid samples. */
-export function honest(grammar: fc.Arbitrary<(builder: InputBuilder) => void>, count: number): Buffer[] {
-  return fc.sample(grammar, { numRuns: count, seed: 7 }).map((draft) => InputBuilder.render(draft, []).bytes)
-}
 
 /**
  * Checks that a set is in canonical form. A round trip alone would miss two encodings of one set that each decode to
@@ -54,8 +44,6 @@ export const keyStateHarness: Harness = harness<KeyState>({
   name: 'view',
   weight: 3,
   grammar: keyStateGrammar,
-  samples: () => honest(keyStateGrammar, 40),
-  isDeclared: isMalformed,
   read: (bytes) => {
     const keyState = decodeKeyState(bytes)
     merged(keyState)
@@ -73,10 +61,7 @@ export const keyStateHarness: Harness = harness<KeyState>({
 
 export const dotsHarness: Harness = harness<DotSet>({
   name: 'dots',
-  weight: 1,
   grammar: dotsGrammar,
-  samples: () => honest(dotsGrammar, 20),
-  isDeclared: isMalformed,
   read: (bytes) => decodeDotSet(bytes),
   check: (set, bytes) => {
     checkNormal(set)

@@ -15,8 +15,8 @@ import { SILENT_LOGGER } from '../../../src/telemetry/log.ts'
 import { CrashDisk } from '../../../test/storage/crash-disk.ts'
 import { makeDirectory, PLANS } from '../../../test/storage/directories.ts'
 import { about, type Harness, harness } from '../harness.ts'
-import type { Rng } from '../rng.ts'
 import type { Draft } from '../input-builder.ts'
+import { clock } from './link-harnesses.ts'
 
 type Files = [name: string, content: Buffer][]
 
@@ -48,7 +48,7 @@ function unpacked(bytes: Buffer): Files {
  * Recomputes the checksum of each file header, and the header and body checksums wherever a frame's magic number
  * appears.
  */
-function resealed(bytes: Buffer, _rng: Rng): Buffer {
+function resealed(bytes: Buffer): Buffer {
   const files = unpacked(Buffer.from(bytes))
   for (const [, content] of files) {
     if (content.length < HEADER_BYTES || content.toString('latin1', 0, 7) !== 'QUORATE') continue
@@ -75,15 +75,6 @@ function nextMagic(content: Buffer, from: number): number {
   return Math.min(...places.map((at) => (at < 0 ? content.length : at)))
 }
 
-let made: readonly Buffer[] | null = null
-
-async function directories(): Promise<readonly Buffer[]> {
-  if (made !== null) return made
-  const all: Buffer[] = []
-  for (const plan of PLANS) all.push(packed((await makeDirectory(plan)).image))
-  return (made = all)
-}
-
 const NAMES = [
   'manifest',
   'log-00000001',
@@ -106,13 +97,11 @@ const grammar: fc.Arbitrary<Draft> = fc
     }
   })
 
-const clock = { now: () => 1000, monotonic: () => 1000, after: () => ({ cancel: () => {} }) }
-
 export const directoryHarness: Harness = harness<Recovered>({
   name: 'directory',
   weight: 0.25,
   grammar,
-  samples: directories,
+  samples: () => Array.fromAsync(PLANS, async (plan) => packed((await makeDirectory(plan)).image)),
   reseal: resealed,
   // Covers a memtable arena and the in-memory disk.
   reservedBytes: 4 << 20,

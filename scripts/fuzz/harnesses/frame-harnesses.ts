@@ -5,20 +5,20 @@ import fc from 'fast-check'
 import { unpack } from 'msgpackr'
 import { decodeGossip, NEWS_BYTES_MAX } from '../../../src/cluster/gossip-bytes.ts'
 import { decodeTable, encodeTable } from '../../../src/cluster/tables.ts'
-import { whole } from '../../../src/core/bytes.ts'
+import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { decodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { decodeKeyState } from '../../../src/core/causality/key-state.ts'
-import { decodeBucketTable, encodeBucketTable } from '../../../src/core/membership/bucket-settings.ts'
+import { decodeBucketTable, encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import { FrameReader, writeLength } from '../../../src/link/framing.ts'
 import { decodeFrame, encodeFrame } from '../../../src/protocol/codec.ts'
 import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART } from '../../../src/protocol/messages.ts'
 import { differing, packPartitions, unpackEntries, unpackPartitions } from '../../../src/repair/sync-digests.ts'
 import { frame as anyFrame } from '../../../test/protocol/arbitrary-frames.ts'
-import { Rng } from '../rng.ts'
+import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
 import { type Draft, InputBuilder } from '../input-builder.ts'
-import { dotsHarness, honest, isMalformed, merged, keyStateHarness } from './core-harnesses.ts'
+import { dotsHarness, merged, keyStateHarness } from './core-harnesses.ts'
 import { dotsGrammar, keyStateGrammar } from './core-drafts.ts'
 import { bucketsGrammar, entriesGrammar, gossipGrammar, tableGrammar } from './table-drafts.ts'
 
@@ -26,93 +26,50 @@ import { bucketsGrammar, entriesGrammar, gossipGrammar, tableGrammar } from './t
 const isProtocol = (error: unknown): boolean =>
   error instanceof QuorateError && error.code === 'protocol' && !(error.cause instanceof RangeError)
 
+interface Payload {
+  readonly grammar?: fc.Arbitrary<Draft>
+  /** Decodes the payload as the modules above the link do. Throws `MalformedBytes`. */
+  readonly read: (bytes: Uint8Array) => unknown
+}
+
+const dots: Payload = { grammar: dotsGrammar, read: decodeDotSet }
+const settingsGrammar = bucketsGrammar.map((draft): Draft => (builder) => {
+  // The leading zero byte marks the payload as a bucket table.
+  builder.u8(0)
+  draft(builder)
+})
+
+/** The payloads of frames, by the name of the binary field that holds them. */
+const PAYLOADS: Readonly<Record<string, Payload>> = {
+  keyState: { grammar: keyStateGrammar, read: (bytes) => merged(decodeKeyState(bytes)) },
+  table: { grammar: tableGrammar, read: decodeTable },
+  settings: { grammar: settingsGrammar, read: (bytes) => decodeBucketTable(bytes.subarray(1)) },
+  entries: { grammar: entriesGrammar, read: unpackEntries },
+  gossip: { grammar: gossipGrammar, read: decodeGossip },
+  differing: { read: unpackPartitions },
+  clock: dots,
+  context: dots,
+  mergedAway: dots,
+  missing: dots,
+  mustInclude: dots,
+  refusedDots: dots,
+}
+
 /** Frames whose binary fields hold realistic payloads. */
-export const frames: fc.Arbitrary<Frame> = fc
-  .tuple(anyFrame, keyStateGrammar, dotsGrammar, tableGrammar, bucketsGrammar, entriesGrammar)
-  .map(([given, ...drafts]) => {
-    const [keyState, dots, table, settings, entries] = drafts.map((draft) => () => InputBuilder.render(draft, []).bytes)
-    return filled(given, { keyState, dots, table, settings, entries } as Payloads)
-  })
+const frames = anyFrame.chain((frame) => withPayloads(frame)) as fc.Arbitrary<Frame>
 
-type Payload = () => Buffer
-interface Payloads {
-  readonly keyState: Payload
-  readonly dots: Payload
-  readonly table: Payload
-  readonly settings: Payload
-  readonly entries: Payload
+function withPayloads(value: unknown, field = ''): fc.Arbitrary<unknown> {
+  if (value instanceof Uint8Array)
+    return PAYLOADS[field]?.grammar?.map((draft) => InputBuilder.render(draft, []).bytes) ?? fc.constant(value)
+  if (value === null || typeof value !== 'object') return fc.constant(value)
+  if (Array.isArray(value)) return fc.tuple(...value.map((item) => withPayloads(item)))
+  return fc.record(Object.fromEntries(Object.entries(value).map(([name, item]) => [name, withPayloads(item, name)])))
 }
 
-function filled(given: Frame, { keyState, dots, table, settings, entries }: Payloads): Frame {
-  if (given.type === 'hello') return { ...given, table: table() }
-  if (given.type === 'request') {
-    const { request } = given
-    switch (request.type) {
-      case 'write':
-        return {
-          ...given,
-          request: { ...request, keyState: keyState(), ...(request.mergedAway && { mergedAway: dots() }) },
-        }
-      case 'read':
-        return { ...given, request: { ...request, mustInclude: request.mustInclude && dots() } }
-      case 'members':
-        return { ...given, request: { ...request, table: table() } }
-      case 'settings':
-        // The leading zero byte marks the payload as a bucket table.
-        return { ...given, request: { ...request, settings: Buffer.concat([Buffer.of(0), settings()]) } }
-      case 'compare':
-        return { ...given, request: { ...request, entries: request.entries && entries() } }
-      case 'exchange':
-        return { ...given, request: { ...request, clock: dots() } }
-      default:
-        return given
-    }
-  }
-  if (given.type !== 'reply') return given
-  const { reply } = given
-  switch (reply.type) {
-    case 'read':
-      return { ...given, reply: { ...reply, keyState: reply.keyState && keyState(), missing: reply.missing && dots() } }
-    case 'write':
-      return { ...given, reply: { ...reply, context: reply.context && dots() } }
-    case 'exchange':
-      return {
-        ...given,
-        reply: { ...reply, records: reply.records.map((record) => ({ ...record, keyState: keyState() })) },
-      }
-    default:
-      return given
-  }
-}
-
-/** Decodes a frame's payloads as the modules above the link do. Throws `MalformedBytes`. */
-function readPayload(frame: Frame): void {
-  if (frame.type === 'hello') decodeTable(frame.table)
-  if (frame.type === 'heartbeat' && frame.gossip) decodeGossip(frame.gossip)
-  if (frame.type === 'request') {
-    const { request } = frame
-    if (request.type === 'write') {
-      merged(decodeKeyState(whole(request.keyState)))
-      if (request.mergedAway) decodeDotSet(request.mergedAway)
-    } else if (request.type === 'read') {
-      if (request.mustInclude) decodeDotSet(request.mustInclude)
-    } else if (request.type === 'members') decodeTable(request.table)
-    else if (request.type === 'settings') decodeBucketTable(request.settings.subarray(1))
-    else if (request.type === 'compare') unpackEntries(request.entries ?? Buffer.of(0))
-    else if (request.type === 'exchange') decodeDotSet(request.clock)
-  }
-  if (frame.type === 'reply') {
-    const { reply } = frame
-    if (reply.type === 'read') {
-      if (reply.keyState) merged(decodeKeyState(whole(reply.keyState)))
-      if (reply.missing) decodeDotSet(reply.missing)
-    } else if (reply.type === 'write') {
-      if (reply.context) decodeDotSet(reply.context)
-      if (reply.refusedDots) decodeDotSet(reply.refusedDots)
-    } else if (reply.type === 'exchange') for (const { keyState } of reply.records) merged(decodeKeyState(keyState))
-    else if (reply.type === 'members') decodeTable(reply.table)
-    else if (reply.type === 'compare') unpackPartitions(reply.differing ?? Buffer.of(0))
-  }
+function readPayloads(value: unknown, field = ''): void {
+  if (value instanceof Uint8Array) PAYLOADS[field]?.read(value)
+  else if (value !== null && typeof value === 'object')
+    for (const [name, item] of Object.entries(value)) readPayloads(item, name)
 }
 
 interface ReadFrame {
@@ -123,10 +80,10 @@ interface ReadFrame {
 function readFrame(bytes: Buffer): ReadFrame {
   const frame = decodeFrame(bytes)
   try {
-    readPayload(frame)
+    readPayloads(frame)
     return { frame, payload: 'read' }
   } catch (error) {
-    if (!isMalformed(error)) throw error
+    if (!(error instanceof MalformedBytes)) throw error
     return { frame, payload: 'refused' }
   }
 }
@@ -246,11 +203,11 @@ function receive(reader: FrameReader, chunks: Iterable<Buffer>): Received {
 
 /** Splits the input into chunks whose sizes depend only on the input, so that a replay is exact. */
 export function chunksOf(bytes: Buffer): Buffer[] {
-  const rng = new Rng(bytes.length * 31 + (bytes[bytes.length >> 1] ?? 0))
+  const rng = new SeededRandom(bytes.length * 31 + (bytes[bytes.length >> 1] ?? 0))
   const chunks: Buffer[] = []
   const widest = rng.pick([2, 7, 100, 5000])
   for (let at = 0; at < bytes.length;) {
-    const to = at + 1 + rng.below(widest)
+    const to = at + 1 + rng.integer(0, widest)
     chunks.push(bytes.subarray(at, to))
     at = to
   }
@@ -261,7 +218,6 @@ const streamHarness: Harness = harness<Received>({
   name: 'stream',
   weight: 3,
   grammar: streamGrammar,
-  samples: () => honest(streamGrammar, 40),
   reseal: resealedStream,
   reservedBytes: STREAM_BYTES_MAX,
   isDeclared: isProtocol,
@@ -279,10 +235,7 @@ const streamHarness: Harness = harness<Received>({
 
 const tableHarness: Harness = harness<ReturnType<typeof decodeTable>>({
   name: 'table',
-  weight: 1,
   grammar: tableGrammar,
-  samples: () => honest(tableGrammar, 20),
-  isDeclared: isMalformed,
   read: (bytes) => {
     const table = decodeTable(bytes)
     if (table.type === 'formed') table.table.merge(table.table)
@@ -295,21 +248,15 @@ const tableHarness: Harness = harness<ReturnType<typeof decodeTable>>({
 
 const gossipHarness: Harness = harness<ReturnType<typeof decodeGossip>>({
   name: 'gossip',
-  weight: 1,
   grammar: gossipGrammar,
-  samples: () => honest(gossipGrammar, 20),
   reservedBytes: NEWS_BYTES_MAX,
-  isDeclared: isMalformed,
   read: (bytes) => decodeGossip(bytes),
   kindOf: ({ rumors, news }) => `${about(rumors.length)} rumors, ${news ? 'news' : 'no news'}`,
 })
 
 const bucketsHarness: Harness = harness<ReturnType<typeof decodeBucketTable>>({
   name: 'buckets',
-  weight: 1,
   grammar: bucketsGrammar,
-  samples: () => honest(bucketsGrammar, 20),
-  isDeclared: isMalformed,
   read: (bytes) => decodeBucketTable(bytes),
   check: (table) => {
     const again = encodeBucketTable(table)
@@ -320,10 +267,7 @@ const bucketsHarness: Harness = harness<ReturnType<typeof decodeBucketTable>>({
 
 const entriesHarness: Harness = harness<readonly number[]>({
   name: 'entries',
-  weight: 1,
   grammar: entriesGrammar,
-  samples: () => honest(entriesGrammar, 20),
-  isDeclared: isMalformed,
   // Also build the reply, which lists the partitions that differ.
   read: (bytes) => {
     const partitions = differing(new Map(), unpackEntries(bytes))

@@ -1,21 +1,19 @@
 // Harness for the parsers of request headers and request targets. The first byte of the input selects the parser.
 
+import { IncomingMessage } from 'node:http'
+import { Socket } from 'node:net'
 import fc from 'fast-check'
 import { areNames, isKeyTarget, keyPath, namesOfTarget, normalTarget } from '../../../src/http/key-target.ts'
+import { OPTIONS } from '../../../src/http/options.ts'
 import { Refusal } from '../../../src/http/problems.ts'
 import { refusalOfHead } from '../../../src/http/request-head.ts'
 import {
   prefersRepresentation,
-  readIdempotencyKey,
   readLevel,
   readMeta,
+  readOption,
   readPrecondition,
-  readSloppy,
-  readTimeoutMs,
-  readTtlMs,
 } from '../../../src/http/request-headers.ts'
-import { IncomingMessage } from 'node:http'
-import { Socket } from 'node:net'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
 import type { Draft } from '../input-builder.ts'
 import { fieldText, headText } from './context-harnesses.ts'
@@ -37,11 +35,11 @@ function headOf(name: string, text: string, method: string): void {
 }
 
 const READERS: readonly (readonly [string, (text: string) => unknown])[] = [
-  ['quorate-r', (text) => readLevel({ 'quorate-r': text }, 'quorate-r')],
-  ['quorate-timeout', (text) => readTimeoutMs({ 'quorate-timeout': text })],
-  ['quorate-sloppy', (text) => readSloppy({ 'quorate-sloppy': text })],
-  ['quorate-ttl', (text) => readTtlMs({ 'quorate-ttl': text })],
-  ['idempotency-key', (text) => readIdempotencyKey({ 'idempotency-key': text })],
+  ['quorate-r', (text) => readLevel(OPTIONS.r, { 'quorate-r': text })],
+  ['quorate-timeout', (text) => readOption(OPTIONS.timeout, { 'quorate-timeout': text })],
+  ['quorate-sloppy', (text) => readOption(OPTIONS.sloppy, { 'quorate-sloppy': text })],
+  ['quorate-ttl', (text) => readOption(OPTIONS.ttl, { 'quorate-ttl': text })],
+  ['idempotency-key', (text) => readOption(OPTIONS.idempotencyKey, { 'idempotency-key': text })],
   ['if-match', (text) => readPrecondition({ 'if-match': text })],
   ['if-none-match', (text) => readPrecondition({ 'if-none-match': text })],
   ['prefer', (text) => prefersRepresentation({ prefer: text })],

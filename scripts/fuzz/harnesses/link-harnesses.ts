@@ -13,11 +13,10 @@ import type { Connection } from '../../../src/ports/transport.ts'
 import { encodeFrame } from '../../../src/protocol/codec.ts'
 import { type HelloFrame, PROTOCOL_VERSION } from '../../../src/protocol/messages.ts'
 import { SILENT_LOGGER } from '../../../src/telemetry/log.ts'
-import { about, type Harness, harness, assertProperty } from '../harness.ts'
+import { about, type Harness, harness, honest, assertProperty } from '../harness.ts'
 import { chunksOf, resealedStream, streamGrammar } from './frame-harnesses.ts'
-import { honest } from './core-harnesses.ts'
 
-const clock: Clock = { now: () => 1000, monotonic: () => 1000, after: () => ({ cancel: () => {} }) }
+export const clock: Clock = { now: () => 1000, monotonic: () => 1000, after: () => ({ cancel: () => {} }) }
 const random = { bytes: (length: number) => new Uint8Array(length), next: () => 0.5 }
 
 function hello(name: string, nonce: number): HelloFrame {
@@ -114,7 +113,6 @@ function meet(bytes: Buffer, greets: boolean): Met {
 function linkHarness(name: string, greets: boolean): Harness {
   return harness<Met>({
     name,
-    weight: 1,
     grammar: streamGrammar,
     samples: () => [...honest(streamGrammar, 30), greeting],
     reseal: resealedStream,

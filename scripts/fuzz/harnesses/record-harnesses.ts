@@ -17,7 +17,7 @@ import { PackedMemtable } from '../../../src/storage/packed-memtable.ts'
 import { StorageState } from '../../../src/storage/storage-state.ts'
 import { about, type Harness, harness, assertProperty, PropertyViolation } from '../harness.ts'
 import { type Draft, InputBuilder } from '../input-builder.ts'
-import { honest, isMalformed, keyStateHarness } from './core-harnesses.ts'
+import { keyStateHarness } from './core-harnesses.ts'
 import {
   shapeOfDots,
   shapeOfVersion,
@@ -65,7 +65,7 @@ const steady: fc.Arbitrary<Draft> = fc
     builder.raw(draft.value)
   })
 
-export const recordGrammar: fc.Arbitrary<Draft> = fc.oneof(general, steady)
+const recordGrammar: fc.Arbitrary<Draft> = fc.oneof(general, steady)
 
 const memtable = new PackedMemtable()
 
@@ -73,8 +73,6 @@ const recordHarness: Harness = harness<KeyRecord>({
   name: 'record',
   weight: 6,
   grammar: recordGrammar,
-  samples: () => honest(recordGrammar, 60),
-  isDeclared: isMalformed,
   read: (bytes) => {
     // Storage calls `ownDotOf` and `expiryOf` on bytes that have not been validated, so neither may throw.
     try {
@@ -178,13 +176,13 @@ const anyEntry: fc.Arbitrary<Draft> = fc.oneof(
 
 const recordEntry: fc.Arbitrary<Draft> = fc
   .tuple(fc.nat(RECORD.all), partition, bucket, fc.string({ unit: 'grapheme' }), recordGrammar, keyStateDraft)
-  .map(([flags, where, name, key, record, { actors }], i = 0): Draft => (builder) => {
+  .map(([flags, where, name, key, record, { actors }]): Draft => (builder) => {
     // Keep the flags valid: a removed record has no dot of its own.
     const validFlags = flags & RECORD.removed ? flags & ~RECORD.ownDot : flags
     builder.u8(CODE.record | validFlags)
     if (!(validFlags & RECORD.samePartition)) builder.varint(where)
     if (!(validFlags & RECORD.sameBucket)) builder.text(name)
-    builder.text(`${key}${i}`)
+    builder.text(`${key}0`)
     if (validFlags & RECORD.received) {
       builder.varint(actors.length)
       for (const { actor, intervals } of actors) {
@@ -197,7 +195,7 @@ const recordEntry: fc.Arbitrary<Draft> = fc
       builder.bytes(encodeDotSet(DotSet.of(...actors.map(({ actor }) => ({ actor, counter: 1 })))))
   })
 
-export const batchGrammar: fc.Arbitrary<Draft> = fc
+const batchGrammar: fc.Arbitrary<Draft> = fc
   .array(fc.oneof(recordEntry, recordEntry, anyEntry), { maxLength: 5 })
   .map((drafts): Draft => (builder) => {
     builder.fixed(drafts.length, COUNT_BYTES)
@@ -208,8 +206,6 @@ const batchHarness: Harness = harness<DecodedBatch>({
   name: 'batch',
   weight: 5,
   grammar: batchGrammar,
-  samples: () => honest(batchGrammar, 60),
-  isDeclared: isMalformed,
   read: decodeBatch,
   check: ({ records, entries }) => {
     // Records that were decoded must survive a round trip.

@@ -1,53 +1,39 @@
 // Field-by-field grammars for member tables, formation views, gossip, bucket settings and anti-entropy digest entries.
 
 import fc from 'fast-check'
+import { encodeTable } from '../../../src/cluster/tables.ts'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
-import type { Draft } from '../input-builder.ts'
+import { MemberTable } from '../../../src/core/membership/member-table.ts'
+import { type Draft, leb } from '../input-builder.ts'
 
-const name = fc.oneof(
-  { weight: 12, arbitrary: fc.constantFrom('a', 'node-0', 'node-1', 'Z.9_x', 'n'.repeat(63)) },
-  { weight: 1, arbitrary: fc.string({ minLength: 1 }) },
-)
-const uuid = fc.uint8Array({ minLength: 16, maxLength: 16 })
-const address = fc.oneof(
-  { weight: 20, arbitrary: fc.constantFrom('', '127.0.0.1:7481', 'host.example:1', '[::1]:7481', 'x:99999') },
-  { weight: 1, arbitrary: fc.constantFrom('a b:1', 'x', '[') },
-)
+const name = fc.constantFrom('a', 'node-0', 'node-1', 'Z.9_x', 'n'.repeat(63))
+const digests = fc.uint8Array({ minLength: 8, maxLength: 8 })
+const address = fc.constantFrom('127.0.0.1:7481', 'host.example:1', '[::1]:7481')
+const weight = fc.constantFrom(1, 2)
+const zone = fc.constantFrom('', 'a', 'b')
 const members = fc
-  .uniqueArray(fc.record({ name, uuid, peer: address, client: address, generation: fc.nat(), moves: fc.nat() }), {
+  .uniqueArray(fc.record({ name, storage: fc.uuid(), peerAddress: address, clientAddress: address, weight, zone }), {
     selector: (member) => member.name,
     minLength: 1,
     maxLength: 5,
   })
   .map((list) => list.sort((a, b) => (a.name < b.name ? -1 : 1)))
 
+/** Uses the production encoder, and treats each of its bytes as a field. */
 export const tableGrammar: fc.Arbitrary<Draft> = fc
   .record({
     members,
     formed: fc.boolean(),
-    clusterId: uuid,
+    clusterId: fc.uuid(),
     clusterName: fc.constantFrom('test', '', 'ключ'),
     partitions: fc.constantFrom(1024, 1024, 64, 1, 8, 1000),
     defaults: fc.constantFrom('', '{}', JSON.stringify(DEFAULT_BUCKET)),
   })
-  .map((draft): Draft => (builder) => {
-    builder.u8(draft.formed ? 1 : 0)
-    builder.u8(1)
-    if (draft.formed) builder.raw(draft.clusterId)
-    builder.text(draft.clusterName)
-    builder.varint(draft.partitions)
-    builder.text(draft.defaults)
-    if (!draft.formed) builder.varint(draft.members.length)
-    builder.varint(draft.members.length)
-    for (const member of draft.members) {
-      builder.text(member.name)
-      builder.raw(member.uuid)
-      builder.text(member.peer)
-      builder.text(member.client)
-      if (!draft.formed) continue
-      builder.varint(member.generation)
-      builder.varint(member.moves)
-    }
+  .map(({ members: candidates, formed, clusterId, ...params }): Draft => {
+    const bytes = formed
+      ? encodeTable({ type: 'formed', table: MemberTable.formed(clusterId, params, candidates) })
+      : encodeTable({ type: 'formation', view: { ...params, expect: candidates.length, candidates } })
+    return (builder) => bytes.forEach((byte) => builder.u8(byte))
   })
 
 /**
@@ -100,22 +86,18 @@ export const bucketsGrammar: fc.Arbitrary<Draft> = fc
     for (const [bucket, revision, text] of buckets) {
       builder.text(bucket)
       const bytes = Buffer.from(text)
-      builder.varint(1 + lengthOf(bytes.length) + bytes.length)
+      builder.varint(1 + leb(bytes.length).length + bytes.length)
       builder.varint(revision)
       builder.bytes(bytes)
     }
   })
 
-function lengthOf(value: number): number {
-  return value < 0x80 ? 1 : value < 0x4000 ? 2 : 3
-}
-
 export const entriesGrammar: fc.Arbitrary<Draft> = fc
-  .array(fc.tuple(fc.oneof(fc.integer({ min: 1, max: 300 }), fc.maxSafeNat()), uuid), { maxLength: 8 })
+  .array(fc.tuple(fc.oneof(fc.integer({ min: 1, max: 300 }), fc.maxSafeNat()), digests), { maxLength: 8 })
   .map((entries): Draft => (builder) => {
     builder.varint(entries.length)
     for (const [gap, digest] of entries) {
       builder.varint(gap)
-      builder.raw(digest.subarray(0, 8))
+      builder.raw(digest)
     }
   })

@@ -1,31 +1,28 @@
-// Runs one in-memory node as a child process with `watch.ts` preloaded, and keeps the tail of its log for failure
-// reports. The process has exited when `end` resolves, and it also exits with its parent.
+// One in-memory node with `watch.ts` preloaded, and what the fuzzer observes of it.
 
-import { readdirSync, readFileSync } from 'node:fs'
-import { devNull } from 'node:os'
-import { ChildNode, withoutSettings } from '../../../src/cli/child-node.ts'
+import { readdirSync } from 'node:fs'
+import { Cluster } from '../../harness/cluster.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { residentBytes } from '../../harness/proc.ts'
 import type { Watched } from './watch.ts'
 
-const WATCH = new URL('watch.ts', import.meta.url).href
-const LOG_BYTES = 20_000
-const ARGS = ['--name', 'node-0', '--memory', '--port', '0', '--peer-port', '0', '--dev', '--log-level', 'error']
+const PRELOAD = ['--import', new URL('watch.ts', import.meta.url).href]
+const ARGS = ['--memory', '--log-level', 'error']
+const LOG_LINES = 100
 
 export class WatchedNode {
-  port = 0
-  #log = ''
-  readonly #node = new ChildNode(
-    { name: 'node-0', args: ARGS, logFile: devNull, runtimeFlags: ['--import', WATCH] },
-    withoutSettings(),
-    (line) => (this.#log = `${this.#log}${line}\n`.slice(-LOG_BYTES)),
-  )
+  readonly port: number
+  readonly #cluster: Cluster
+  readonly #node: NodeProcess
+
+  private constructor(cluster: Cluster) {
+    this.#cluster = cluster
+    this.#node = cluster.node(0)
+    this.port = this.#node.plan.clientPort
+  }
 
   static async start(): Promise<WatchedNode> {
-    const node = new WatchedNode()
-    const line = await node.#node.ready.catch((cause: unknown) => {
-      throw new Error(`the node did not start:\n${node.log}`, { cause })
-    })
-    node.port = Number(/:(\d+) /.exec(line)?.[1])
-    return node
+    return new WatchedNode(await Cluster.start({ nodes: 1, args: ARGS, runtimeFlags: () => PRELOAD }))
   }
 
   /** The exit status, or null while the process is running. */
@@ -34,31 +31,24 @@ export class WatchedNode {
     return exit && `exit status ${exit.code}, signal ${exit.signal}`
   }
 
-  /** The tail of the node's output, which is logged at error level. */
   get log(): string {
-    return this.#log
+    return this.#node.logTail(LOG_LINES)
   }
 
   /** Fetches the measurements of `watch.ts`. Resolves to null if the process has exited. */
   watched(): Promise<Watched | null> {
-    return new Promise((resolve) => {
-      this.#node.child.once('message', (message) => resolve(message as Watched))
-      void this.#node.exited.then(() => resolve(null))
-      // Ignore send errors: the exit handler above resolves the promise.
-      this.#node.child.send('watched', () => {})
-    })
+    return this.#node.ask('watched').catch(() => this.#node.exited.then(() => null)) as Promise<Watched | null>
   }
 
   get residentMiB(): number {
-    const status = readFileSync(`/proc/${this.#node.pid}/status`, 'utf8')
-    return Math.round(Number(/^VmRSS:\s*(\d+)/m.exec(status)?.[1]) / 1024)
+    return Math.round(residentBytes(this.#node.pid ?? 0) / 2 ** 20)
   }
 
   get descriptors(): number {
     return readdirSync(`/proc/${this.#node.pid}/fd`).length
   }
 
-  async end(): Promise<void> {
-    await this.#node.kill()
+  end(): Promise<void> {
+    return this.#cluster.stop()
   }
 }

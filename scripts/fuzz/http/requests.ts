@@ -2,7 +2,7 @@
 // conversations.
 
 import fc from 'fast-check'
-import { HEADERS } from '../../../src/http/header-schemas.ts'
+import { HEADER_NAMES } from '../../../src/http/options.ts'
 import { fieldText, headText } from '../harnesses/context-harnesses.ts'
 
 export interface Conversation {
@@ -75,7 +75,7 @@ export const query: fc.Arbitrary<string> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom('?', '?&&', '?limit', '?prefix=%ff', '?explain=1&explain=1', '?a[b]=c') },
 )
 export const headerName: fc.Arbitrary<string> = fc.constantFrom(
-  ...Object.keys(HEADERS),
+  ...HEADER_NAMES,
   ...['content-type', 'accept', 'range', 'quorate-meta-a', 'quorate-meta-__proto__', 'quorate-meta-', 'quorate-x'],
   ...['if-unmodified-since', 'accept-version', 'accept-encoding', 'content-encoding', 'te', 'cookie', 'content-range'],
 )

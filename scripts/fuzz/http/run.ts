@@ -1,23 +1,22 @@
 // Fuzzes a real node in a child process over real sockets. It checks every response, and that the process stays alive,
 // never blocks its event loop for long, and releases memory and file descriptors. One request counts as one execution.
 
-import { request as httpRequest, Agent } from 'node:http'
 import { relative } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import fc from 'fast-check'
+import { inParallel } from '../../worker-pool.ts'
 import { corpusOf, keep } from '../corpus.ts'
-import { Rng } from '../rng.ts'
-import { CPU_MS_MAX, type Failure } from '../engine.ts'
+import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { Failure, Limits } from '../engine.ts'
 import { minimised } from '../minimise.ts'
-import { mutated } from '../mutate.ts'
+import { MutationPool } from '../mutate.ts'
 import { judgeAnswers } from './answers.ts'
 import { WatchedNode } from './node.ts'
 import { nearlyRight, operationsOf } from './operations.ts'
 import { oddRequest, type Conversation, conversationsOf } from './requests.ts'
 import { conversation } from './conversation.ts'
 
-export interface HttpOptions {
-  readonly executions: number
-  readonly seconds: number
+export interface HttpOptions extends Limits {
   readonly seed: number
   readonly printStatus: (line: string) => void
   /** Whether failing inputs are saved to the corpus. */
@@ -32,9 +31,10 @@ const CONVERSATIONS = 60
 /** A replayed input is sent this many times, split at a random position. */
 const REPLAYS = 20
 const MUTATIONS_PER_CONVERSATION = 4
-const POOL_MAX = 3000
 /** Allowed growth in resident memory, which covers the young generation and memory that the allocator retains. */
 const GROWTH_MIB_MAX = 200
+/** How long the node may take to close the connections that have ended. */
+const RELEASE_MS_MAX = 20_000
 const FAILURES_MAX = 12
 /** The machine itself can stall for several tries in a row. */
 const STALL_TRIES = 8
@@ -50,19 +50,18 @@ export async function fuzzHttp(options: HttpOptions): Promise<number> {
 }
 
 /** Replays one saved conversation. */
-export function replayHttp(bytes: Buffer, printStatus: HttpOptions['printStatus']): Promise<number> {
+export function replayHttp(bytes: Buffer, cpuMsMax: number): Promise<number> {
   const samples = Array.from({ length: REPLAYS }, () => bytes)
-  return fuzzHttp({ executions: 0, seconds: 0, seed: 1, printStatus, keeps: false, samples })
+  return fuzzHttp({ executions: 0, seconds: 0, seed: 1, cpuMsMax, printStatus: console.log, keeps: false, samples })
 }
 
 class HttpFuzz {
   readonly #node: WatchedNode
   readonly #options: HttpOptions
-  readonly #rng: Rng
-  readonly #pool: Buffer[]
+  readonly #rng: SeededRandom
+  readonly #pool: MutationPool
   readonly #statuses = new Map<string, number>()
   readonly #failures = new Map<string, Failure>()
-  readonly #probeMs: number[] = []
   /** The conversations since the last poll, which are the suspects if the node stalled or died. */
   #recent: Conversation[] = []
   #executions = 0
@@ -73,8 +72,8 @@ class HttpFuzz {
   constructor(node: WatchedNode, options: HttpOptions) {
     this.#node = node
     this.#options = options
-    this.#rng = new Rng(options.seed)
-    this.#pool = [...(options.samples ?? corpusOf('http').map(({ bytes }) => bytes))]
+    this.#rng = new SeededRandom(options.seed)
+    this.#pool = new MutationPool(options.samples ?? corpusOf('http').map(({ bytes }) => bytes), this.#rng)
   }
 
   async run(): Promise<number> {
@@ -83,47 +82,39 @@ class HttpFuzz {
     printStatus(`http: seed ${seed}, ${executions} requests, a node on port ${node.port}`)
     const began = performance.now()
     const conversations = conversationsOf(fc.oneof(oddRequest, nearlyRight(await operationsOf(node.port))))
-    const descriptors = node.descriptors
-    let resident = node.residentMiB
-    for (const bytes of this.#pool.slice()) await this.#conversation({ bytes, methods: null })
+    // In a clone, the first request for a page may build it, which takes longer than a conversation may.
+    if (executions > 0) await this.#statusOf('/console')
+    const atStart = await node.watched()
+    let afterWarmUp = atStart
+    for (const bytes of this.#pool.inputs.slice()) await this.#conversation({ bytes, methods: null })
     await this.#pollForStalls()
-    const probing = this.#probe()
-    let warmedUp = false
     let reportedAt = began
     while (this.#executions < executions && performance.now() - began < seconds * 1000 && node.exit === null) {
-      await this.#batch(conversations)
+      const [, health] = await Promise.all([this.#batch(conversations), this.#statusOf('/healthz')])
+      if (health !== null && health !== 200) this.#fail('not healthy', `healthz answered ${health}`)
       await this.#pollForStalls()
-      if (!warmedUp && this.#executions > executions / 5 && node.exit === null) {
-        warmedUp = true
-        resident = node.residentMiB
-      }
+      if (afterWarmUp === atStart && this.#executions > executions / 5) afterWarmUp = await node.watched()
       if (performance.now() - reportedAt > 30_000) {
         reportedAt = performance.now()
         printStatus(`http: ${this.#executions} of ${executions}`)
       }
     }
-    await probing.end()
+    if (atStart && afterWarmUp) await this.#judgeProcess(afterWarmUp.residentMiB, atStart.descriptors)
     if (node.exit !== null) this.#fail('died', node.exit, await this.#findCrashingInput())
-    else await this.#judgeProcess(resident, descriptors)
     this.#report((performance.now() - began) / 1000)
     return this.#failures.size
   }
 
   async #batch(conversations: fc.Arbitrary<Conversation>): Promise<void> {
+    const seed = this.#rng.fork(`batch ${this.#conversations}`).uint32() | 0
     const waiting: Conversation[] = []
-    for (const honest of fc.sample(conversations, { numRuns: CONVERSATIONS, seed: this.#rng.next() | 0 })) {
+    for (const honest of fc.sample(conversations, { numRuns: CONVERSATIONS, seed })) {
       waiting.push(honest)
-      for (let left = MUTATIONS_PER_CONVERSATION; left > 0; left--) {
-        const base = this.#pool.length === 0 || this.#rng.chance(0.6) ? honest.bytes : this.#rng.pick(this.#pool)
-        const other = this.#pool.length === 0 ? honest.bytes : this.#rng.pick(this.#pool)
-        waiting.push({ bytes: mutated(base, other, this.#rng), methods: null })
-      }
+      for (let left = MUTATIONS_PER_CONVERSATION; left > 0; left--)
+        waiting.push({ bytes: this.#pool.mutate(honest.bytes), methods: null })
     }
-    const one = async (): Promise<void> => {
-      for (let next = waiting.pop(); next !== undefined && this.#node.exit === null; next = waiting.pop())
-        await this.#conversation(next)
-    }
-    await Promise.all(Array.from({ length: CONCURRENCY }, one))
+    const whileAlive = waiting.values().filter(() => this.#node.exit === null)
+    await inParallel(CONCURRENCY, whileAlive, (next) => this.#conversation(next))
   }
 
   async #conversation(sent: Conversation): Promise<void> {
@@ -137,10 +128,7 @@ class HttpFuzz {
       this.#statuses.set(kind, times + 1)
       isNew ||= times < 20
     }
-    if (isNew || this.#rng.chance(0.01)) {
-      if (this.#pool.length < POOL_MAX) this.#pool.push(sent.bytes)
-      else this.#pool[this.#rng.below(POOL_MAX)] = sent.bytes
-    }
+    if (isNew || this.#conversations % 100 === 0) this.#pool.add(sent.bytes)
     if (wrong === null || this.#failures.size >= FAILURES_MAX || this.#failures.has(shapeOf(wrong))) return
     // If the node has died, `run` reports that once instead of once per unanswered conversation.
     if ((await this.#node.watched()) === null) return
@@ -154,8 +142,10 @@ class HttpFuzz {
     bytes,
     methods,
   }: Conversation): Promise<{ readonly kinds: readonly string[]; readonly wrong: string | null }> {
-    const cut = this.#rng.below(bytes.length + 1)
-    const pieces = this.#rng.chance(0.5) ? [bytes] : [bytes.subarray(0, cut), bytes.subarray(cut)]
+    // The split depends only on the input and its number, and not on the order in which answers arrive.
+    const rng = this.#rng.fork(`${this.#conversations} ${bytes.length}`)
+    const cut = rng.integer(0, bytes.length + 1)
+    const pieces = rng.chance(0.5) ? [bytes] : [bytes.subarray(0, cut), bytes.subarray(cut)]
     const { received, end } = await conversation(this.#node.port, pieces)
     const { statuses, ends, wrong } = judgeAnswers(received, methods)
     const kind = methods === null ? 'mutated' : 'grammar'
@@ -168,7 +158,7 @@ class HttpFuzz {
     return { kinds, wrong: null }
   }
 
-  #fail(what: string, detail: string, bytes: Buffer): void {
+  #fail(what: string, detail: string, bytes: Buffer = Buffer.alloc(0)): void {
     const signature = shapeOf(what)
     this.#failures.set(signature, { harness: 'talk', bytes, signature: `talk ${signature}`, detail })
   }
@@ -178,23 +168,23 @@ class HttpFuzz {
     if (watched === null) return
     const recent = this.#recent
     this.#recent = []
-    const worst = Math.max(0, ...watched.stalls.map(([, cpuMs]) => cpuMs))
-    if (worst <= CPU_MS_MAX) {
-      this.#worstStallMs = Math.max(this.#worstStallMs, worst)
+    const { cpuMsMax } = this.#options
+    if (watched.stallMs <= cpuMsMax) {
+      this.#worstStallMs = Math.max(this.#worstStallMs, watched.stallMs)
       return
     }
     // Replay the suspects one at a time. Only a stall that repeats on every try is a failure.
     for (const sent of recent) {
       let least = Infinity
-      for (let again = 0; again < STALL_TRIES && least > CPU_MS_MAX; again++) {
+      for (let again = 0; again < STALL_TRIES && least > cpuMsMax; again++) {
         this.#recent = [sent]
         await conversation(this.#node.port, [sent.bytes])
         const then = await this.#node.watched()
         if (then === null) return
-        least = Math.min(least, then.worstMs)
+        least = Math.min(least, then.stallMs)
       }
-      this.#worstStallMs = Math.max(this.#worstStallMs, least === Infinity ? 0 : least)
-      if (least > CPU_MS_MAX)
+      this.#worstStallMs = Math.max(this.#worstStallMs, least)
+      if (least > cpuMsMax)
         return this.#fail('stalls the event loop', `${least.toFixed(0)} ms of CPU time in one turn`, sent.bytes)
     }
     this.#unconfirmed++
@@ -217,70 +207,39 @@ class HttpFuzz {
     }
   }
 
-  /** Polls `/healthz` as an independent client while the fuzzing runs. */
-  #probe(): { end(): Promise<void> } {
-    const agent = new Agent({ keepAlive: true })
-    let isOver = false
-    const ask = (): Promise<void> =>
-      new Promise((resolve) => {
-        const asked = performance.now()
-        const request = httpRequest({ port: this.#node.port, path: '/healthz', agent }, (response) => {
-          response.resume()
-          response.on('end', () => {
-            if (response.statusCode === 200) this.#probeMs.push(performance.now() - asked)
-            else this.#fail('not healthy', `healthz answered ${response.statusCode}`, Buffer.alloc(0))
-            resolve()
-          })
-        })
-        request.on('error', () => resolve())
-        request.end()
-      })
-    const all = (async (): Promise<void> => {
-      while (!isOver && this.#node.exit === null) {
-        await ask()
-        await new Promise((resolve) => setTimeout(resolve, 20))
-      }
-      agent.destroy()
-    })()
-    return {
-      end: () => {
-        isOver = true
-        return all
-      },
-    }
+  /** Asks as an independent client. Null if the connection fails. */
+  async #statusOf(path: string): Promise<number | null> {
+    const answer = await fetch(`http://127.0.0.1:${this.#node.port}${path}`, { method: 'HEAD' }).catch(() => null)
+    return answer && answer.status
   }
 
   async #judgeProcess(resident: number, descriptors: number): Promise<void> {
     const node = this.#node
-    const until = performance.now() + 5000
-    while (node.descriptors > descriptors + 2 && performance.now() < until)
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    const left = node.descriptors
-    const grown = node.residentMiB - resident
-    const { heapUsed = 0, arrayBuffers = 0 } = (await node.watched()) ?? {}
-    this.#options.printStatus(
-      `http: resident ${resident} MiB after warm-up, ${node.residentMiB} MiB at the end (heap ${heapUsed >> 20}, ` +
-        `buffers ${arrayBuffers >> 20}); descriptors ${descriptors} before, ${left} after`,
-    )
-    if (left > descriptors + 2) this.#fail('descriptors leak', `${descriptors} before, ${left} after`, Buffer.alloc(0))
-    if (grown > GROWTH_MIB_MAX) this.#fail('memory grows', `by ${grown} MiB`, Buffer.alloc(0))
-    if (/internal error|\bbug\b/.test(node.log))
-      this.#fail('the node logged a bug', node.log.slice(-3000), Buffer.alloc(0))
+    // This process may hold idle connections from its own requests.
+    const descriptorsMax = descriptors + 2
+    const until = performance.now() + RELEASE_MS_MAX
+    let end = await node.watched()
+    while (end && end.descriptors > descriptorsMax && performance.now() < until) {
+      await sleep(50)
+      end = await node.watched()
+    }
+    if (end === null) return
+    const grown = end.residentMiB - resident
+    const counts = `${descriptors} before, ${end.descriptors} after`
+    this.#options.printStatus(`http: ${resident} MiB when warm, ${end.residentMiB} at the end; descriptors ${counts}`)
+    if (end.descriptors > descriptorsMax) this.#fail('descriptors leak', counts)
+    if (grown > GROWTH_MIB_MAX) this.#fail('memory grows', `by ${grown} MiB`)
+    if (/internal error|\bbug\b/.test(node.log)) this.#fail('the node logged a bug', node.log.slice(-3000))
   }
 
   #report(seconds: number): void {
     const { printStatus, seed, executions, keeps = true } = this.#options
-    const sorted = this.#probeMs.toSorted((a, b) => a - b)
-    const at = (share: number): string => (sorted[Math.floor(share * (sorted.length - 1))] ?? NaN).toFixed(1)
     const rate = Math.round(this.#executions / seconds)
     printStatus(
       `http: ${this.#executions} requests on ${this.#conversations} connections in ${seconds.toFixed(0)} s (${rate} a second)`,
     )
     const ordered = [...this.#statuses].sort((a, b) => b[1] - a[1])
     printStatus(`  ${ordered.map(([kind, times]) => `${kind}: ${times}`).join(', ')}`)
-    printStatus(
-      `  concurrent /healthz: ${sorted.length} requests, p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, max ${at(1)} ms`,
-    )
     printStatus(
       `  longest stall: ${this.#worstStallMs.toFixed(0)} ms of CPU time; ${this.#unconfirmed} longer ones did not repeat`,
     )

@@ -10,10 +10,11 @@ import {
   whyNotLinearizable,
 } from '../../../src/simulator/checkers/linearizability.ts'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import type { Cluster } from '../cluster.ts'
-import type { Answer as Response } from '../http-client.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import type { Answer as Response } from '../../harness/http-client.ts'
+import { repeat, type RunningLoad, startLoad } from '../../harness/load/loop.ts'
 import type { Verdict } from '../verdict.ts'
-import { attempt, type Attempted, inWorkers, type Request, untilAnswered } from './requests.ts'
+import { attempt, type Attempted, type Request, untilAnswered } from './requests.ts'
 
 const CLIENTS = 5
 const OPERATIONS_PER_KEY = 40
@@ -37,30 +38,23 @@ export class Histories {
   readonly #verdict: Verdict
   readonly #random: SeededRandom
   readonly #keys: Key[] = []
-  readonly #clients: Promise<unknown>
-  #started = 0
-  #isOver = false
 
   constructor(cluster: Cluster, verdict: Verdict, random: SeededRandom) {
     this.#cluster = cluster
     this.#verdict = verdict
     this.#random = random
-    const client = async (): Promise<void> => {
-      while (!this.#isOver) await this.#operate().then(() => delay(random.next() * PACE_MS))
-    }
-    this.#clients = Promise.all(
-      Array.from({ length: CLIENTS }, () => client().catch((error: unknown) => verdict.violate(String(error)))),
-    )
   }
 
-  async stop(): Promise<void> {
-    this.#isOver = true
-    await this.#clients
+  start(): RunningLoad {
+    return startLoad(CLIENTS, {}, async ({ index }) => {
+      await this.#operate(index)
+      await delay(this.#random.next() * PACE_MS)
+    })
   }
 
   /** Reads every key once more, so that a write that was lost later shows too. */
   async check(): Promise<void> {
-    await inWorkers(CLIENTS, this.#keys.length, async (at) => {
+    await repeat(this.#keys.length, CLIENTS, async (at) => {
       const { name, history } = this.#keys[at] as Key
       const start = performance.now()
       const answer = answerOf('get', await untilAnswered(this.#cluster, at, { method: 'GET', key: name }))
@@ -73,9 +67,8 @@ export class Histories {
     }
   }
 
-  async #operate(): Promise<void> {
+  async #operate(number: number): Promise<void> {
     const random = this.#random
-    const number = this.#started++
     const at = Math.floor(number / OPERATIONS_PER_KEY)
     const key = (this.#keys[at] ??= { name: `history-${at}`, history: [], seen: null })
     const op = random.pick(OPS)

@@ -2,10 +2,11 @@
 // increment gets one attempt. With idempotency keys, all of them are then sent again, and each must count exactly once.
 
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import type { Cluster } from '../cluster.ts'
-import type { Answer } from '../http-client.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import type { Answer } from '../../harness/http-client.ts'
+import { repeat } from '../../harness/load/loop.ts'
 import type { Verdict } from '../verdict.ts'
-import { attempt, type Attempted, BUCKET, inWorkers, type Request, untilAnswered } from './requests.ts'
+import { attempt, type Attempted, BUCKET, type Request, untilAnswered } from './requests.ts'
 
 const WORKERS = 8
 const INCREMENTS_PER_KILL = 400
@@ -27,7 +28,7 @@ export async function increments(
   for (let from = 0, kills = 0; from < count; from += INCREMENTS_PER_KILL, kills++) {
     const size = Math.min(INCREMENTS_PER_KILL, count - from)
     const victim = cluster.named(kills % 2 === 0 ? (primaries[0] ?? '') : random.pick(primaries))
-    await inWorkers(WORKERS, size, async (at) => {
+    await repeat(size, WORKERS, async (at) => {
       if (at === Math.floor(size / 3)) {
         await victim.kill()
         verdict.inject('SIGKILL')
@@ -52,7 +53,7 @@ export async function increments(
   if (!hasKeys) return
 
   const retried = new Set<number>()
-  await inWorkers(WORKERS, count, async (at) => {
+  await repeat(count, WORKERS, async (at) => {
     const value = valueOf(await untilAnswered(cluster, at, requestOf(at)))
     const first = results[at] ?? 'unknown'
     if (typeof first !== 'string')

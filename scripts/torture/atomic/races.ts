@@ -1,13 +1,14 @@
 // Sends `If-None-Match: *` for one key through all nodes at once. Exactly one caller may win, and its value must stay.
 
-import type { Cluster } from '../cluster.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import { repeat } from '../../harness/load/loop.ts'
 import type { Verdict } from '../verdict.ts'
-import { inWorkers, untilAnswered } from './requests.ts'
+import { untilAnswered } from './requests.ts'
 
 const RACES_AT_ONCE = 8
 
 export function races(cluster: Cluster, verdict: Verdict, count: number): Promise<void> {
-  return inWorkers(RACES_AT_ONCE, count, async (race) => {
+  return repeat(count, RACES_AT_ONCE, async (race) => {
     const key = `race-${race}`
     const answers = await Promise.all(
       cluster.nodes.map(({ name }, at) => {

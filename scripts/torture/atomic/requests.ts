@@ -1,9 +1,9 @@
 // One attempt of an operation on an atomic key, with its outcome as the client sees it.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Cluster } from '../cluster.ts'
-import { type Answer, type CallOptions, kvPath, NoAnswer } from '../http-client.ts'
-import type { NodeProcess } from '../node-process.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import { type Answer, type CallOptions, isNotApplied, kvPath, NoAnswer } from '../../harness/http-client.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
 
 export const BUCKET = 'atomic'
 const RETRY_MS = 50
@@ -22,8 +22,7 @@ export async function attempt(cluster: Cluster, node: NodeProcess, request: Requ
   try {
     const answer = await cluster.http.call(node.url, method, kvPath(BUCKET, key) + suffix, request)
     if (answer.status < 429) return answer
-    const { outcome, code } = JSON.parse(answer.body.toString()) as { outcome?: string; code?: string }
-    return outcome === 'not-applied' || code === 'not-ready' ? 'not-applied' : 'unknown'
+    return isNotApplied(answer) ? 'not-applied' : 'unknown'
   } catch (error) {
     if (error instanceof NoAnswer) return error.sent ? 'unknown' : 'not-applied'
     throw error
@@ -39,14 +38,4 @@ export async function untilAnswered(cluster: Cluster, first: number, request: Re
     await delay(RETRY_MS)
   }
   throw new Error(`no node answered ${request.method} ${request.key} within ${ANSWERED_WITHIN_MS} ms`)
-}
-
-/** Runs `work` for each number below `count`, `workers` at a time. */
-export async function inWorkers(workers: number, count: number, work: (at: number) => Promise<void>): Promise<void> {
-  let next = 0
-  await Promise.all(
-    Array.from({ length: workers }, async () => {
-      while (next < count) await work(next++)
-    }),
-  )
 }

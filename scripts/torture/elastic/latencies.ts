@@ -3,7 +3,7 @@
 // in which it was scheduled.
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
-import { median } from '../../bench/parts/metrics.ts'
+import { median } from '../../harness/statistics.ts'
 
 const WINDOW_MS = 2000
 /** A window with fewer requests has no meaningful p99. */
@@ -24,9 +24,8 @@ export const SPAN_P99_MS_MAX = 500
 export const LONGEST_MS_MAX = 3000
 
 export interface Stretch {
-  /** The median of the windows' p99 values. `worstP99Ms` is their maximum. */
+  /** The median of the windows' p99 values. */
   readonly p99Ms: number
-  readonly worstP99Ms: number
   /** The p99 over all requests of the worst span. */
   readonly spanP99Ms: number
   readonly maxMs: number
@@ -55,7 +54,6 @@ export class Latencies {
     const touched = this.#of(Math.floor(from / WINDOW_MS), Math.floor(to / WINDOW_MS))
     return {
       p99Ms: median(p99s),
-      worstP99Ms: Math.max(...p99s),
       spanP99Ms: Math.max(...spansOf(touched).map(p99Of)),
       maxMs: Math.max(...touched.map(({ max }) => max / 1000)),
     }

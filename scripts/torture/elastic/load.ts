@@ -6,10 +6,19 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import type { Answer } from '../http-connection.ts'
-import type { NodeProcess } from '../node-process.ts'
+import {
+  type Answer,
+  type CallOptions,
+  type HttpClient,
+  isNotApplied,
+  isStrict,
+  kvPath,
+  NoAnswer,
+  problemCode,
+} from '../../harness/http-client.ts'
+import { repeat, runLoad, type RunningLoad, startLoad } from '../../harness/load/loop.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
 import type { Verdict } from '../verdict.ts'
-import { Connections, NoAnswer } from './connections.ts'
 import { Latencies } from './latencies.ts'
 import type { Fate, Ledger } from './ledger.ts'
 
@@ -20,18 +29,16 @@ const BUCKET = 'elastic'
 const GIVE_UP_MS = 10_000
 /** How long clients avoid a node after it fails a request, provided that other nodes are left. */
 const AVOIDED_MS = 500
+const VALUE_BYTES = 1000
 const ROUND_MS = 50
-const CONTEXT = /\r\nquorate-context: *([\w-]+)/i
-const STRICT = 'guarantee="strict"'
-const READ_ALL = 'Quorate-R: all\r\n'
 
 export interface LoadDeps {
   /** The nodes that clients know about, including any that have just died or are leaving. */
   readonly nodes: () => readonly NodeProcess[]
+  readonly http: HttpClient
   readonly ledger: Ledger
   readonly verdict: Verdict
   readonly random: SeededRandom
-  readonly valueBytes: number
 }
 
 interface Outcome {
@@ -44,58 +51,33 @@ interface Outcome {
 export class SteadyLoad {
   readonly latencies: Latencies = new Latencies()
   readonly #deps: LoadDeps
-  readonly #connections = new Connections()
   readonly #avoidedUntil = new Map<NodeProcess, number>()
   readonly #inProgress = new Set<Promise<void>>()
-  readonly #filler: string
-  #timer: NodeJS.Timeout | null = null
   #turn = 0
 
   constructor(deps: LoadDeps) {
     this.#deps = deps
-    this.#filler = 'quorate '.repeat(Math.ceil(deps.valueBytes / 8))
   }
 
   /** Writes every key once. */
-  async fill(atOnce: number): Promise<void> {
-    let next = 0
-    const writer = async (): Promise<void> => {
-      while (next < this.#deps.ledger.keys) await this.#write(next++)
-    }
-    await Promise.all(Array.from({ length: atOnce }, writer))
+  fill(atOnce: number): Promise<void> {
+    return repeat(this.#deps.ledger.keys, atOnce, (key) => this.#write(key))
   }
 
   /** Measures the requests per second of `atOnce` closed-loop clients. */
   async fullSpeed(seconds: number, atOnce: number): Promise<number> {
-    const from = performance.now()
     let count = 0
-    const client = async (): Promise<void> => {
-      for (; performance.now() < from + seconds * 1000; count++) await this.#one()
-    }
-    await Promise.all(Array.from({ length: atOnce }, client))
-    return (count * 1000) / (performance.now() - from)
+    await runLoad(atOnce, { seconds }, () => this.#one().then(() => count++))
+    return count / seconds
   }
 
-  /** A request that is due while `inProgressMax` others are in progress is skipped. */
-  begin(ratePerSecond: number, inProgressMax: number = Infinity): void {
-    const from = performance.now()
-    let sent = 0
-    this.#timer = setInterval(() => {
-      const now = performance.now()
-      for (; ; sent++) {
-        const due = from + (sent * 1000) / ratePerSecond
-        if (due > now) break
-        if (this.#inProgress.size >= inProgressMax) continue
-        const request = this.#one().then(() => this.latencies.note(due, performance.now() - due))
-        this.#inProgress.add(request)
-        void request.finally(() => this.#inProgress.delete(request))
-      }
-    }, 1)
-  }
-
-  async end(): Promise<void> {
-    if (this.#timer) clearInterval(this.#timer)
-    await this.answered()
+  /** By default there are callers for the requests of one second. Any beyond that wait, which counts as latency. */
+  start(ratePerSecond: number, callers: number = Math.ceil(ratePerSecond)): RunningLoad {
+    return startLoad(callers, { ratePerSecond }, ({ dueAt }) => {
+      const request = this.#one().then(() => this.latencies.note(dueAt, performance.now() - dueAt))
+      this.#inProgress.add(request)
+      return request.finally(() => this.#inProgress.delete(request))
+    })
   }
 
   /** Waits for the requests now in flight, so that their latencies are recorded. */
@@ -106,21 +88,11 @@ export class SteadyLoad {
   /** Reads every key from all its replicas and checks it against the ledger. */
   async check(atOnce: number): Promise<void> {
     const { ledger, verdict } = this.#deps
-    let next = 0
-    const reader = async (): Promise<void> => {
-      while (next < ledger.keys) {
-        const key = next++
-        const { answer } = await this.#ask(`GET ${pathOf(key)}`, READ_ALL, null)
-        const wrong = answer === null ? `key ${key} cannot be read` : ledger.judgeLast(key, this.#numberIn(key, answer))
-        if (wrong !== null) verdict.violate(`final check: ${wrong}`)
-      }
-    }
-    await Promise.all(Array.from({ length: atOnce }, reader))
-  }
-
-  [Symbol.dispose](): void {
-    if (this.#timer) clearInterval(this.#timer)
-    this.#connections.close()
+    await repeat(ledger.keys, atOnce, async (key) => {
+      const { answer } = await this.#ask('GET', key, { headers: { 'quorate-r': 'all' } })
+      const wrong = answer === null ? `key ${key} cannot be read` : ledger.judgeLast(key, this.#numberIn(key, answer))
+      if (wrong !== null) verdict.violate(`final check: ${wrong}`)
+    })
   }
 
   #one(): Promise<void> {
@@ -133,30 +105,29 @@ export class SteadyLoad {
   async #read(key: number): Promise<void> {
     const { ledger, verdict } = this.#deps
     const wanted = ledger.freshNow(key)
-    const { answer } = await this.#ask(`GET ${pathOf(key)}`, '', null)
+    const { answer } = await this.#ask('GET', key, {})
     if (answer === null) return
-    const isStrict = answer.head.includes(STRICT)
-    verdict.count(isStrict ? 'strict reads' : 'other reads')
+    verdict.count(isStrict(answer) ? 'strict reads' : 'other reads')
     const number = this.#numberIn(key, answer)
-    const wrong = isStrict ? ledger.judgeStrict(key, wanted, number) : null
+    const wrong = isStrict(answer) ? ledger.judgeStrict(key, wanted, number) : null
     if (wrong !== null) verdict.violate(`strict read: ${wrong}`)
   }
 
   async #write(key: number): Promise<void> {
-    const { ledger, valueBytes } = this.#deps
+    const { ledger } = this.#deps
     const { number, context } = ledger.begin(key)
-    const body = Buffer.from(`${number}\n${this.#filler}`.slice(0, valueBytes), 'latin1')
-    const known = context === null ? '' : `Quorate-Context: ${context}\r\n`
-    const headers = `Idempotency-Key: ${number}\r\n${known}Content-Type: text/plain\r\nContent-Length: ${body.length}\r\n`
-    const { answer, isUnsure } = await this.#ask(`PUT ${pathOf(key)}`, headers, body)
+    const body = `${number}\n`.padEnd(VALUE_BYTES, 'quorate ')
+    const known = context !== null && { 'quorate-context': context }
+    const headers = { 'idempotency-key': String(number), 'content-type': 'text/plain', ...known }
+    const { answer, isUnsure } = await this.#ask('PUT', key, { headers, body })
     const fate: Fate = answer !== null ? 'acknowledged' : isUnsure ? 'unknown' : 'failed'
-    const given = answer === null ? null : (CONTEXT.exec(answer.head)?.[1] ?? null)
-    ledger.end(key, number, fate, given, answer?.head.includes(STRICT) ?? false)
+    ledger.end(key, number, fate, answer?.headers['quorate-context'] ?? null, answer !== null && isStrict(answer))
   }
 
   /** Tries one node after another until the request succeeds or the client gives up. */
-  async #ask(what: string, headers: string, body: Buffer | null): Promise<Outcome> {
-    const { verdict } = this.#deps
+  async #ask(method: 'GET' | 'PUT', key: number, options: CallOptions): Promise<Outcome> {
+    const { http, verdict } = this.#deps
+    const path = kvPath(BUCKET, `key-${key}`)
     const giveUpAt = performance.now() + GIVE_UP_MS
     const tried = new Set<NodeProcess>()
     let isUnsure = false
@@ -169,23 +140,22 @@ export class SteadyLoad {
         continue
       }
       tried.add(node)
-      const head = `${what} HTTP/1.1\r\nHost: ${node.host}\r\n${headers}\r\n`
       try {
-        const answer = await this.#connections.ask(node.plan.clientPort, head, body, giveUpAt - performance.now())
+        const answer = await http.call(node.url, method, path, { ...options, timeoutMs: GIVE_UP_MS })
         if (answer.status < 400 || answer.status === 404) return { answer, isUnsure }
         why = `${answer.status} ${answer.body.toString().slice(0, 300)}`
         if (answer.status < 500) break
-        isUnsure ||= !answer.body.includes('"outcome":"not-applied"') && !answer.body.includes('"not-ready"')
-        verdict.count(`retries after ${answer.status} ${codeIn(answer)}`)
+        isUnsure ||= !isNotApplied(answer)
+        verdict.count(`retries after ${answer.status} ${problemCode(answer)}`)
       } catch (error) {
         if (!(error instanceof NoAnswer)) throw error
         why = error.message
-        isUnsure ||= error.isSent
-        verdict.count(`retries after ${error.isSent ? 'a broken connection' : 'a failure to connect'}`)
+        isUnsure ||= error.sent
+        verdict.count(`retries after ${error.sent ? 'a broken connection' : 'a failure to connect'}`)
       }
       this.#avoidedUntil.set(node, performance.now() + AVOIDED_MS)
     }
-    verdict.violate(`${what} failed: ${why}`)
+    verdict.violate(`${method} ${path} failed: ${why}`)
     return { answer: null, isUnsure }
   }
 
@@ -214,12 +184,4 @@ export class SteadyLoad {
 
 function numberOf(value: string): number {
   return Number.parseInt(value, 10)
-}
-
-function pathOf(key: number): string {
-  return `/v1/kv/${BUCKET}/key-${key}`
-}
-
-function codeIn({ body }: Answer): string {
-  return /"code":"([\w-]+)"/.exec(body.toString())?.[1] ?? ''
 }

@@ -1,121 +1,89 @@
-// The load of the overload scenario: reads of one set of keys and writes of new keys, in equal parts, over connections
-// that each have one request in flight. Every write has a key of its own, so a listing shows which were applied.
+// The load of the overload scenario: reads of one set of keys and writes of new keys, over connections that each have
+// one request in flight. Every write has a key of its own, so a listing shows which were applied.
 
-import { setTimeout as delay } from 'node:timers/promises'
-import { type Answer, HttpConnection } from '../http-connection.ts'
-import { openLoop } from '../open-loop.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import { BUCKET, HttpDialect, type HttpStyle, type Task } from '../../harness/load/dialects.ts'
+import { type Caller, checked, drive, type RunResult } from '../../harness/load/driver.ts'
+import { keyOf } from '../../harness/load/key-space.ts'
+import { repeat, type Schedule } from '../../harness/load/loop.ts'
+import { socketCallers } from '../../harness/load/socket-caller.ts'
+import { loading, reading } from '../../harness/load/tasks.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import type { ScenarioOptions } from '../scenario.ts'
 
-export const WRITTEN_BUCKET = 'written'
-export const READ_BUCKET = 'read'
-export const READ_KEYS = 100
-export const VALUE: string = 'v'.repeat(100)
-
-const HEAD = 'HTTP/1.1\r\nHost: 127.0.0.1\r\n'
-const SAMPLES_MAX = 5
-
-export type Fate = 'served' | 'refused' | 'other'
-
-export class Phase {
-  readonly counts: Record<Fate, number> = { served: 0, refused: 0, other: 0 }
-  /** The first responses that were neither a success nor a refusal that says `not-applied`. */
-  readonly samples: string[] = []
-  readonly #beganAtMs = performance.now()
-  readonly #servedMs: number[] = []
-  #endedAtMs = 0
-  lastRefusalMs = 0
-
-  record(fate: Fate, dueAtMs: number): void {
-    this.#endedAtMs = performance.now()
-    this.counts[fate]++
-    if (fate === 'served') this.#servedMs.push(this.#endedAtMs - dueAtMs)
-    else this.lastRefusalMs = this.#endedAtMs - this.#beganAtMs
-  }
-
-  perSecond(...fates: readonly Fate[]): number {
-    return (1000 * fates.reduce((sum, fate) => sum + this.counts[fate], 0)) / (this.#endedAtMs - this.#beganAtMs)
-  }
-
-  toString(): string {
-    const sorted = Float64Array.from(this.#servedMs).toSorted()
-    const ms = (share: number): number => Math.round(sorted[Math.floor(share * sorted.length)] ?? Number.NaN)
-    const [served, refused] = [this.perSecond('served'), this.perSecond('refused')].map(Math.round)
-    return `${served}/s served (p50 ${ms(0.5)} ms, p99 ${ms(0.99)} ms), ${refused}/s refused`
-  }
-}
+const READ_KEYS = 100
+const CONNECTING_MAX = 300
+/** Any other failure is a violation. */
+const REFUSAL = /^HTTP\/1.1 (?:429|503) .*\r\nretry-after: .*"outcome":"not-applied"/s
 
 export class Load {
-  /** The fate of each write, by its key. */
-  readonly writes: Fate[] = []
-  readonly #ports: readonly number[]
-  readonly #connections: HttpConnection[] = []
-  #sent = 0
+  answered = 0
+  /** The requests that got 429. */
+  shed = 0
+  readonly #cluster: Cluster
+  readonly #options: ScenarioOptions
+  /** Whether each write was acknowledged or refused, by the number of its key. */
+  readonly #isAcknowledged = new Map<number, boolean>()
+  #sent = READ_KEYS
 
-  constructor(ports: readonly number[]) {
-    this.#ports = ports
+  constructor(cluster: Cluster, options: ScenarioOptions) {
+    this.#cluster = cluster
+    this.#options = options
   }
 
-  /** Opens connections to the nodes in turn. Each sends a request, because a node closes one that stays silent. */
-  async connect(total: number): Promise<void> {
-    const open = async (port: number): Promise<HttpConnection> => {
-      const connection = await HttpConnection.open(port)
-      await new Promise((resolve) => connection.send(`GET /healthz ${HEAD}\r\n`, null, resolve))
-      return connection
+  async fill(): Promise<void> {
+    checked('loading the keys', await drive(callersOf(this.#cluster.nodes, 16), loading(0, READ_KEYS, null)))
+  }
+
+  /** Opens the connections a few at a time, with a read each, because a busy node accepts only one in each turn. */
+  async connect(callers: readonly Caller[]): Promise<void> {
+    await repeat(callers.length, CONNECTING_MAX, (at) => (callers[at] as Caller).call([reading(0, 1)]))
+  }
+
+  readonly #next = (): Task => {
+    const index = this.#sent++
+    if (index % 2 === 1) return reading((index >> 1) % READ_KEYS, 1)
+    return { kind: 'put', index, version: 1, ttlSeconds: null, creates: true }
+  }
+
+  async run(name: string, callers: readonly Caller[], schedule: Schedule): Promise<RunResult> {
+    const { verdict, printStatus } = this.#options
+    const onJudged = ({ kind, index }: Task, failure: string | null): void => {
+      if (failure !== null && !REFUSAL.test(failure)) return verdict.violate(`${name}: a ${kind} got ${failure}`)
+      this.answered++
+      if (failure?.startsWith('HTTP/1.1 429')) this.shed++
+      else if (failure !== null) verdict.metrics['the last refusal with 503'] = failure
+      if (kind === 'put') this.#isAcknowledged.set(index, failure === null)
     }
-    while (this.#connections.length < total) {
-      const length = Math.min(300, total - this.#connections.length)
-      const ports = Array.from({ length }, (_, index) => this.#ports[index % this.#ports.length] ?? 0)
-      this.#connections.push(...(await Promise.all(ports.map(open))))
+    const result = await drive(callers, this.#next, { ...schedule, onJudged })
+    const { operations, failed, seconds, p99Ms } = result
+    verdict.count(`${name}: served`, operations)
+    printStatus(`${name}: ${operations} served, ${failed} not, in ${seconds.toFixed(1)} s; p99 ${p99Ms.toFixed(0)} ms`)
+    return result
+  }
+
+  /** Lists the keys of all replicas, so a refused write is found even if only one of them holds it. */
+  async audit(): Promise<void> {
+    const { verdict } = this.#options
+    const listed = new Set<string>()
+    for (let page = { keys: [] as string[], cursor: '', more: true }; page.more;) {
+      const path = `/v1/kv/${BUCKET}?r=all&limit=1000&cursor=${encodeURIComponent(page.cursor)}`
+      page = await this.#cluster.json(this.#cluster.node(0), path)
+      for (const key of page.keys) listed.add(key)
     }
-  }
-
-  /** With `port`, all connections are to that node. */
-  async closedLoop(connections: number, seconds: number, port?: number): Promise<Phase> {
-    const phase = new Phase()
-    let isOver = false
-    const call = (connection: HttpConnection, end: () => void): void => {
-      if (isOver || connection.broken) end()
-      else this.#send(connection, phase, performance.now(), () => call(connection, end))
+    for (const [index, isAcknowledged] of this.#isAcknowledged) {
+      verdict.writes[isAcknowledged ? 'acknowledged' : 'failed']++
+      const wrong = isAcknowledged ? 'was acknowledged and is lost' : 'was refused and applied'
+      verdict.hold(listed.has(keyOf(index)) === isAcknowledged, `the write of ${keyOf(index)} ${wrong}`)
     }
-    const chosen = this.#connections.filter((one) => one.port === (port ?? one.port)).slice(0, connections)
-    const calls = chosen.map((connection) => new Promise<void>((resolve) => call(connection, resolve)))
-    await delay(seconds * 1000)
-    isOver = true
-    await Promise.all(calls)
-    return phase
-  }
-
-  async openLoop(ratePerSecond: number, seconds: number): Promise<Phase> {
-    const phase = new Phase()
-    const plan = { connections: this.#connections, ratePerSecond, seconds, endsOnTime: true }
-    await openLoop(plan, (connection, dueAtMs, done) => this.#send(connection, phase, dueAtMs, done))
-    return phase
-  }
-
-  [Symbol.dispose](): void {
-    for (const connection of this.#connections) connection.close()
-  }
-
-  #send(connection: HttpConnection, phase: Phase, dueAtMs: number, done: () => void): void {
-    const key = this.#sent++ % 2 === 0 ? this.writes.push('other') - 1 : null
-    const request =
-      key === null
-        ? `GET /v1/kv/${READ_BUCKET}/${(this.#sent >> 1) % READ_KEYS} ${HEAD}\r\n`
-        : `PUT /v1/kv/${WRITTEN_BUCKET}/${key} ${HEAD}Content-Length: ${VALUE.length}\r\n\r\n${VALUE}`
-    connection.send(request, null, (answer) => {
-      const fate = fateOf(answer)
-      if (key !== null) this.writes[key] = fate
-      phase.record(fate, dueAtMs)
-      if (fate === 'other' && phase.samples.length < SAMPLES_MAX)
-        phase.samples.push(answer instanceof Error ? answer.message : `${answer.status} ${answer.body.toString()}`)
-      done()
-    })
   }
 }
 
-function fateOf(answer: Answer | Error): Fate {
-  if (answer instanceof Error) return 'other'
-  const { status, head, body } = answer
-  if (status < 300) return 'served'
-  const isRefusal = (status === 429 || status === 503) && head.includes('\r\nretry-after: ')
-  return isRefusal && body.includes('"outcome":"not-applied"') ? 'refused' : 'other'
+export function callersOf(
+  nodes: readonly NodeProcess[],
+  connections: number,
+  style: Partial<HttpStyle> = {},
+): Caller[] {
+  const ports = nodes.map(({ plan }) => plan.clientPort)
+  return socketCallers(ports, new HttpDialect({ context: 'none', ...style }), { connections, depth: 1 })
 }

@@ -7,110 +7,111 @@
 // twice, because the machine's speed varies.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { Cluster } from '../cluster.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
 import { isUnnoticed, LONGEST_MS_MAX, SPAN_P99_MS_MAX, type Stretch } from '../elastic/latencies.ts'
 import { Ledger } from '../elastic/ledger.ts'
 import { SteadyLoad } from '../elastic/load.ts'
-import { MachineWatch } from '../elastic/machine.ts'
-import { Movement } from '../elastic/movement.ts'
-import { giveUp, awaitJoin } from '../membership-actions.ts'
-import type { NodeProcess } from '../node-process.ts'
-import { type ScenarioOptions, Verdict } from '../verdict.ts'
+import { awaitJoin, giveUp } from '../membership-actions.ts'
+import { type ScenarioOptions, startNodes } from '../scenario.ts'
+import type { Verdict } from '../verdict.ts'
 
 const LOAD_SHARE = 0.4
 const CONCURRENCY = 32
-const SHORT_IN_PROGRESS_MAX = 8
+const SHORT_RATE = 60
+/** A fixed rate may exceed what a shared machine can serve, and an unbounded queue would then time requests out. */
+const SHORT_CALLERS = 8
 /** A p99 above this means that requests are queueing and the cluster is not keeping up. */
 const KEEPING_UP_MS = 50
 const STEP_MS = 8000
-const NODE_ARGS = ['--log-level', 'warn']
-/** The size of a record apart from its value: key, clock and version metadata. */
-const RECORD_BYTES = 60
 
 interface Scale {
   readonly keys: number
-  readonly valueBytes: number
   /** The duration of each baseline measurement. */
   readonly calmSeconds: number
   /** The pause between restarts. The long form uses the same pause as the Docker Swarm stack. */
   readonly restSeconds: number
-  /**
-   * A fixed request rate, or null to derive it from the measured capacity. Latencies are compared only if it is null.
-   */
-  readonly ratePerSecond: number | null
+  readonly restarts: number
 }
 
-const LONG: Scale = { keys: 20_000, valueBytes: 1000, calmSeconds: 20, restSeconds: 15, ratePerSecond: null }
-const SHORT: Scale = { keys: 1000, valueBytes: 300, calmSeconds: 2, restSeconds: 0, ratePerSecond: 100 }
+const LONG: Scale = { keys: 20_000, calmSeconds: 20, restSeconds: 15, restarts: 6 }
+const SHORT: Scale = { keys: 300, calmSeconds: 0, restSeconds: 0, restarts: 2 }
 
-export async function elastic(options: ScenarioOptions): Promise<Verdict> {
-  const { short, random, printStatus } = options
-  const verdict = new Verdict()
+export async function elastic(options: ScenarioOptions): Promise<void> {
+  const { short, random, verdict } = options
   const scale = short ? SHORT : LONG
-  const rate = scale.ratePerSecond ?? LOAD_SHARE * (await capacityOfSix(options, verdict, scale))
+  const rate = short ? SHORT_RATE : LOAD_SHARE * (await capacityOfSix(options))
   verdict.metrics['requests per second'] = Math.round(rate)
   // Short runs may share the machine with other tests, where a low-priority node might never get to start.
-  await using cluster = await Cluster.start({ nodes: 3, args: NODE_ARGS, startsAtLowPriority: !short })
-  printStatus(`three nodes are ready, ${Math.round(rate)} requests per second; data and logs in ${cluster.folder}`)
-  using service = new Service(cluster, options, verdict, scale)
-  await service.open(rate)
+  await using cluster = await startNodes(options, { nodes: 3, startsAtLowPriority: !short })
+  /** Nodes that have died or are leaving. Clients keep trying them until the change is complete. */
+  const gone: NodeProcess[] = []
+  const ledger = new Ledger(scale.keys)
+  const nodes = (): NodeProcess[] => [...cluster.nodes, ...gone]
+  const load = new SteadyLoad({ nodes, http: cluster.http, ledger, verdict, random: random.fork('clients') })
+  await load.fill(CONCURRENCY)
+  await using running = load.start(rate, short ? SHORT_CALLERS : undefined)
+  const calm = (what: string): Promise<Phase> => measured(options, load, what, () => delay(scale.calmSeconds * 1000))
+  const change = (what: string, work: () => Promise<void>): Promise<Phase> => {
+    verdict.inject(what)
+    return measured(options, load, what, work).finally(() => gone.splice(0))
+  }
 
-  await service.calm('three nodes, warming up')
-  const withThree = await service.calm('three nodes')
-  const joining = await service.change('three join', async () => {
+  await calm('three nodes, warming up')
+  const withThree = await calm('three nodes')
+  const joining = await change('three join', async () => {
     await Promise.all([cluster.join(), cluster.join(), cluster.join()])
     await cluster.untilStable()
   })
-  const withSix = await service.calm('six nodes')
-  const replacing = await service.change('one dies and is replaced', async () => {
+  const withSix = await calm('six nodes')
+  const replacing = await change('one dies and is replaced', async () => {
     const [dead, observer] = random.fork('dead').shuffle(cluster.nodes) as [NodeProcess, NodeProcess]
-    service.gone.push(dead)
+    gone.push(dead)
     const joiningNode = await cluster.guest()
     await giveUp(cluster, dead, joiningNode, observer)
     joiningNode.start()
     await awaitJoin(cluster, joiningNode)
   })
-  const restarting = await service.change('all restart in turn', async () => {
-    for (const node of cluster.nodes) {
-      node.signal('SIGTERM')
-      await node.exited
-      node.start()
-      await node.ready()
+  const restarting = await change('nodes restart in turn', async () => {
+    for (const node of cluster.nodes.slice(0, scale.restarts)) {
+      await node.terminate()
+      await node.restart()
       await cluster.whole()
       await delay(scale.restSeconds * 1000)
     }
   })
-  const withSixAgain = await service.calm('six nodes again')
-  const leaving = await service.change('three leave', async () => {
-    service.gone.push(...random.fork('leaving').shuffle(cluster.nodes).slice(0, 3))
-    await Promise.all(service.gone.map((node) => cluster.leave(node)))
+  const withSixAgain = await calm('six nodes again')
+  const leaving = await change('three leave', async () => {
+    gone.push(...random.fork('leaving').shuffle(cluster.nodes).slice(0, 3))
+    await Promise.all(gone.map((node) => cluster.leave(node)))
     await cluster.untilStable()
   })
-  const calmMs = (withSix.p99Ms + withSixAgain.p99Ms) / 2
-  service.compare('three join', joining, withThree.p99Ms)
-  service.compare('one dies and is replaced', replacing, calmMs)
-  service.compare('all restart in turn', restarting, calmMs)
-  service.compare('three leave', leaving, calmMs)
-  await service.calm('three nodes again')
-  await service.close()
-  return verdict
+  await calm('three nodes again')
+  await running.stop()
+  await cluster.quiet()
+  await load.check(CONCURRENCY)
+  Object.assign(verdict.writes, ledger.tally)
+
+  // Latencies are only meaningful on a machine of its own, at a rate derived from that machine's capacity.
+  if (short) return
+  compare(verdict, joining, withThree.p99Ms)
+  for (const phase of [replacing, restarting, leaving])
+    compare(verdict, phase, (withSix.p99Ms + withSixAgain.p99Ms) / 2)
+  const { maxMs } = load.latencies.between(0, performance.now())
+  verdict.hold(maxMs <= LONGEST_MS_MAX, `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`)
 }
 
 /** Measures the highest open-loop request rate that six nodes sustain without queueing. */
-async function capacityOfSix(
-  { random, printStatus }: ScenarioOptions,
-  verdict: Verdict,
-  scale: Scale,
-): Promise<number> {
-  await using cluster = await Cluster.start({ nodes: 6, args: NODE_ARGS })
-  const { keys, valueBytes, calmSeconds } = scale
-  const ledger = new Ledger(keys)
-  using load = new SteadyLoad({
+async function capacityOfSix(options: ScenarioOptions): Promise<number> {
+  const { verdict, printStatus } = options
+  await using cluster = await startNodes(options, { nodes: 6 })
+  const { keys, calmSeconds } = LONG
+  const random = options.random.fork('capacity')
+  const load = new SteadyLoad({
     nodes: () => cluster.nodes,
-    ledger,
+    http: cluster.http,
+    ledger: new Ledger(keys),
     verdict,
-    random: random.fork('capacity'),
-    valueBytes,
+    random,
   })
   await load.fill(CONCURRENCY)
   await load.fullSpeed(calmSeconds / 2, CONCURRENCY)
@@ -118,9 +119,9 @@ async function capacityOfSix(
   let kept = 0
   const keepsUp = async (rate: number): Promise<boolean> => {
     const from = performance.now()
-    load.begin(rate)
+    const running = load.start(rate)
     await delay(STEP_MS)
-    await load.end()
+    await running.stop()
     return load.latencies.between(from, from + STEP_MS).p99Ms <= KEEPING_UP_MS
   }
   // Try each rate twice, because one failure may be noise from the machine.
@@ -133,105 +134,30 @@ async function capacityOfSix(
   return kept
 }
 
-/** Runs the load against the cluster and measures each phase of the scenario. */
-class Service {
-  /** Nodes that have died or are leaving. Clients keep trying them until the change is complete. */
-  readonly gone: NodeProcess[] = []
-  readonly #cluster: Cluster
-  readonly #printStatus: ScenarioOptions['printStatus']
-  readonly #verdict: Verdict
-  readonly #scale: Scale
-  readonly #ledger: Ledger
-  readonly #load: SteadyLoad
-
-  constructor(cluster: Cluster, { random, printStatus }: ScenarioOptions, verdict: Verdict, scale: Scale) {
-    this.#cluster = cluster
-    this.#printStatus = printStatus
-    this.#verdict = verdict
-    this.#scale = scale
-    this.#ledger = new Ledger(scale.keys)
-    this.#load = new SteadyLoad({
-      nodes: () => [...cluster.nodes, ...this.gone],
-      ledger: this.#ledger,
-      verdict,
-      random: random.fork('clients'),
-      valueBytes: scale.valueBytes,
-    })
-  }
-
-  async open(ratePerSecond: number): Promise<void> {
-    await this.#load.fill(CONCURRENCY)
-    // A fixed rate may exceed what a shared machine can serve, and an unbounded queue would then time requests out.
-    this.#load.begin(ratePerSecond, this.#judgesLatency ? Infinity : SHORT_IN_PROGRESS_MAX)
-  }
-
-  /** Stops the load, waits for convergence and checks every key. */
-  async close(): Promise<void> {
-    await this.#load.end()
-    const { maxMs } = this.#load.latencies.between(0, performance.now())
-    this.#verdict.metrics['longest request, ms'] = Math.round(maxMs)
-    if (this.#judgesLatency)
-      this.#verdict.hold(
-        maxMs <= LONGEST_MS_MAX,
-        `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`,
-      )
-    await this.#cluster.quiet()
-    await this.#load.check(CONCURRENCY)
-    Object.assign(this.#verdict.writes, this.#ledger.tally)
-  }
-
-  [Symbol.dispose](): void {
-    this.#load[Symbol.dispose]()
-  }
-
-  calm(what: string): Promise<Stretch> {
-    return this.#measured(what, () => delay(this.#scale.calmSeconds * 1000))
-  }
-
-  async change(what: string, work: () => Promise<void>): Promise<Stretch> {
-    const { keys, valueBytes } = this.#scale
-    using movement = await Movement.begin(this.#cluster)
-    const times = await this.#measured(what, work)
-    this.gone.length = 0
-    this.#verdict.inject(what)
-    const { bytes, least } = await movement.end(keys * (valueBytes + RECORD_BYTES))
-    this.#report(`${what}, moved`, `${mega(bytes)} MB; the least possible is ${mega(least)} MB`)
-    return times
-  }
-
-  compare(what: string, { p99Ms, spanP99Ms }: Stretch, calmMs: number): void {
-    if (!this.#judgesLatency) return
-    const isHeld = isUnnoticed(calmMs, p99Ms)
-    this.#verdict.hold(isHeld, `${what}: p99 ${p99Ms.toFixed(1)} ms, baseline ${calmMs.toFixed(1)} ms`)
-    const isServed = spanP99Ms <= SPAN_P99_MS_MAX
-    this.#verdict.hold(isServed, `${what}: overall p99 ${spanP99Ms.toFixed(1)} ms; the limit is ${SPAN_P99_MS_MAX} ms`)
-  }
-
-  /** Latencies are only meaningful on a machine of its own, at a rate derived from that machine's capacity. */
-  get #judgesLatency(): boolean {
-    return this.#scale.ratePerSecond === null
-  }
-
-  async #measured(what: string, work: () => Promise<void>): Promise<Stretch> {
-    const machine = new MachineWatch()
-    const from = performance.now()
-    await work()
-    const to = performance.now()
-    await this.#load.answered()
-    const times = this.#load.latencies.between(from, to)
-    const { p99Ms, worstP99Ms, spanP99Ms, maxMs } = times
-    const windows = `p99 ${p99Ms.toFixed(1)} ms, in the worst window ${worstP99Ms.toFixed(1)}`
-    const metrics = `${windows}, overall ${spanP99Ms.toFixed(1)}, longest ${maxMs.toFixed(0)}`
-    this.#report(what, `${((to - from) / 1000).toFixed(1)} s; ${metrics}; machine ${String(machine)}`)
-    return times
-  }
-
-  #report(what: string, metrics: string): void {
-    this.#verdict.metrics[what] = metrics
-    this.#printStatus(`${what}: ${metrics}`)
-  }
+interface Phase extends Stretch {
+  readonly what: string
 }
 
-function mega(bytes: number): string {
-  return (bytes / 1e6).toFixed(1)
+async function measured(
+  { verdict, printStatus }: ScenarioOptions,
+  load: SteadyLoad,
+  what: string,
+  work: () => Promise<void>,
+): Promise<Phase> {
+  const from = performance.now()
+  await work()
+  const to = performance.now()
+  await load.answered()
+  const times = load.latencies.between(from, to)
+  const { p99Ms, spanP99Ms, maxMs } = times
+  const latencies = `p99 ${p99Ms.toFixed(1)} ms, overall ${spanP99Ms.toFixed(1)}, longest ${maxMs.toFixed(0)}`
+  verdict.metrics[what] = `${((to - from) / 1000).toFixed(1)} s; ${latencies}`
+  printStatus(`${what}: ${verdict.metrics[what]}`)
+  return { what, ...times }
+}
+
+function compare(verdict: Verdict, { what, p99Ms, spanP99Ms }: Phase, calmMs: number): void {
+  verdict.hold(isUnnoticed(calmMs, p99Ms), `${what}: p99 ${p99Ms.toFixed(1)} ms, baseline ${calmMs.toFixed(1)} ms`)
+  const isServed = spanP99Ms <= SPAN_P99_MS_MAX
+  verdict.hold(isServed, `${what}: overall p99 ${spanP99Ms.toFixed(1)} ms; the limit is ${SPAN_P99_MS_MAX} ms`)
 }

@@ -3,18 +3,16 @@
 // acknowledged write.
 
 import { join } from 'node:path'
-import { Audit } from '../audit.ts'
+import { until, within } from '../../harness/waiting.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
 import { checkEverything, checkKeys } from '../final-check.ts'
-import { Injection, SYNCS, WRITES } from '../injection.ts'
+import { Injection, SYNCS, whyNoInjection, WRITES } from '../injection.ts'
 import { PowerCutDisk, whyNoPowerCut } from '../power-cut.ts'
-import type { ScenarioOptions, Verdict } from '../verdict.ts'
-import { until, within } from '../waiting.ts'
-import { Workload } from '../workload.ts'
+import { rounds, type ScenarioOptions, scratchFolder, startNodes } from '../scenario.ts'
+import { startWorkload } from '../workload.ts'
 
 /** Small files make the node sync checkpoints, segments and manifests frequently. */
-const SETTINGS = ['--segment-bytes-max', '64KiB', '--checkpoint-bytes-min', '64KiB', '--log-level', 'warn']
+const SETTINGS = ['--segment-bytes-max', '64KiB', '--checkpoint-bytes-min', '64KiB']
 const WRITES_MIN = 60
 const FAILS_WITHIN_MS = 30_000
 const ENDS_WITHIN_MS = 10_000
@@ -29,37 +27,36 @@ interface Failure {
   readonly mustEnd: boolean
 }
 
-export async function failingSyncs(options: ScenarioOptions, verdict: Verdict, folder: string): Promise<void> {
-  const { cycles, random, printStatus } = options
-  const why = whyNoPowerCut(folder)
-  const disk = why === null ? new PowerCutDisk(folder, 'failing') : null
-  if (why !== null) verdict.skip('power cuts after failed syncs (the node is killed instead)', why)
-  try {
-    const dirOf = (): string => join(disk?.mountPoint ?? folder, 'data')
-    await using cluster = await Cluster.start({ nodes: 1, dirOf, args: SETTINGS })
-    printStatus('one node is ready, on a disk that will fail')
-    const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random.fork('failing'))
-    // The only node's disk is failing, so sloppy puts are not expected to succeed.
-    client.reachOf = () => null
-    const choice = random.fork('failures')
-    for (let count = 0; count < Math.max(1, cycles); count++) {
-      const failures: readonly Failure[] = [
-        { name: 'EIO from every write and sync', calls: `${WRITES},${SYNCS}`, what: 'error=EIO', mustEnd: true },
-        {
-          name: 'EIO from a single write',
-          calls: WRITES,
-          what: `error=EIO:when=${choice.integer(1, 8)}`,
-          // The failed write may belong to a checkpoint, which the node simply abandons.
-          mustEnd: false,
-        },
-        { name: 'EIO from syncs only', calls: SYNCS, what: 'error=EIO', mustEnd: false },
-      ]
-      await failUnderLoad(client, disk, failures[count % failures.length] as Failure, join(folder, 'strace.log'))
-    }
-    await checkEverything(client)
-  } finally {
-    disk?.remove()
+export async function failingSyncs(options: ScenarioOptions): Promise<void> {
+  const { random, verdict } = options
+  using folder = scratchFolder()
+  const log = join(folder.path, 'strace.log')
+  const why = await whyNoInjection(log)
+  if (why !== null) return verdict.skip('failing disks', why)
+  const whyNoCut = whyNoPowerCut(folder.path)
+  using disk = whyNoCut === null ? new PowerCutDisk(folder.path, 'failing') : null
+  if (whyNoCut !== null) verdict.skip('power cuts after failed syncs (the node is killed instead)', whyNoCut)
+  const dirOf = (): string => join(disk?.mountPoint ?? folder.path, 'data')
+  await using cluster = await startNodes(options, { nodes: 1, dirOf, args: SETTINGS })
+  const client = new AuditedClient(cluster, options)
+  // The only node's disk is failing, so sloppy puts are not expected to succeed.
+  client.reachOf = () => null
+  const choice = random.fork('failures')
+  for (const count of rounds(options)) {
+    const failures: readonly Failure[] = [
+      { name: 'EIO from every write and sync', calls: `${WRITES},${SYNCS}`, what: 'error=EIO', mustEnd: true },
+      {
+        name: 'EIO from a single write',
+        calls: WRITES,
+        what: `error=EIO:when=${choice.integer(1, 8)}`,
+        // The failed write may belong to a checkpoint, which the node simply abandons.
+        mustEnd: false,
+      },
+      { name: 'EIO from syncs only', calls: SYNCS, what: 'error=EIO', mustEnd: false },
+    ]
+    await failUnderLoad(client, disk, failures[count % failures.length] as Failure, log)
   }
+  await checkEverything(client, options)
 }
 
 async function failUnderLoad(
@@ -70,11 +67,10 @@ async function failUnderLoad(
 ): Promise<void> {
   const { cluster, audit, verdict } = client
   const node = cluster.node(0)
-  const known = new Set(audit.keys)
-  const workload = new Workload(client, { clients: 2, paceMs: 2 })
-  workload.begin()
-  const enough = audit.acknowledgedCount + WRITES_MIN
-  await until('clients have written', () => audit.acknowledgedCount >= enough, 30_000)
+  const keysBefore = audit.keys.length
+  // Only the full load makes the node sync files often enough.
+  await using workload = startWorkload(client, { short: false })
+  await client.untilWritten(WRITES_MIN)
   const injection = await new Injection(node.pid ?? 0, failure.calls, failure.what, log).attached()
   await until(`calls fail: ${failure.name}`, () => injection.count > 0 || !node.running, FAILS_WITHIN_MS, 5)
   const acknowledged = audit.acknowledgedCount
@@ -90,12 +86,8 @@ async function failUnderLoad(
   verdict.inject(`${failure.name}${disk === null ? ', kill' : ', power cut'}`)
   await node.kill()
   verdict.count('failed system calls', await injection.end())
-  await workload.end()
+  await workload.stop()
   disk?.restore()
-  node.start()
-  await node.ready()
-  await checkKeys(
-    client,
-    audit.keys.filter((key) => !known.has(key)),
-  )
+  await node.restart()
+  await checkKeys(client, audit.keys.slice(keysBefore))
 }

@@ -4,17 +4,14 @@
 
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Audit } from '../audit.ts'
+import { type Answer, kvPath, problemCode } from '../../harness/http-client.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { until } from '../../harness/waiting.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
-import { converge } from '../convergence.ts'
 import { checkEverything } from '../final-check.ts'
-import { type Answer, kvPath, problemCode } from '../http-client.ts'
-import type { NodeProcess } from '../node-process.ts'
-import { SmallDisk } from '../small-disk.ts'
-import type { ScenarioOptions, Verdict } from '../verdict.ts'
-import { until } from '../waiting.ts'
-import { Workload } from '../workload.ts'
+import { rounds, type ScenarioOptions, scratchFolder, startNodes } from '../scenario.ts'
+import { SmallDisk, whyNoSmallDisk } from '../small-disk.ts'
+import { startWorkload } from '../workload.ts'
 
 const NODES = 5
 const SIZE = '64m'
@@ -27,27 +24,24 @@ const READS_OF_EACH = 20
 const FULL_WITHIN_MS = 30_000
 const SPACE_WITHIN_MS = 30_000
 
-export async function fullDisks(options: ScenarioOptions, verdict: Verdict, folder: string): Promise<void> {
-  const { cycles, random, printStatus } = options
-  const disks: SmallDisk[] = []
-  try {
-    for (let i = 0; i < NODES; i++) disks.push(new SmallDisk(folder, `node-${i}`, SIZE))
-    const dirOf = (index: number): string => join((disks[index] as SmallDisk).mountPoint, 'data')
-    await using cluster = await Cluster.start({ nodes: NODES, dirOf, args: ['--log-level', 'warn'] })
-    printStatus('five nodes are ready, each on its own small disk')
-    const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random.fork('full'))
-    const choice = random.fork('which disks')
-    for (let count = 0; count < Math.max(1, cycles); count++) {
-      const full = choice.shuffle(cluster.nodes).slice(0, FULL_AT_ONCE[count % FULL_AT_ONCE.length])
-      printStatus(`full: ${full.map(({ name }) => name).join()}`)
-      await fillUnderLoad(client, full, (node) => disks[cluster.nodes.indexOf(node)] as SmallDisk, count % 3 === 1)
-    }
-    printStatus('the disk faults have ended; waiting for hints to drain and replicas to agree')
-    await converge(cluster, verdict, options)
-    await checkEverything(client)
-  } finally {
-    for (const disk of disks) disk.remove()
+export async function fullDisks(options: ScenarioOptions): Promise<void> {
+  const { random, verdict, printStatus } = options
+  using folder = scratchFolder()
+  const why = whyNoSmallDisk(folder.path)
+  if (why !== null) return verdict.skip('full disks', why)
+  using mounts = new DisposableStack()
+  const disks = Array.from({ length: NODES }, (_, i) => mounts.use(new SmallDisk(folder.path, `node-${i}`, SIZE)))
+  const dirOf = (index: number): string => join((disks[index] as SmallDisk).mountPoint, 'data')
+  await using cluster = await startNodes(options, { nodes: NODES, dirOf })
+  const client = new AuditedClient(cluster, options)
+  const choice = random.fork('which disks')
+  for (const round of rounds(options)) {
+    const full = choice.shuffle(cluster.nodes).slice(0, FULL_AT_ONCE[round % FULL_AT_ONCE.length])
+    printStatus(`full: ${full.map(({ name }) => name).join()}`)
+    await using _workload = startWorkload(client, options)
+    await fillUnderLoad(client, full, (node) => disks[cluster.nodes.indexOf(node)] as SmallDisk, round % 3 === 1)
   }
+  await checkEverything(client, options)
 }
 
 async function fillUnderLoad(
@@ -57,10 +51,7 @@ async function fillUnderLoad(
   alsoKill: boolean,
 ): Promise<void> {
   const { audit, verdict } = client
-  const workload = new Workload(client, { clients: 1, paceMs: 5 })
-  workload.begin()
-  const enough = audit.acknowledgedCount + WRITES_MIN
-  await until('clients have written', () => audit.acknowledgedCount >= enough, 30_000)
+  await client.untilWritten(WRITES_MIN)
   const probes = new Map(await Promise.all(full.map(async (node) => [node, await keyOf(client, node)] as const)))
   const refusals = new Map<NodeProcess, string>()
   // Nodes with space act as fallbacks for full ones, so sloppy puts may fail only when all disks are full.
@@ -115,7 +106,6 @@ async function fillUnderLoad(
     verdict.count('nodes that took writes again')
   }
   client.reachOf = (node) => (node.isHealthy ? node.incarnation : null)
-  await workload.end()
 }
 
 /** Finds a key for which this node is a primary replica, in a bucket that is not audited. */

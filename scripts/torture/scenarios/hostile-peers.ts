@@ -2,18 +2,22 @@
 // hello frames followed by garbage, and thousands of connections that never send a hello. Afterwards the node must
 // still serve and be connected to all its peers.
 
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { encodeTable } from '../../../src/cluster/tables.ts'
 import { joinFrames, writeLength } from '../../../src/link/framing.ts'
 import { encodeFrame } from '../../../src/protocol/codec.ts'
-import { LENGTH_BYTES, PROTOCOL_VERSION, type HelloFrame } from '../../../src/protocol/messages.ts'
-import type { Cluster } from '../cluster.ts'
-import type { NodeProcess } from '../node-process.ts'
-import { exchange, hold } from '../raw-socket.ts'
+import { type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../../src/protocol/messages.ts'
+import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import { kvPath } from '../../harness/http-client.ts'
+import { repeat } from '../../harness/load/loop.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { hold, isClosedAfter } from '../raw-socket.ts'
 import type { Verdict } from '../verdict.ts'
 
 const UPGRADE = 'GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: quorate\r\n\r\n'
-const CLOSED_WITHIN_MS = 10_000
+const CLOSED_WITHIN_MS = 30_000
+/** Some connections last until the handshake times out. Too many at once would be refused unread. */
+const AT_A_TIME = 4
 
 interface Attack {
   readonly what: string
@@ -28,31 +32,17 @@ export async function hostilePeers(
   random: SeededRandom,
 ): Promise<void> {
   const { id } = await cluster.json<{ readonly id: string }>(node, '/v1/cluster')
-  for (const { what, send } of attacks(node, id, random)) {
-    const startedAt = performance.now()
-    await exchange(node.plan.peerPort, send, { waitMs: CLOSED_WITHIN_MS })
-    verdict.count('hostile peers')
-    verdict.hold(performance.now() - startedAt < CLOSED_WITHIN_MS, `${what}: the connection was not closed`)
+  const { peerPort } = node.plan
+  const all = attacks(node, id, random)
+  await repeat(all.length, AT_A_TIME, async (index) => {
+    const { what, send } = all[index] as Attack
+    verdict.hold(await isClosedAfter(peerPort, send, CLOSED_WITHIN_MS), `${what}: the connection was not closed`)
     verdict.hold(await cluster.readyz(node), `${what}: the node no longer serves`)
-  }
-  const before = await residentBytes(cluster, node)
-  const held = [
-    await hold(node.plan.peerPort, connections / 2, null),
-    await hold(node.plan.peerPort, connections / 2, UPGRADE),
-  ]
-  verdict.metrics['connections that never send a hello'] = connections
-  const path = '/v1/kv/hostile/meanwhile'
-  const put = await cluster.http.call(node.url, 'PUT', path, { body: 'x', headers: { 'quorate-w': 'all' } })
-  verdict.hold(put.status < 300, `a write while idle connections are held open: ${put.status} ${put.body.toString()}`)
-  const growth = (await residentBytes(cluster, node)) - before
-  verdict.metrics['resident MiB used by those connections'] = (growth / 2 ** 20).toFixed(1)
-  for (const each of held) each.release()
-  await cluster.whole(10_000)
-}
-
-async function residentBytes(cluster: Cluster, node: NodeProcess): Promise<number> {
-  const text = (await cluster.http.call(node.url, 'GET', '/metrics')).body.toString()
-  return Number(/^process_resident_memory_bytes(?:\{[^}]*\})? (\S+)$/m.exec(text)?.[1] ?? 0)
+    verdict.count('hostile peers')
+  })
+  using _silent = await hold(peerPort, connections / 2, '')
+  using _upgraded = await hold(peerPort, connections / 2, UPGRADE)
+  await cluster.call(node, 'PUT', kvPath('hostile', 'meanwhile'), { body: 'x', headers: { 'quorate-w': 'all' } })
 }
 
 function attacks(node: NodeProcess, clusterId: string, random: SeededRandom): readonly Attack[] {

@@ -1,46 +1,25 @@
-// Sends malformed input to the client and peer ports, and fills a node up to its quotas. Every limit must produce a
-// clear error, and no node may crash.
+// Sends malformed input to the peer port, and fills a node up to its quotas. Every limit must produce a clear error,
+// and no node may crash. The client port is covered by `test/http` and the HTTP fuzzer.
 
-import { Cluster } from '../cluster.ts'
-import { type Answer, kvPath, problemCode } from '../http-client.ts'
-import { type ScenarioOptions, Verdict } from '../verdict.ts'
-import { until } from '../waiting.ts'
-import { hostileClients } from './hostile-clients.ts'
+import { Cluster } from '../../harness/cluster.ts'
+import { type Answer, kvPath, problemCode } from '../../harness/http-client.ts'
+import { until } from '../../harness/waiting.ts'
+import { type ScenarioOptions, startNodes } from '../scenario.ts'
+import type { Verdict } from '../verdict.ts'
 import { hostilePeers } from './hostile-peers.ts'
 
-export async function hostile({ short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
-  const verdict = new Verdict()
+export async function hostile(options: ScenarioOptions): Promise<void> {
+  const { short, random, verdict } = options
   {
-    await using cluster = await Cluster.start({ nodes: 3, args: ['--log-level', 'warn'] })
-    const node = cluster.node(0)
-    const pids = cluster.nodes.map(({ pid }) => pid)
-    await Promise.all([
-      hostileClients(cluster, node, verdict, short ? 'headers' : 'all').then(() =>
-        printStatus('the client port checks are done'),
-      ),
-      hostilePeers(cluster, cluster.node(1), verdict, short ? 600 : 6000, random).then(() =>
-        printStatus('the peer port checks are done'),
-      ),
-    ])
+    await using cluster = await startNodes(options, { nodes: 3 })
+    await hostilePeers(cluster, cluster.node(1), verdict, short ? 600 : 6000, random)
     await cluster.quiet()
-    verdict.hold(
-      cluster.nodes.every(({ running }) => running),
-      'a node died of hostile input',
-    )
-    verdict.hold(
-      cluster.nodes.every(({ pid }, index) => pid === pids[index]),
-      'a node was restarted',
-    )
-    const put = await cluster.http.call(node.url, 'PUT', kvPath('hostile', 'after'), {
-      body: 'x',
-      headers: { 'quorate-w': 'all' },
-    })
-    verdict.hold(put.status === 201, `a write at all replicas afterwards: ${put.status}`)
+    verdict.hold(cluster.serving.length === cluster.nodes.length, 'a node died of hostile input')
   }
-  await full(verdict, 'memory', ['--memory-bytes-max', '1MiB'])
-  await full(verdict, 'the disk', ['--disk-bytes-max', '8MiB'])
-  printStatus('the quota checks are done')
-  return verdict
+  await Promise.all([
+    full(verdict, 'memory', ['--memory-bytes-max', '1MiB']),
+    full(verdict, 'the disk', ['--disk-bytes-max', '8MiB']),
+  ])
 }
 
 /**
@@ -50,8 +29,7 @@ export async function hostile({ short, random, printStatus }: ScenarioOptions): 
 async function full(verdict: Verdict, what: string, limit: readonly string[]): Promise<void> {
   await using cluster = await Cluster.start({ nodes: 1, args: ['--log-level', 'warn', ...limit] })
   const node = cluster.node(0)
-  const settings = { headers: { 'content-type': 'application/json' }, body: JSON.stringify({ values: 'memory' }) }
-  await cluster.http.call(node.url, 'PUT', '/v1/buckets/full', settings)
+  await cluster.configure('full', { values: 'memory' })
   const body = Buffer.alloc(100_000, 'f')
   const put = (key: string): Promise<Answer> => cluster.http.call(node.url, 'PUT', kvPath('full', key), { body })
   let answer: Answer | null = null

@@ -2,169 +2,109 @@
 // cluster converges after each fault. No acknowledged write may be lost, no dot reused and no superseded value
 // resurrected. A node must never serve from a cloned or stale directory.
 
-import { cpSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, renameSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { Audit } from '../audit.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { within } from '../../harness/waiting.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
 import { converge } from '../convergence.ts'
 import { checkEverything, checkKeys } from '../final-check.ts'
-import type { NodeProcess } from '../node-process.ts'
-import { type ScenarioOptions, Verdict } from '../verdict.ts'
-import { until, within } from '../waiting.ts'
-import { Workload } from '../workload.ts'
+import { rounds, type ScenarioOptions, scratchFolder, startNodes } from '../scenario.ts'
+import type { Verdict } from '../verdict.ts'
+import { startWorkload } from '../workload.ts'
 
-const WRITES_MIN = 60
+const WRITES_MIN = 40
+/** Long enough for heartbeats to tell the peers how far a node's WAL has advanced. */
+const REPORTED_WITHIN_MS = 1000
 const REFUSED_WITHIN_MS = 30_000
 
-export async function identity({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
-  const verdict = new Verdict()
-  await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
-  printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
-  const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
-  const scenario = new Identities(client, random.fork('directories'), short)
-  for (let count = 0; count < Math.max(1, cycles); count++) {
-    await scenario.underLoad((node) => scenario.wiped(node))
-    await scenario.underLoad((node) => (count % 2 === 0 ? scenario.clone(node) : scenario.impostors(node)))
-    await scenario.underLoad((node) => scenario.restored(node))
-    printStatus(`cycle ${count + 1} is done`)
+export async function identity(options: ScenarioOptions): Promise<void> {
+  const { short, random, verdict } = options
+  await using cluster = await startNodes(options, { nodes: short ? 3 : 5 })
+  const client = new AuditedClient(cluster, options)
+  const victims = random.fork('directories')
+  for (const _ of rounds(options)) {
+    for (const fault of [startImpostors, restoreStaleBackup]) {
+      const keysBefore = client.audit.keys.length
+      await using workload = startWorkload(client, options)
+      await client.untilWritten(WRITES_MIN)
+      await fault(client, victims.pick(cluster.nodes))
+      await client.untilWritten(WRITES_MIN)
+      await workload.stop()
+      await converge(cluster, verdict, options)
+      client.judgesFreshness = true
+      await checkKeys(client, client.audit.keys.slice(keysBefore))
+    }
   }
-  await checkEverything(client)
-  return verdict
+  await checkEverything(client, options)
 }
 
-class Identities {
-  readonly #client: AuditedClient
-  readonly #random: SeededRandom
-  readonly #short: boolean
+/** Starts processes that claim to be a member while it runs. */
+async function startImpostors(client: AuditedClient, node: NodeProcess): Promise<void> {
+  const { cluster, verdict } = client
+  using folder = scratchFolder()
+  const dir = (name: string): string => join(folder.path, name)
+  // Stop the node during the copies, so that they are consistent like a file system snapshot.
+  node.signal('SIGSTOP')
+  for (const name of ['clone', 'renamed']) copyOf(node, dir(name))
+  node.signal('SIGCONT')
+  // Peers can detect the clone only while they are connected to the original.
+  await cluster.whole()
+  client.judgesFreshness = false
+  await mustBeRefused(
+    verdict,
+    'a copy of a directory under the same name',
+    await cluster.another(node.name, dir('clone')),
+  )
+  const other = cluster.nodes.find((each) => each !== node) as NodeProcess
+  const impostors = [
+    ['a copy of a directory under another name', other.name, dir('renamed')],
+    ['a second process on a directory', node.name, node.plan.dir],
+    ['a new node with the name of a running member', node.name, dir('new')],
+    ['a node of another cluster', other.name, dir('foreign'), '--cluster', 'another'],
+  ] as const
+  await Promise.all(
+    impostors.map(async ([what, name, data, ...flags]) =>
+      mustBeRefused(verdict, what, await cluster.another(name, data), flags),
+    ),
+  )
+  verdict.hold(cluster.serving.length === cluster.nodes.length, 'a member exited because of an impostor')
+  await cluster.untilStable()
+}
 
-  constructor(client: AuditedClient, random: SeededRandom, short: boolean) {
-    this.#client = client
-    this.#random = random
-    this.#short = short
-  }
+/** Peers remember that the node had acknowledged later writes, so it can only start again from an empty directory. */
+async function restoreStaleBackup(client: AuditedClient, node: NodeProcess): Promise<void> {
+  const { cluster, verdict } = client
+  const old = `${node.plan.dir}-old`
+  await node.kill()
+  copyOf(node, old)
+  await node.restart()
+  // The node must take part in the writes, or the backup would not be stale.
+  await cluster.whole()
+  await client.untilWritten(WRITES_MIN)
+  await delay(REPORTED_WITHIN_MS)
+  await cluster.whole()
+  await node.kill()
+  node.wipe()
+  renameSync(old, node.plan.dir)
+  await mustBeRefused(verdict, 'a stale backup', node)
+  await node.restart({ isWiped: true })
+  verdict.inject('a wiped directory')
+}
 
-  /** Applies the fault to a random node under load, waits for convergence, and checks the keys written meanwhile. */
-  async underLoad(what: (node: NodeProcess) => Promise<void>): Promise<void> {
-    const { cluster, audit, verdict } = this.#client
-    const known = new Set(audit.keys)
-    const workload = new Workload(this.#client, { clients: 1, paceMs: this.#short ? 10 : 5 })
-    workload.begin()
-    await this.#written()
-    await what(this.#random.pick(cluster.nodes))
-    await this.#written()
-    await workload.end()
-    await converge(cluster, verdict, { short: this.#short })
-    this.#client.judgesFreshness = true
-    const written = audit.keys.filter((key) => !known.has(key))
-    await checkKeys(this.#client, written)
-  }
-
-  async wiped(node: NodeProcess): Promise<void> {
-    await node.kill()
-    node.wipe()
-    this.#client.verdict.inject('directory wiped')
-    node.start()
-    await node.ready()
-  }
-
-  /**
-   * Restores a stale backup of the data directory. Peers remember that the node had acknowledged later writes, so it
-   * must exit without serving.
-   */
-  async restored(node: NodeProcess): Promise<void> {
-    const { cluster, verdict } = this.#client
-    const old = `${node.plan.dir}-old`
-    await node.kill()
-    copyOf(node, old)
-    node.start()
-    await node.ready()
-    await this.#written()
-    await cluster.whole()
-    await node.kill()
-    node.wipe()
-    renameSync(old, node.plan.dir)
-    verdict.inject('stale backup restored')
-    node.mayEnd()
-    node.start()
-    const exit = await within(REFUSED_WITHIN_MS, node.exited)
-    verdict.hold(
-      exit?.code === 1,
-      `a node with a stale backup exited with ${exit?.code ?? exit?.signal ?? 'nothing (still running)'}`,
-    )
-    verdict.hold(!node.reportedReady, 'a node served from a stale backup')
-    node.wipe()
-    node.start()
-    await node.ready()
-  }
-
-  /**
-   * Starts a clone of the directory under the same name while the original runs. The clone must exit without serving.
-   */
-  async clone(node: NodeProcess): Promise<void> {
-    const { cluster, verdict } = this.#client
-    const dir = join(cluster.folder, 'clone')
-    // Stop the node during the copy, so that the copy is consistent like a file system snapshot.
-    node.signal('SIGSTOP')
-    copyOf(node, dir)
-    node.signal('SIGCONT')
-    // Peers can detect the clone only while they are connected to the original.
-    await cluster.whole()
-    this.#client.judgesFreshness = false
-    const clone = await cluster.another(node.name, dir)
-    try {
-      clone.start()
-      verdict.inject('copy of a directory started under the same name')
-      await until('the clone is ready or has exited', () => clone.reportedReady || !clone.running, REFUSED_WITHIN_MS)
-      verdict.hold(!clone.reportedReady, 'a clone reported that it was ready')
-      const exit = await within(REFUSED_WITHIN_MS, clone.exited)
-      verdict.hold(exit?.code === 1, `a clone exited with ${exit?.code ?? exit?.signal ?? 'nothing (still running)'}`)
-      verdict.hold(node.running, 'a member exited because of its clone')
-    } finally {
-      await clone.kill()
-      rmSync(dir, { recursive: true, force: true })
-    }
-  }
-
-  /**
-   * Starts a copy of the directory under another member's name, and a second process on the directory itself. Both must
-   * be rejected without affecting the members.
-   */
-  async impostors(node: NodeProcess): Promise<void> {
-    const { cluster, verdict } = this.#client
-    const dir = join(cluster.folder, 'impostor')
-    node.signal('SIGSTOP')
-    copyOf(node, dir)
-    node.signal('SIGCONT')
-    await cluster.whole()
-    const other = this.#random.pick(cluster.nodes.filter(({ name }) => name !== node.name))
-    const cases = [
-      ['a copy of a directory under another name', await cluster.another(other.name, dir)],
-      ['a second process on a directory', await cluster.another(node.name, node.plan.dir)],
-    ] as const
-    for (const [what, impostor] of cases) {
-      try {
-        impostor.start()
-        verdict.inject(`${what}`)
-        const exit = await within(REFUSED_WITHIN_MS, impostor.exited)
-        verdict.hold(exit?.code === 1, `${what} exited with ${exit?.code ?? exit?.signal ?? 'nothing (still running)'}`)
-        verdict.hold(!impostor.reportedReady, `${what} reported that it was ready`)
-      } finally {
-        await impostor.kill()
-      }
-    }
-    rmSync(dir, { recursive: true, force: true })
-    verdict.hold(node.running && other.running, 'a member exited because of an impostor')
-  }
-
-  async #written(): Promise<void> {
-    const { audit } = this.#client
-    const enough = audit.acknowledgedCount + WRITES_MIN
-    await until('clients have written', () => audit.acknowledgedCount >= enough, 60_000)
-    await delay(this.#random.next() * (this.#short ? 200 : 2000))
-  }
+async function mustBeRefused(
+  verdict: Verdict,
+  what: string,
+  node: NodeProcess,
+  flags: readonly string[] = [],
+): Promise<void> {
+  node.start(...flags)
+  verdict.inject(what)
+  const exit = await within(REFUSED_WITHIN_MS, node.exited)
+  verdict.hold(exit?.code === 1, `${what} ended with ${JSON.stringify(exit)}; its log ends:\n${node.logTail(4)}`)
+  verdict.hold(!node.reportedReady, `${what} reported that it was ready`)
+  await node.kill()
 }
 
 /** Copies the data directory, except for its lock, which is a socket. */

@@ -1,60 +1,43 @@
-// Repeatedly kills nodes with SIGKILL under a mixed workload, with at most two of five down at a time. Strict reads are
-// checked as they return. Afterwards no acknowledged write may be missing, no superseded value may reappear, the
-// replicas must be identical, and no hints may remain.
+// Repeatedly kills nodes with SIGKILL under a mixed workload, with at most two of five down at a time, and finally all
+// five at once. Strict reads are checked as they return. Afterwards no acknowledged write may be missing, no superseded
+// value may reappear, the replicas must be identical, and no hints may remain.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { Audit } from '../audit.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
-import { converge } from '../convergence.ts'
 import { checkEverything } from '../final-check.ts'
-import type { NodeProcess } from '../node-process.ts'
-import { type ScenarioOptions, Verdict } from '../verdict.ts'
-import { Workload } from '../workload.ts'
+import { between, rounds, type ScenarioOptions, startNodes } from '../scenario.ts'
+import { startWorkload } from '../workload.ts'
 
 const DOWN_MAX = 2
 const DOWN_MS = [300, 4000] as const
+const SHORT_DOWN_MS = [0, 1000] as const
+const WRITES_MIN = 30
 const BETWEEN_MS = [200, 2500] as const
 
-export async function kill({ seconds, cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
-  const verdict = new Verdict()
-  await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
-  printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
-  const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
-  const workload = new Workload(client, { clients: short ? 1 : 2, paceMs: short ? 10 : 5 })
-  const until = performance.now() + seconds * 1000
-  workload.begin()
+export async function kill(options: ScenarioOptions): Promise<void> {
+  const { short, random, verdict } = options
+  await using cluster = await startNodes(options)
+  const client = new AuditedClient(cluster, options)
+  await using workload = startWorkload(client, options)
   const revivals = new Set<Promise<void>>()
   const kills = random.fork('kills')
-  for (let count = 0; cycles > 0 ? count < cycles : performance.now() < until;) {
-    await delay(between(kills, BETWEEN_MS))
-    if (revivals.size >= DOWN_MAX) continue
-    if (cluster.serving.length === 0) continue
+  for (const _ of rounds(options)) {
+    await client.untilWritten(WRITES_MIN)
+    if (!short) await delay(between(kills, BETWEEN_MS))
+    if (revivals.size >= DOWN_MAX) await Promise.race(revivals)
     const node = kills.pick(cluster.serving)
     await node.kill()
-    count++
-    verdict.count('kills')
     verdict.inject('SIGKILL')
-    if (count % 50 === 0) printStatus(`${count} kills`)
-    const revival = revive(node, between(kills, DOWN_MS)).catch((error: unknown) => verdict.violate(String(error)))
+    const revival: Promise<void> = delay(between(kills, short ? SHORT_DOWN_MS : DOWN_MS))
+      .then(() => node.restart())
+      .catch((error: unknown) => verdict.violate(String(error)))
+      .finally(() => revivals.delete(revival))
     revivals.add(revival)
-    void revival.then(() => revivals.delete(revival))
   }
-  await workload.end()
   await Promise.all(revivals)
-  printStatus('the faults are over; waiting for hints to drain and replicas to agree')
-  await converge(cluster, verdict, { short })
-  await checkEverything(client)
-  return verdict
-}
-
-async function revive(node: NodeProcess, afterMs: number): Promise<void> {
-  await delay(afterMs)
-  node.start()
-  await node.ready()
-}
-
-function between(random: SeededRandom, [least, most]: readonly [number, number]): number {
-  return least + random.next() * (most - least)
+  await Promise.all(cluster.nodes.map((node) => node.kill()))
+  verdict.inject('SIGKILL of all nodes')
+  await workload.stop()
+  await cluster.startNodes(cluster.nodes)
+  await checkEverything(client, options)
 }

@@ -5,15 +5,17 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { Audit } from '../audit.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import { repeat } from '../../harness/load/loop.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { until } from '../../harness/waiting.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
 import { converge } from '../convergence.ts'
-import { checkEverything, inParallel } from '../final-check.ts'
+import { checkEverything } from '../final-check.ts'
 import { Namespaces, whyNoNamespaces } from '../namespaces.ts'
-import type { NodeProcess } from '../node-process.ts'
-import { type ScenarioOptions, Verdict } from '../verdict.ts'
-import { Workload } from '../workload.ts'
+import { between, rounds, type ScenarioOptions, startNodes } from '../scenario.ts'
+import type { Verdict } from '../verdict.ts'
+import { startWorkload } from '../workload.ts'
 
 const NODES = 5
 /** Cuts are both shorter and longer than the 2 s failure timeout. */
@@ -21,43 +23,39 @@ const CUT_MS = [1000, 5000] as const
 const FLAP_MS = [100, 1500] as const
 const FLAPS = [4, 9] as const
 const BETWEEN_MS = [300, 1500] as const
+const WRITES_MIN = 20
 const KEYS_MISSED = 100_000
 /** Enough to reach `KEYS_MISSED` with a margin, since a node is a primary replica for about three keys in five. */
 const KEYS_WRITTEN = 172_000
 
 type Pair = readonly [from: number, to: number]
 
-export async function partition({ seconds, cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
-  const verdict = new Verdict()
+export async function partition(options: ScenarioOptions): Promise<void> {
+  const { short, random, verdict, printStatus } = options
   const why = whyNoNamespaces()
   if (why !== null) return verdict.skip('partitions', why)
-  const network = new Namespaces(NODES)
-  try {
-    await using cluster = await Cluster.start({ nodes: NODES, network, args: ['--log-level', 'warn'] })
-    printStatus(`five nodes are ready, each in a network namespace; data and logs in ${cluster.folder}`)
-    const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
-    const cutter = new Cutter(cluster, network, verdict, random.fork('cuts'))
-    client.reachOf = cutter.reachOf
-    const workload = new Workload(client, { clients: short ? 1 : 2, paceMs: short ? 10 : 5 })
-    workload.begin()
-    const until = performance.now() + seconds * 1000
-    for (let count = 0; cycles > 0 ? count < cycles : performance.now() < until; count++) {
-      await cutter.cycle(count)
-      await delay(cutter.between(BETWEEN_MS))
-      if (count % 10 === 9) printStatus(`${count + 1} partitions`)
-    }
-    await workload.end()
-    printStatus('the partitions are over; waiting for hints to drain and replicas to agree')
-    await converge(cluster, verdict, { short })
-    if (!short) await missMany(client, cutter, printStatus)
-    await checkEverything(client)
-  } finally {
-    network.remove()
+  using network = new Namespaces(NODES)
+  await using cluster = await startNodes(options, { nodes: NODES, network })
+  const client = new AuditedClient(cluster, options)
+  const cuts = random.fork('cuts')
+  const cutter = new Cutter(cluster, network, verdict, cuts)
+  client.reachOf = cutter.reachOf
+  await using workload = startWorkload(client, options)
+  for (const round of rounds(options)) {
+    // The short form ends a cut when it is noticed, so the last one must be forgotten first.
+    if (short) await cluster.whole()
+    await cutter.cycle(round, short)
+    await (short ? client.untilWritten(WRITES_MIN) : delay(between(cuts, BETWEEN_MS)))
   }
-  return verdict
+  await workload.stop()
+  if (!short) {
+    await converge(cluster, verdict, options)
+    await missMany(client, cutter, printStatus)
+  }
+  await checkEverything(client, short ? options : { short, hintsMin: KEYS_MISSED })
 }
 
-/** Isolates one node while many keys are written, then measures how long it takes to catch up. */
+/** Isolates one node while many keys are written. */
 async function missMany(
   client: AuditedClient,
   cutter: Cutter,
@@ -70,16 +68,12 @@ async function missMany(
   // Exclude these writes from the success rate of sloppy puts, which is meant to measure changing partitions.
   client.reachOf = () => null
   printStatus(`${KEYS_WRITTEN} keys are written while node-${away.node} is cut off`)
-  await inParallel(
-    Array.from({ length: KEYS_WRITTEN }, (_, index) => `missed-${index}`),
-    async (key, index) => {
-      await client.write(audit.begin(key, 'put', new Set()), {}, present[index % present.length])
-    },
+  await repeat(KEYS_WRITTEN, 16, (index) =>
+    client.write(audit.begin(`missed-${index}`, 'put', new Set()), {}, present[index % present.length]),
   )
   cutter.cut([])
   verdict.inject(`one node cut off while ${KEYS_WRITTEN} keys are written`)
   printStatus('the node is reconnected')
-  await converge(cluster, verdict, { short: false, hintsMin: KEYS_MISSED })
 }
 
 class Cutter {
@@ -114,18 +108,15 @@ class Cutter {
     this.#network.cut(pairs)
   }
 
-  async cycle(count: number): Promise<void> {
+  async cycle(count: number, short: boolean): Promise<void> {
     const kind = (['one node cut off', 'one way cut', 'flapping'] as const)[count % 3] ?? 'flapping'
     this.#verdict.inject(kind)
     if (kind === 'flapping') return this.#flap(this.#random.next() < 0.5 ? this.oneNode().pairs : this.#oneLink())
     this.cut(kind === 'one way cut' ? this.#oneWay() : this.oneNode().pairs)
-    await delay(this.between(CUT_MS))
-    await this.#seen()
+    if (short) await until('a node notices the cut', () => this.#isNoticed(), 60_000, 200)
+    else await delay(between(this.#random, CUT_MS))
+    if (short || (await this.#isNoticed())) this.#verdict.count('cuts that nodes have noticed')
     this.cut([])
-  }
-
-  between([least, most]: readonly [number, number]): number {
-    return least + this.#random.next() * (most - least)
   }
 
   /** Picks a node and returns the pairs that isolate it in both directions. */
@@ -156,26 +147,19 @@ class Cutter {
   }
 
   async #flap(pairs: readonly Pair[]): Promise<void> {
-    const flaps = Math.round(this.between(FLAPS))
+    const flaps = Math.round(between(this.#random, FLAPS))
     for (let flap = 0; flap < flaps; flap++) {
       this.cut(flap % 2 === 0 ? pairs : [])
       this.#verdict.count('link flaps')
-      await delay(this.between(FLAP_MS))
+      await delay(between(this.#random, FLAP_MS))
     }
     this.cut([])
   }
 
-  /** Counts the cuts that some node has noticed, as evidence that packets really are being dropped. */
-  async #seen(): Promise<void> {
-    for (const node of this.#cluster.nodes) {
-      const { members } = await this.#cluster.json<{ readonly members: readonly { readonly status: string }[] }>(
-        node,
-        '/v1/cluster',
-      )
-      if (!members.some(({ status }) => status === 'unreachable')) continue
-      this.#verdict.count('cuts that nodes have noticed')
-      return
-    }
+  /** The evidence that packets really are being dropped. */
+  async #isNoticed(): Promise<boolean> {
+    const views = await Promise.all(this.#cluster.nodes.map((node) => this.#cluster.members(node)))
+    return views.some((view) => view?.members.some(({ status }) => status === 'unreachable'))
   }
 
   #reachesAnother(node: number, cut: readonly Pair[]): boolean {

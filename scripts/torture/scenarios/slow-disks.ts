@@ -3,43 +3,34 @@
 
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Audit } from '../audit.ts'
+import { until } from '../../harness/waiting.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
-import { converge } from '../convergence.ts'
 import { checkEverything } from '../final-check.ts'
-import { Injection, SYNCS, WRITES } from '../injection.ts'
-import type { ScenarioOptions, Verdict } from '../verdict.ts'
-import { until } from '../waiting.ts'
-import { Workload } from '../workload.ts'
+import { Injection, SYNCS, whyNoInjection, WRITES } from '../injection.ts'
+import { between, rounds, type ScenarioOptions, scratchFolder, startNodes } from '../scenario.ts'
+import { startWorkload } from '../workload.ts'
 
 const SLOW_MS = [200, 1500] as const
 const LASTS_MS = 3000
 
-export async function slowDisks(options: ScenarioOptions, verdict: Verdict, folder: string): Promise<void> {
-  const { cycles, random, printStatus } = options
-  await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
-  const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random.fork('slow'))
+export async function slowDisks(options: ScenarioOptions): Promise<void> {
+  const { random, verdict } = options
+  using folder = scratchFolder()
+  const log = join(folder.path, 'strace.log')
+  const why = await whyNoInjection(log)
+  if (why !== null) return verdict.skip('slow disks', why)
+  await using cluster = await startNodes(options)
+  const client = new AuditedClient(cluster, options)
   const choice = random.fork('which disk')
-  const workload = new Workload(client, { clients: 1, paceMs: 5 })
-  workload.begin()
-  for (let count = 0; count < Math.max(1, cycles); count++) {
-    const node = choice.pick(cluster.nodes)
-    const slowMs = Math.round(SLOW_MS[0] + choice.next() * (SLOW_MS[1] - SLOW_MS[0]))
-    const what = `delay_enter=${slowMs * 1000}`
-    const injection = await new Injection(
-      node.pid ?? 0,
-      `${WRITES},${SYNCS}`,
-      what,
-      join(folder, 'slow.log'),
-    ).attached()
+  await using workload = startWorkload(client, options)
+  for (const _ of rounds(options)) {
+    const what = `delay_enter=${Math.round(between(choice, SLOW_MS) * 1000)}`
+    const injection = await new Injection(choice.pick(cluster.pids), `${WRITES},${SYNCS}`, what, log).attached()
     await until('calls are slow', () => injection.count > 0, 30_000)
     await delay(LASTS_MS)
     verdict.count('slowed system calls', await injection.end())
     verdict.inject('slow disk')
   }
-  await workload.end()
-  printStatus('the slow-disk faults have ended')
-  await converge(cluster, verdict, options)
-  await checkEverything(client)
+  await workload.stop()
+  await checkEverything(client, options)
 }

@@ -3,17 +3,14 @@
 // acknowledged write may be lost, and both changes must complete.
 
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { Audit } from '../audit.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
-import { converge } from '../convergence.ts'
 import { DurableSteps, type Point, watched } from '../durable-steps.ts'
 import { checkEverything } from '../final-check.ts'
 import { type Cast, type Play, PLAYS, type Role } from '../membership-actions.ts'
-import type { NodeProcess } from '../node-process.ts'
-import { type ScenarioOptions, Verdict } from '../verdict.ts'
-import { until } from '../waiting.ts'
-import { Workload } from '../workload.ts'
+import { type ScenarioOptions, startNodes } from '../scenario.ts'
+import { startWorkload } from '../workload.ts'
 
 /** A step that occurs this often (once per partition or hint) is tested at its first occurrence and at a middle one. */
 const MANY = 8
@@ -22,7 +19,6 @@ const MIDDLE_MAX = 16
 const POLL_MS = 20
 /** Enough writes that most partitions hold data before the membership changes. */
 const WRITES_MIN = 500
-const WRITTEN_WITHIN_MS = 60_000
 /** The fraction of crash points that must be hit. It is below 1 because some steps occur only in certain races. */
 const KILLED_FRACTION_MIN = 0.9
 
@@ -31,34 +27,29 @@ interface Scene extends Point {
   readonly role: Role
 }
 
-export async function steps({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
-  const verdict = new Verdict()
-  await using cluster = await Cluster.start({ nodes: 3, args: ['--log-level', 'warn'], runtimeFlags: watched })
-  printStatus(`three nodes are ready; data and logs in ${cluster.folder}`)
-  const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
+export async function steps(options: ScenarioOptions): Promise<void> {
+  const { cycles, short, random, verdict, printStatus } = options
+  await using cluster = await startNodes(options, { nodes: 3, runtimeFlags: watched })
+  const client = new AuditedClient(cluster, options)
   // Two of the three nodes may be down here, so availability is not checked. The elastic scenario covers it.
   client.reachOf = () => null
-  const workload = new Workload(client, { clients: 1, paceMs: 20 })
-  workload.begin()
-  await until(
-    'the initial writes are acknowledged',
-    () => client.audit.acknowledgedCount >= WRITES_MIN,
-    WRITTEN_WITHIN_MS,
-  )
+  // A light load keeps the data small over hundreds of membership changes.
+  await using workload = startWorkload(client, { short: true })
+  await client.untilWritten(short ? 100 : WRITES_MIN)
   const stage = new Stage(cluster, random.fork('roles'))
   const scenes: Scene[] = []
-  for (const play of PLAYS) scenes.push(...(await stage.rehearse(play)))
+  for (const play of short ? [random.pick(PLAYS)] : PLAYS) scenes.push(...(await stage.rehearse(play)))
   verdict.metrics['crash points found'] = scenes.length
   printStatus(`${scenes.length} crash points found`)
   const shuffled = random.fork('scenes').shuffle(scenes)
-  const chosen = short ? shuffled.slice(0, Math.max(1, cycles)) : shuffled
   let kills = 0
-  for (const scene of chosen) {
+  for (const scene of shuffled) {
+    if (short && kills >= Math.max(1, cycles)) break
     const { play, role, moment, step, count } = scene
     const what = `${play.name}: ${role}, ${moment} "${step}"${count > 1 ? ` (${count})` : ''}`
     const startedAt = performance.now()
-    // Try twice, because a step may not occur in every run.
-    const wasKilled = (await stage.act(scene)) || (await stage.act(scene))
+    // A step may not occur in every run. The long form tries twice, and the short form takes another.
+    const wasKilled = (await stage.act(scene)) || (!short && (await stage.act(scene)))
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
     verdict.metrics[what] = wasKilled ? `killed; stable after ${seconds} s` : 'the step did not recur'
     if (wasKilled) {
@@ -69,12 +60,10 @@ export async function steps({ cycles, short, random, printStatus }: ScenarioOpti
   }
   verdict.metrics['crash points hit'] = kills
   // A short run tries too few crash points for a fraction to be meaningful.
-  const least = short ? 1 : Math.ceil(KILLED_FRACTION_MIN * chosen.length)
-  verdict.hold(kills >= least, `only ${kills} of ${chosen.length} crash points were hit; at least ${least} must be`)
-  await workload.end()
-  await converge(cluster, verdict, { short })
-  await checkEverything(client)
-  return verdict
+  const least = short ? 1 : Math.ceil(KILLED_FRACTION_MIN * scenes.length)
+  verdict.hold(kills >= least, `only ${kills} of ${scenes.length} crash points were hit; at least ${least} must be`)
+  await workload.stop()
+  await checkEverything(client, options)
 }
 
 /** Runs plays on the cluster. Each play replaces one member with a new node. */

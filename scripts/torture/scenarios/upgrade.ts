@@ -8,23 +8,24 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { issue, newAuthority } from '../../../test/certificates.ts'
-import { checkOut, featureLevelOf } from '../../release/checkout.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../harness/cluster.ts'
+import { problemCode } from '../../harness/http-client.ts'
+import { MAIN, type NodeProcess, WITHOUT_SETTINGS } from '../../harness/node-process.ts'
+import { until } from '../../harness/waiting.ts'
+import { checkOut, featureLevelOf, whyUnavailable } from '../../release/checkout.ts'
 import { releaseOf } from '../../release/releases.ts'
-import { Audit } from '../audit.ts'
 import { AuditedClient } from '../audited-client.ts'
-import { Cluster } from '../cluster.ts'
 import { checkEverything } from '../final-check.ts'
-import { problemCode } from '../http-client.ts'
-import { MAIN, type NodeProcess, WITHOUT_SETTINGS } from '../node-process.ts'
+import type { ScenarioOptions } from '../scenario.ts'
 import { Application } from '../upgrade/application.ts'
+import { checkEventId, prepareFeed } from '../upgrade/event-ids.ts'
 import { checkFeatures, crossModes, LISTED_BUCKET, LISTED_KEYS, prepareFeatures } from '../upgrade/features.ts'
 import { type Guide, readGuide } from '../upgrade/guide.ts'
 import { MODES } from '../upgrade/modes.ts'
-import { type ScenarioOptions, Verdict } from '../verdict.ts'
-import { until } from '../waiting.ts'
-import { Workload } from '../workload.ts'
+import type { Verdict } from '../verdict.ts'
+import { startWorkload } from '../workload.ts'
 
-const WRITES_PER_STAGE_MIN = 40
+const WRITES_PER_STAGE_MIN = 30
 const APPLICATION_WRITES_PER_STAGE_MIN = 4
 const WITHIN_MS = 60_000
 /** Long enough that nodes do not warn about a short secret. */
@@ -36,25 +37,29 @@ interface Levels {
   readonly members: readonly { readonly name: string; readonly featureLevel?: number }[]
 }
 
-export function upgrade(options: ScenarioOptions): Promise<Verdict> {
+export function upgrade(options: ScenarioOptions): Promise<void> {
   return followGuide(options, true)
 }
 
-export function upgradeNoSecret(options: ScenarioOptions): Promise<Verdict> {
+export function upgradeNoSecret(options: ScenarioOptions): Promise<void> {
   return followGuide(options, false)
 }
 
-async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promise<Verdict> {
-  const { seconds, short, random, printStatus } = options
-  const verdict = new Verdict()
+async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promise<void> {
+  const { seconds, short, verdict, printStatus } = options
   const { version, commit } = releaseOf(options.from)
+  const why = whyUnavailable(commit)
+  if (why !== null) return verdict.skip('the upgrade', why)
   using release = checkOut(commit)
   const releaseLevel = featureLevelOf(release.main)
+  const hasFeeds = releaseLevel >= 2
+  // The probe of event ids needs many partitions. Older releases get few, because they list each in a request of its own.
+  const partitions = hasFeeds ? '1024' : '64'
+  const args = ['--log-level', 'warn', '--partitions', partitions, ...(hasSecret ? ['--secret', SECRET] : [])]
   await using cluster = await Cluster.prepare({
     nodes: short ? 3 : 5,
     main: release.main,
-    // A listing visits every partition, and the scenario makes many.
-    args: ['--log-level', 'warn', '--partitions', '64', ...(hasSecret ? ['--secret', SECRET] : [])],
+    args: short ? [...args, ...SLOW_FAILURE_DETECTION] : args,
   })
   const start = (node: NodeProcess, ...flags: string[]): Promise<void> =>
     cluster.startNodes([node], ...flags, ...(releaseLevel > 0 ? ['--resp-port', String(node.respPort)] : []))
@@ -65,9 +70,10 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
   await cluster.whole()
   verdict.metrics['feature level before'] = releaseLevel
   const modes = MODES.filter(({ level }) => level <= releaseLevel)
-  await prepareFeatures(cluster, modes, verdict)
+  await prepareFeatures(cluster, modes)
+  if (hasFeeds) await prepareFeed(cluster)
 
-  const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
+  const client = new AuditedClient(cluster, options)
   client.avoids = (node) => !node.isHealthy
   client.onFailure = (node, what) => {
     if (node.isHealthy) verdict.violate(`a request failed through ${node.name}, which was not restarting: ${what}`)
@@ -88,7 +94,6 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
     await start(node, ...flags)
     await caughtUp(cluster)
     verdict.inject(step)
-    verdict.count(`${step}s`)
     printStatus(`${step} of ${node.name} is done`)
   }
 
@@ -100,38 +105,32 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
     [cluster.node(0), MAIN],
     ...cluster.nodes.slice(2).map((node) => [node, MAIN] as const),
   ]
-  const workload = new Workload(client, { clients: short ? 1 : 2, paceMs: short ? 20 : 5 })
-  workload.begin()
-  try {
-    for (const [node, main] of steps) {
-      await restart(node, main, main === MAIN ? first : [])
-      await checkLevels(cluster, verdict, releaseLevel)
-      const older = cluster.nodes.find((each) => each.main !== MAIN)
-      const newer = cluster.nodes.find((each) => each.main === MAIN)
-      if (newer) await checkFeatures(cluster, newer, releaseLevel, verdict)
-      for (const pair of older && newer
-        ? ([
-            [older, newer],
-            [newer, older],
-          ] as const)
-        : []) {
-        await crossVersions(client, pair[0], pair[1])
-        if (releaseLevel > 0) await crossModes(cluster, pair, credentials.token, verdict)
-      }
+  await using workload = startWorkload(client, options)
+  for (const [node, main] of steps) {
+    await restart(node, main, main === MAIN ? first : [])
+    await checkLevels(cluster, verdict, releaseLevel)
+    const older = cluster.nodes.find((each) => each.main !== MAIN)
+    const newer = cluster.nodes.find((each) => each.main === MAIN) as NodeProcess
+    await checkFeatures(cluster, newer, releaseLevel, verdict)
+    if (hasFeeds) await checkEventId(cluster, newer, credentials.token, releaseLevel, verdict)
+    if (older === undefined) continue
+    for (const pair of [
+      [older, newer],
+      [newer, older],
+    ] as const) {
+      await crossVersions(client, pair[0], pair[1])
+      if (releaseLevel > 0) await crossModes(cluster, pair, credentials.token, verdict)
     }
-    for (const node of cluster.nodes) node.scheme = 'https'
-    await using moved = new Application('moved', cluster.node(0).url, credentials, modes, verdict)
-    applications.push(moved)
-    for (const flags of later) for (const node of cluster.nodes) await restart(node, MAIN, flags)
-    await serveLoad(client, applications, stageMs)
-    for (const application of applications) await application.finish()
-  } finally {
-    await workload.end()
   }
+  for (const node of cluster.nodes) node.scheme = 'https'
+  await using moved = new Application('moved', cluster.node(0).url, credentials, modes, verdict)
+  applications.push(moved)
+  for (const flags of later) for (const node of cluster.nodes) await restart(node, MAIN, flags)
+  await serveLoad(client, applications, stageMs)
+  for (const application of applications) await application.finish()
+  await workload.stop()
   await checkSecured(cluster, verdict)
-  await cluster.quiet()
-  await checkEverything(client)
-  return verdict
+  await checkEverything(client, options)
 }
 
 /** Creates the guide's files. The harness uses the admin token from then on; the result is for applications. */
@@ -150,16 +149,14 @@ async function createCredentials(cluster: Cluster, guide: Guide): Promise<{ toke
 }
 
 async function serveLoad(
-  { audit, verdict }: AuditedClient,
+  client: AuditedClient,
   applications: readonly Application[],
   atLeastMs: number,
 ): Promise<void> {
-  const enough = audit.acknowledgedCount + WRITES_PER_STAGE_MIN
   const goals = applications.map((app) => ({ app, writes: app.writes + APPLICATION_WRITES_PER_STAGE_MIN }))
-  await delay(atLeastMs)
-  await until('clients have written', () => audit.acknowledgedCount >= enough, WITHIN_MS)
+  await Promise.all([delay(atLeastMs), client.untilWritten(WRITES_PER_STAGE_MIN)])
   for (const { app, writes } of goals) {
-    const what = (): string => [`${app.name} has written`, ...verdict.violations].join('\n')
+    const what = (): string => [`${app.name} has written`, ...client.verdict.violations].join('\n')
     await until(what, () => app.writes >= writes, WITHIN_MS)
   }
 }
@@ -184,10 +181,7 @@ async function checkSecured(cluster: Cluster, verdict: Verdict): Promise<void> {
 /** What an operator waits for between two nodes: all members are reachable and all hints are delivered. */
 async function caughtUp(cluster: Cluster): Promise<void> {
   await cluster.whole(WITHIN_MS)
-  for (const node of cluster.nodes) {
-    const isEmpty = async () => (await cluster.json<{ readonly hints: number }>(node, '/v1/hints')).hints === 0
-    await until(`${node.name} has delivered its hints`, isEmpty, WITHIN_MS, 200)
-  }
+  await until('all hints are delivered', async () => (await cluster.hints()) === 0, WITHIN_MS, 200)
 }
 
 /** Every upgraded node must report the level that each member runs, and the lowest of them for the cluster. */

@@ -1,11 +1,13 @@
-// The control for the power scenario: runs it on a copy of the sources that acknowledges writes without fsync, to prove
-// that the scenario can detect lost writes. The copy counts as caught only if an acknowledged write is missing; other
+// The control for the power scenario: runs it on a mutant that acknowledges writes without fsync, to prove
+// that the scenario can detect lost writes. The mutant counts as caught only if an acknowledged write is missing; other
 // violations do not count.
 
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { inMutant } from '../../mutants/copy.ts'
-import type { Mutant } from '../../mutants/list.ts'
+import { type Mutant, mutantEnvironment } from '../../mutants/mutant.ts'
 import { MISSING } from '../final-check.ts'
 import type { Verdict } from '../verdict.ts'
 
@@ -27,7 +29,7 @@ const WITHOUT_FSYNC: Mutant = {
     },
   ],
 }
-const ROOT = resolve(import.meta.dirname, '../../..')
+const TORTURE = resolve(import.meta.dirname, '../run.ts')
 
 export async function mustBeCaught(
   verdict: Verdict,
@@ -37,13 +39,12 @@ export async function mustBeCaught(
 ): Promise<void> {
   printStatus(`control: up to ${cycles} power cuts of a build that does not fsync its WAL`)
   const seed = random.fork('without fsync').integer(0, 2 ** 31)
-  const { output, status } = await inMutant(ROOT, WITHOUT_FSYNC, async (run) => {
-    const args = ['power', '--short', '--cycles', String(cycles), '--seed', String(seed)]
-    const { child, status } = run('scripts/torture/run.ts', args, 'pipe')
-    const chunks: Buffer[] = []
-    child.stdout?.on('data', (chunk: Buffer) => chunks.push(chunk))
-    return { status: await status, output: Buffer.concat(chunks).toString() }
-  })
+  const args = ['power', '--short', '--cycles', String(cycles), '--seed', String(seed)]
+  const env = { ...process.env, ...mutantEnvironment(WITHOUT_FSYNC) }
+  const child = spawn(process.execPath, [TORTURE, ...args], { env, stdio: ['ignore', 'pipe', 'ignore'] })
+  process.once('exit', () => child.kill())
+  const [output] = await Promise.all([text(child.stdout), once(child, 'close')])
+  const status = child.exitCode
   const metric = (name: string): string => new RegExp(`^ {2}${name}: (.*)$`, 'm').exec(output)?.[1] ?? '0'
   verdict.inject('control without fsync')
   verdict.metrics['without fsync: power cuts, cuts with violations'] =

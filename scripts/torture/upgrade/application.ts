@@ -9,7 +9,7 @@ import type { Verdict } from '../verdict.ts'
 import type { Mode } from './modes.ts'
 
 const STEPS_PER_KEY = 6
-const PACE_MS = 50
+const PACE_MS = 200
 
 export class Application implements AsyncDisposable {
   readonly name: string

@@ -2,9 +2,16 @@
 
 import { gzipSync } from 'node:zlib'
 import { RawClient } from '../../../test/resp/raw-client.ts'
-import type { Cluster } from '../cluster.ts'
-import { type Answer, type CallOptions, kvPath, problemCode } from '../http-client.ts'
-import { MAIN, type NodeProcess } from '../node-process.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import {
+  type Answer,
+  type CallOptions,
+  jsonBody,
+  kvPath,
+  problemCode,
+  resendAfterPause,
+} from '../../harness/http-client.ts'
+import { MAIN, type NodeProcess } from '../../harness/node-process.ts'
 import type { Verdict } from '../verdict.ts'
 import type { Mode } from './modes.ts'
 
@@ -20,10 +27,6 @@ interface Page {
 }
 
 const GZIPPED = gzipSync('hello')
-const json = (body: object): CallOptions => ({
-  headers: { 'content-type': 'application/json' },
-  body: JSON.stringify(body),
-})
 const stored = (body: string): CallOptions => ({ body, headers: { 'quorate-w': 'all' } })
 
 interface Feature {
@@ -61,14 +64,14 @@ const GATED: readonly Feature[] = [
   {
     name: 'a cache bucket',
     level: 1,
-    request: ['PUT', '/v1/buckets/cached', json({ preset: 'cache' })],
+    request: ['PUT', '/v1/buckets/cached', jsonBody({ preset: 'cache' })],
     probe: '/v1/buckets/cached',
     shows: ({ body }) => body.includes('"eviction":true'),
   },
   {
     name: 'an atomic bucket',
     level: 1,
-    request: ['PUT', '/v1/buckets/locks', json({ conflict: 'atomic' })],
+    request: ['PUT', '/v1/buckets/locks', jsonBody({ conflict: 'atomic' })],
     probe: '/v1/buckets/locks',
     shows: ({ body }) => body.includes('"conflict":"atomic"'),
   },
@@ -86,19 +89,20 @@ const GATED: readonly Feature[] = [
 ]
 
 /** Stores what the checks need, through the release. */
-export async function prepareFeatures(cluster: Cluster, modes: readonly Mode[], verdict: Verdict): Promise<void> {
+export async function prepareFeatures(cluster: Cluster, modes: readonly Mode[]): Promise<void> {
   const requests: readonly Request[] = [
-    ...modes.map(({ name, settings }): Request => ['PUT', `/v1/buckets/${encodeURIComponent(name)}`, json(settings)]),
-    ['PUT', '/v1/buckets/touched', json({ conflict: 'lww' })],
+    ...modes.map(({ name, settings }): Request => [
+      'PUT',
+      `/v1/buckets/${encodeURIComponent(name)}`,
+      jsonBody(settings),
+    ]),
+    ['PUT', '/v1/buckets/touched', jsonBody({ conflict: 'lww' })],
     ['PUT', kvPath('touched', 'k'), stored('v')],
     ['PUT', kvPath('deleted', 'k'), stored('v')],
     ['PUT', kvPath('cleared', 'k'), stored('v')],
     ...LISTED_KEYS.map((key): Request => ['PUT', kvPath(LISTED_BUCKET, key), stored(key)]),
   ]
-  for (const request of requests) {
-    const { status } = await cluster.http.call(cluster.node(0).url, ...request)
-    verdict.hold(status < 300, `${request[0]} ${request[1]}: ${status}`)
-  }
+  for (const request of requests) await cluster.call(cluster.node(0), ...request)
 }
 
 /** `node` must be upgraded. */
@@ -132,7 +136,7 @@ export async function checkFeatures(
     { op: 'get', ...key, r: 'all' },
     { op: 'delete', ...key },
   ]
-  const batch = await call('POST', '/v1/batch', json({ ops }))
+  const batch = await call('POST', '/v1/batch', jsonBody({ ops }))
   const { results = [] } = JSON.parse(String(batch.body)) as { results?: { status: number; text?: string }[] }
   hold(
     results.length === 3 && results.every(({ status }) => status < 300) && results[1]?.text === 'v',
@@ -165,7 +169,8 @@ export async function crossModes(
   for (const [index, node] of nodes.entries()) {
     for (const bucket of ['atomic increments', 'counter increments']) {
       const path = `${kvPath(bucket, key)}/increment?sloppy=false`
-      const { body } = await cluster.http.call(node.url, 'POST', path, { headers: { 'idempotency-key': 'once' } })
+      const headers = { 'idempotency-key': 'once' }
+      const { body } = await resendAfterPause(() => cluster.http.call(node.url, 'POST', path, { headers }))
       verdict.hold(String(body).trim() === '{"value":1}', `${bucket}: attempt ${index} of ${key} gave ${String(body)}`)
     }
     using redis = await RawClient.connect(node.respPort)

@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
-import type { NodeProcess } from '../../torture/node-process.ts'
+import type { NodeProcess } from './node-process.ts'
 
 const REPORT_PEAK = 'process.on("exit", () => process.stdout.write(String(process.resourceUsage().maxRSS * 1024)))'
 const RUNTIME = [

@@ -55,7 +55,8 @@ export class NodeProcess {
     more: Partial<NodePlan> = {},
   ): NodeProcess {
     const { client: clientPort, peer: peerPort } = ports
-    const own = ['--name', name, '--port', String(clientPort), '--peer-port', String(peerPort), '--data', dir]
+    const storage = args.includes('--memory') ? [] : ['--data', dir]
+    const own = ['--name', name, '--port', String(clientPort), '--peer-port', String(peerPort), ...storage]
     return new NodeProcess({ name, clientPort, peerPort, dir, args: [...own, ...args], logFile: `${dir}.log`, ...more })
   }
 
@@ -151,8 +152,16 @@ export class NodeProcess {
     await this.#run.readyWithin(withinMs)
   }
 
+  /** Kills the node if it runs, starts it, and waits until it is ready. */
+  async restart({ isWiped = false }: { readonly isWiped?: boolean } = {}): Promise<void> {
+    await this.kill()
+    if (isWiped) this.wipe()
+    this.start()
+    await this.ready()
+  }
+
   /** Sends a message over the IPC channel, for a module that `runtimeFlags` preloaded, and returns its reply. */
-  async ask(message: object): Promise<unknown> {
+  async ask(message: object | string): Promise<unknown> {
     const child = this.#run?.child
     const gone = (): Error => new Error(`${this.name} is not running; its log ends:\n${this.logTail()}`)
     if (!child?.connected) throw gone()

@@ -2,7 +2,7 @@
 // and checks the status and value of each response.
 
 import { randomUUID } from 'node:crypto'
-import { KEY_BYTES, VALUE_BYTES, isValueOf, keyOf, writeKey, writeValue } from './key-space.ts'
+import { isValueOf, KEY_BYTES, keyOf, VALUE_BYTES, writeKey, writeValue } from './key-space.ts'
 import { type AnswerReader, HttpReader, type OnAnswer, RESP, RespReader } from './wire.ts'
 
 export const BUCKET = 'bench'

@@ -1,9 +1,9 @@
-// The load generator of all benchmarks. It hands tasks to callers, each of which has one call in flight, at full speed or
-// at a constant rate. A task counts as an operation only if its response was right.
+// Drives a load of tasks on numbered keys and measures it. A task counts as an operation only if its response was right.
 
 import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Task } from './dialects.ts'
+import { runLoad, type Schedule } from './loop.ts'
 
 /** One client. A call is one round trip: a single request, or a pipeline. */
 export interface Caller {
@@ -15,13 +15,9 @@ export interface Caller {
   readonly bytes?: number
 }
 
-export interface RunOptions {
-  /**
-   * Tasks per second; by default, full speed. At a constant rate, latency counts from the time at which a call was due,
-   * which avoids coordinated omission (Tene).
-   */
-  readonly ratePerSecond?: number | undefined
-  readonly onJudged?: (task: Task, isRight: boolean) => void
+export interface RunOptions extends Schedule {
+  /** `failure` is null if the response was right. */
+  readonly onJudged?: (task: Task, failure: string | null) => void
 }
 
 export interface RunResult {
@@ -39,43 +35,38 @@ const SILENCE_MS_MAX = 60_000
 /** Keeps a caller from spinning on a closed port. */
 const FAILURE_PAUSE_MS = 50
 
-/** Sends tasks until `next` returns null, and waits for all responses. */
+/** Sends tasks until `next` returns null or the schedule ends, and waits for all responses. */
 export async function drive(
   callers: readonly Caller[],
   next: () => Task | null,
-  { ratePerSecond, onJudged }: RunOptions = {},
+  { onJudged, ...schedule }: RunOptions = {},
 ): Promise<RunResult> {
   const from = performance.now()
   const microseconds = createHistogram()
-  let [scheduled, operations, failed] = [0, 0, 0]
+  let [operations, failed] = [0, 0]
   let firstFailure: string | null = null
   const silence = Promise.withResolvers<never>()
   const watchdog = setTimeout(() => silence.reject(new Error(`no response for ${SILENCE_MS_MAX} ms`)), SILENCE_MS_MAX)
 
-  const loop = async (caller: Caller): Promise<void> => {
-    for (;;) {
-      const dueAt = ratePerSecond === undefined ? performance.now() : from + (scheduled * 1000) / ratePerSecond
-      scheduled += caller.depth
-      while (performance.now() < dueAt) await delay(Math.max(1, dueAt - performance.now()))
-      const tasks = take(next, caller.depth)
-      if (tasks.length === 0) return
-      const failures = await caller.call(tasks).catch((error: unknown) =>
-        delay(
-          FAILURE_PAUSE_MS,
-          tasks.map(() => String(error)),
-        ),
-      )
-      microseconds.record(Math.max(1, Math.round((performance.now() - dueAt) * 1000)))
-      watchdog.refresh()
-      for (const [at, task] of tasks.entries()) {
-        const isRight = failures[at] === null
-        if (isRight) operations++
-        else if (failed++ === 0) firstFailure = `${JSON.stringify(task)}: ${failures[at]}`
-        onJudged?.(task, isRight)
-      }
+  const running = runLoad(callers.length, schedule, async (turn) => {
+    const caller = callers[turn.caller] as Caller
+    const tasks = take(next, caller.depth)
+    if (tasks.length === 0) return false
+    const failures = await caller.call(tasks).catch(async (error: unknown) => {
+      await delay(FAILURE_PAUSE_MS)
+      return tasks.map(() => String(error))
+    })
+    microseconds.record(Math.max(1, Math.round((performance.now() - turn.dueAt) * 1000)))
+    watchdog.refresh()
+    for (const [at, task] of tasks.entries()) {
+      const failure = failures[at] as string | null
+      if (failure === null) operations++
+      else if (failed++ === 0) firstFailure = `${JSON.stringify(task)}: ${failure}`
+      onJudged?.(task, failure)
     }
-  }
-  await Promise.race([Promise.all(callers.map(loop)), silence.promise]).finally(() => clearTimeout(watchdog))
+    return true
+  })
+  await Promise.race([running, silence.promise]).finally(() => clearTimeout(watchdog))
   const seconds = (performance.now() - from) / 1000
   return { operations, failed, firstFailure, seconds, p99Ms: microseconds.percentile(99) / 1000 }
 }

@@ -1,12 +1,12 @@
-// A cluster of real node processes on this machine, for torture scenarios and integration tests. It starts the nodes,
-// changes the membership, and inspects the cluster over HTTP. `stop` kills all members and removes their files.
+// A cluster of real node processes on this machine, for tests, torture, benchmarks and fuzzing. It starts the nodes,
+// changes the membership, and inspects the cluster over HTTP. `stop` kills all its nodes and removes their files.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { HOST } from '../../src/cli/child-node.ts'
 import { type PortBlock, reservePorts } from '../../src/testing/port-blocks.ts'
-import { HttpClient, type Answer } from './http-client.ts'
+import { type Answer, type CallOptions, HttpClient, jsonBody, type Method } from './http-client.ts'
 import { type NodePlan, NodeProcess } from './node-process.ts'
 import type { PortPair } from './ports.ts'
 import { until } from './waiting.ts'
@@ -40,8 +40,13 @@ export interface Network {
 
 /** The timeout for a membership change. It is generous because a busy machine can take 30 s to start a process. */
 export const CHANGED_WITHIN_MS = 180_000
+/**
+ * With these flags a node that stalls for three seconds stays reachable. A longer failure timeout alone is not enough,
+ * because peers that confirm a suspicion give up after three to five heartbeats.
+ */
+export const SLOW_FAILURE_DETECTION: readonly string[] = ['--heartbeat-ms', '1000', '--failure-timeout-ms', '6000']
 /** Polling is slow so that it takes little time away from client requests. */
-const POLL_MS = 500
+const POLL_MS = 200
 const STANDARD_PORTS = { client: 7480, peer: 7481 }
 
 export interface RepairJson {
@@ -56,9 +61,16 @@ export interface RepairJson {
   readonly peers: readonly { readonly node: string; readonly differing: number; readonly lastRoundMs: number | null }[]
 }
 
+export interface MemberJson {
+  readonly name: string
+  readonly status: string
+  readonly reachableFrom: string
+  readonly weight: number
+}
+
 export interface MembersJson {
   readonly change: { readonly step: string; readonly waitingFor: readonly string[] } | null
-  readonly members: readonly { readonly name: string; readonly status: string; readonly weight: number }[]
+  readonly members: readonly MemberJson[]
 }
 
 export class Cluster {
@@ -67,6 +79,8 @@ export class Cluster {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'quorate-torture-'))
   readonly #options: ClusterOptions
   readonly #blocks: PortBlock[] = []
+  /** The processes from `another`, which may not be in `nodes`. */
+  readonly #others: NodeProcess[] = []
   #guests = 0
 
   private constructor(options: ClusterOptions) {
@@ -127,11 +141,13 @@ export class Cluster {
     await Promise.all(nodes.map((node) => node.ready(CHANGED_WITHIN_MS)))
   }
 
-  /** Prepares a process that uses all members as seeds. The caller must start it and kill it. */
+  /** Prepares a process that uses all members as seeds. The caller starts it. */
   async another(name: string, dir: string): Promise<NodeProcess> {
     const members = this.nodes.map(({ host, plan }) => `${host}:${plan.peerPort}`).join()
     const args = ['--join', members, '--dev', '--log-level', 'warn']
-    return NodeProcess.at(name, await this.#reserve(), dir, args, this.#planOf(name, `another-${name}`))
+    const node = NodeProcess.at(name, await this.#reserve(), dir, args, this.#planOf(name, `another-${name}`))
+    this.#others.push(node)
+    return node
   }
 
   /** Prepares a joining node with a new name. The caller starts it and adds it to `nodes`. */
@@ -156,9 +172,7 @@ export class Cluster {
   async leave(node: NodeProcess, withinMs: number = CHANGED_WITHIN_MS): Promise<void> {
     this.nodes = this.nodes.filter((other) => other !== node)
     node.mayEnd()
-    const answer = await this.http.call(node.url, 'POST', '/v1/cluster/leave')
-    if (answer.status !== 200)
-      throw new Error(`${node.name} refused to leave: ${answer.status} ${answer.body.toString()}`)
+    await this.call(node, 'POST', '/v1/cluster/leave')
     await until(
       () => `${node.name} has left; its log ends:\n${node.logTail()}`,
       () => !node.running,
@@ -170,15 +184,18 @@ export class Cluster {
   async remove(node: NodeProcess): Promise<void> {
     await node.kill()
     this.nodes = this.nodes.filter((other) => other !== node)
-    const path = `/v1/cluster/members/${node.name}/remove`
-    const answer = await this.http.call((this.serving[0] as NodeProcess).url, 'POST', path)
-    if (answer.status !== 200) throw new Error(`${path}: ${answer.status} ${answer.body.toString()}`)
+    await this.call(this.serving[0] as NodeProcess, 'POST', `/v1/cluster/members/${node.name}/remove`)
   }
 
   /** The membership as this node sees it, or null if the request fails. */
   async members(node: NodeProcess): Promise<MembersJson | null> {
     const answer = await this.http.tryCall(node.url, 'GET', '/v1/cluster')
     return answer?.status === 200 ? (JSON.parse(answer.body.toString()) as MembersJson) : null
+  }
+
+  /** What `asked` reports about `node`, if it answers and lists it. */
+  async member(asked: NodeProcess, node: NodeProcess): Promise<MemberJson | undefined> {
+    return (await this.members(asked))?.members.find(({ name }) => name === node.name)
   }
 
   /** Waits until every node reports the expected number of members and no change in progress. */
@@ -202,7 +219,7 @@ export class Cluster {
 
   /** Kills all members and removes the cluster's folder, unless TORTURE_KEEP is set. */
   async stop(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.kill()))
+    await Promise.all([...this.nodes, ...this.#others].map((node) => node.kill()))
     await this.http.close()
     for (const block of this.#blocks.splice(0)) block.release()
     if (process.env['TORTURE_KEEP'] === undefined) {
@@ -231,15 +248,52 @@ export class Cluster {
     return this.nodes.filter((node) => node.running && node.reportedReady)
   }
 
+  get pids(): readonly number[] {
+    return this.nodes.map(({ pid }) => pid ?? 0)
+  }
+
   async readyz(node: NodeProcess): Promise<boolean> {
     const answer = await this.http.tryCall(node.url, 'GET', '/readyz')
     return answer?.status === 200
   }
 
+  /** Sends a request that must succeed. */
+  async call(node: NodeProcess, method: Method, path: string, options?: CallOptions): Promise<Answer> {
+    const answer = await this.http.call(node.url, method, path, options)
+    if (answer.status < 300) return answer
+    throw new Error(`${method} ${path} through ${node.name}: ${answer.status} ${answer.body.toString()}`)
+  }
+
   async json<T>(node: NodeProcess, path: string): Promise<T> {
-    const answer = await this.http.call(node.url, 'GET', path)
-    if (answer.status !== 200) throw new Error(`${node.name} ${path}: ${answer.status} ${answer.body.toString()}`)
-    return JSON.parse(answer.body.toString()) as T // a missing property fails the scenario
+    return JSON.parse((await this.call(node, 'GET', path)).body.toString()) as T // a missing property fails the caller
+  }
+
+  /** The sum of the samples whose name and labels begin with `prefix`. Throws if there is none. */
+  async metric(node: NodeProcess, prefix: string): Promise<number> {
+    const lines = (await this.call(node, 'GET', '/metrics')).body.toString().split('\n')
+    const samples = lines.filter((line) => line.startsWith(prefix))
+    if (samples.length === 0) throw new Error(`${node.name} has no metric ${prefix}`)
+    return samples.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0)
+  }
+
+  /** Sends the settings to every node, so that none gets a request before it knows the bucket. */
+  async configure(bucket: string, settings: object, headers?: CallOptions['headers']): Promise<void> {
+    const path = `/v1/buckets/${encodeURIComponent(bucket)}`
+    for (const { url } of this.nodes) {
+      let refusal = ''
+      const isConfigured = async (): Promise<boolean> => {
+        const { status, body } = await this.http.call(url, 'PUT', path, jsonBody(settings, headers))
+        refusal = body.toString()
+        return status < 300
+      }
+      await until(() => `the bucket is configured: ${refusal}`, isConfigured, 60_000, POLL_MS)
+    }
+  }
+
+  /** The number of hints on all nodes. */
+  async hints(): Promise<number> {
+    const all = await Promise.all(this.nodes.map((node) => this.json<{ readonly hints: number }>(node, '/v1/hints')))
+    return all.reduce((sum, { hints }) => sum + hints, 0)
   }
 
   repair(node: NodeProcess): Promise<RepairJson> {
@@ -254,24 +308,9 @@ export class Cluster {
   }
 
   /** Cuts the peer links between these pairs of nodes. Only running nodes receive the setting. */
-  cut(pairs: readonly (readonly [string, string])[]): Promise<void> {
-    return this.#impair({ cut: pairs })
-  }
-
-  /** Makes all running nodes drop this fraction of their peer frames, and restores any links that were cut. */
-  lose(part: number): Promise<void> {
-    return this.#impair({ cut: [], dropRate: part })
-  }
-
-  async #impair(links: object): Promise<void> {
-    for (const node of this.nodes) {
-      if (!node.running) continue
-      const answer = await this.http.call(node.url, 'PUT', '/v1/dev/links', {
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify(links),
-      })
-      if (answer.status !== 200) throw new Error(`links of ${node.name}: ${answer.status} ${answer.body.toString()}`)
-    }
+  async cut(pairs: readonly (readonly [string, string])[]): Promise<void> {
+    for (const node of this.nodes)
+      if (node.running) await this.call(node, 'PUT', '/v1/dev/links', jsonBody({ cut: pairs }))
   }
 
   /** Waits until no node reports another as unreachable. */
@@ -300,12 +339,10 @@ export class Cluster {
     await until(
       () => `the replicas have converged: ${left}`,
       async () => {
-        const hints = await Promise.all(
-          this.nodes.map((node) => this.json<{ readonly hints: number }>(node, '/v1/hints')),
-        )
+        const hints = await this.hints()
         const repairs = await Promise.all(this.nodes.map((node) => this.repair(node)))
-        left = `hints ${hints.map((each) => each.hints).join()}, bootstrapping ${repairs.map((each) => each.filling).join()}`
-        if (hints.some((each) => each.hints > 0) || repairs.some((each) => each.filling > 0)) return false
+        left = `hints ${hints}, bootstrapping ${repairs.map((each) => each.filling).join()}`
+        if (hints > 0 || repairs.some((each) => each.filling > 0)) return false
         const rounds: RepairJson[] = []
         for (const node of this.nodes) {
           const answer = await this.http.call(node.url, 'POST', '/v1/repair', { timeoutMs: withinMs })
@@ -318,7 +355,7 @@ export class Cluster {
         )
       },
       withinMs,
-      200,
+      POLL_MS,
     )
   }
 

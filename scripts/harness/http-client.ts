@@ -1,7 +1,10 @@
 // A small HTTP client for scenarios, which reports whether a failed request may have reached the node. It never
 // retries, because the audit log must know about every request.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import { Agent, request } from 'undici'
+
+export type Method = 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
 
 export interface Answer {
   readonly status: number
@@ -46,12 +49,7 @@ export class HttpClient {
   }
 
   /** Sends a request. Throws `NoAnswer` if there is no response. */
-  async call(
-    url: string,
-    method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE',
-    path: string,
-    options: CallOptions = {},
-  ): Promise<Answer> {
+  async call(url: string, method: Method, path: string, options: CallOptions = {}): Promise<Answer> {
     const timeoutMs = options.timeoutMs ?? TIMEOUT_MS
     try {
       const response = await request(url + path, {
@@ -92,6 +90,29 @@ export function problemCode({ headers, body }: Answer): string | null {
   const problem: unknown = JSON.parse(body.toString())
   const code: unknown = typeof problem === 'object' && problem !== null ? Reflect.get(problem, 'code') : null
   return typeof code === 'string' ? code : null
+}
+
+/** Whether an error response proves that the write was not applied. */
+export function isNotApplied(answer: Answer): boolean {
+  return answer.status < 500 || problemCode(answer) === 'not-ready' || answer.body.includes('"outcome":"not-applied"')
+}
+
+/**
+ * A busy machine can pause a node, which may then refuse an idempotent write and ask for it again ("Paused nodes" in
+ * docs/reference/consistency.md). Any other answer is returned.
+ */
+export async function resendAfterPause(send: () => Promise<Answer>): Promise<Answer> {
+  const giveUpAt = performance.now() + TIMEOUT_MS
+  for (;;) {
+    const answer = await send()
+    const wasPaused = problemCode(answer) === 'not-ready' && answer.body.includes('while a node was paused')
+    if (!wasPaused || performance.now() > giveUpAt) return answer
+    await delay(100)
+  }
+}
+
+export function jsonBody(body: object, headers: CallOptions['headers'] = {}): CallOptions {
+  return { headers: { 'content-type': 'application/json', ...headers }, body: JSON.stringify(body) }
 }
 
 export function isStrict({ headers }: Answer): boolean {

@@ -1,6 +1,6 @@
 // Statistics for the benchmarks: medians, and windows and percentiles of cumulative histograms.
 
-import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
+import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b)

@@ -33,7 +33,7 @@ export class Versions {
     return { kind, index, version: this.#versions[index] as number, ttlSeconds: this.#ttlSeconds, creates: false }
   }
 
-  readonly done = ({ kind, index }: Task, isRight: boolean): void => {
-    if (kind === 'put') this.#states[index] = isRight ? IDLE : UNCERTAIN
+  readonly done = ({ kind, index }: Task, failure: string | null): void => {
+    if (kind === 'put') this.#states[index] = failure === null ? IDLE : UNCERTAIN
   }
 }

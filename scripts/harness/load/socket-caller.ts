@@ -6,7 +6,7 @@ import type { Dialect, Task } from './dialects.ts'
 import type { Caller } from './driver.ts'
 
 /** How much of a wrong response is reported. */
-const SAMPLE_BYTES = 600
+const SAMPLE_BYTES = 2000
 
 export interface Pace {
   readonly connections: number

@@ -1,0 +1,24 @@
+// Reads a process's CPU time and resident memory from /proc.
+
+import { readFileSync } from 'node:fs'
+
+/** USER_HZ, which is 100 on every Linux platform that Node.js supports. */
+const TICKS_PER_SECOND = 100
+
+/** The total user and system CPU time of these processes, over all their threads and the children that have exited. */
+export function cpuSeconds(pids: readonly number[]): number {
+  let ticks = 0
+  for (const pid of pids) {
+    // The command name may contain spaces and parentheses, so count fields from its end. utime is field 14 in proc(5).
+    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+    for (const field of fields.slice(11, 15)) ticks += Number(field)
+  }
+  return ticks / TICKS_PER_SECOND
+}
+
+export function residentBytes(pid: number): number {
+  const found = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
+  if (found === null) throw new Error(`/proc has no resident size for process ${pid}`)
+  return Number(found[1]) * 1024
+}
