@@ -23,8 +23,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: 'Quorate responds with 5xx to 2% of key requests'
-              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.
+              summary: 'Quorate fails 2% of key requests'
+              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
       # The alert ends soon after the failures do.
       - { alertname: QuorateFailingFast, eval_time: 215m }
       - { alertname: QuorateSlowFast, eval_time: 150m }
@@ -40,8 +40,45 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: 'Quorate responds with 5xx to 2% of key requests'
-              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.
+              summary: 'Quorate fails 2% of key requests'
+              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+
+  - name: on the Redis port alone, commands fail, then are slow, and connections are refused
+    interval: 1m
+    input_series:
+      - { series: 'quorate_redis_command_duration_seconds_count{instance="a", result="ok"}', values: 0+2940x90 }
+      - { series: 'quorate_redis_command_duration_seconds_count{instance="a", result="failed"}', values: 0+60x90 }
+      - { series: 'quorate_redis_command_duration_seconds_bucket{instance="a", result="ok", le="0.1"}', values: 0x90 }
+      - {
+          series: 'quorate_redis_command_duration_seconds_bucket{instance="a", result="ok", le="0.25"}',
+          values: 0+2940x15 45600+1500x74,
+        }
+      - { series: 'quorate_redis_connections_total{instance="a", result="rejected"}', values: 0x60 1+1x30 }
+      - { series: 'quorate_build_info{instance="a", node="host-1"}', values: 1x90 }
+    alert_rule_test:
+      - { alertname: QuorateSlowFast, eval_time: 15m }
+      - { alertname: QuorateRedisConnectionsRefused, eval_time: 60m }
+      - alertname: QuorateFailingFast
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: 'Quorate fails 2% of key requests'
+              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+      - alertname: QuorateSlowFast
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: Quorate takes more than 100 ms for 50% of key requests
+              do: Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.
+      - alertname: QuorateRedisConnectionsRefused
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, node: host-1 }
+            exp_annotations:
+              summary: host-1 refuses Redis clients because it has too many connections
+              do: Look for a client that leaks connections, spread the clients over more nodes, or raise the limit on open files.
 
   - name: one member is unreachable, then a second one
     interval: 1m
@@ -213,7 +250,7 @@ tests:
               summary: The value files of host-2 hold 2GiB of dead data, which is more than their live data
               do: Check whether its disk is too full or too slow for compaction.
 
-  - name: hints fill the memory, and other programs fill the disk
+  - name: hints fill the memory, and other processes fill the disk
     interval: 1m
     input_series:
       - { series: 'quorate_storage_memory_data_bytes{instance="a"}', values: 600x30 }
@@ -236,15 +273,18 @@ tests:
       - { series: 'quorate_hint_bytes{instance="c"}', values: 0x30 }
       - { series: 'quorate_storage_memory_bytes_max{instance="c"}', values: 1000x30 }
       - { series: 'quorate_storage_addresses_used{instance="c"}', values: 0.95x30 }
-      # a uses half of its disk budget, but its file system is nearly full. b has no budget; c is near its budget.
+      # a uses half of its disk budget, but shares a nearly full file system with seven other members. b has no budget; c is near its budget.
       - { series: 'quorate_storage_disk_used_bytes{instance="a"}', values: 90x30 }
-      - { series: 'quorate_storage_disk_free_bytes{instance="a"}', values: 10x30 }
+      - { series: 'quorate_storage_disk_free_bytes{instance="a"}', values: 22.5x30 }
+      - { series: 'quorate_storage_disk_total_bytes{instance="a"}', values: 750x30 }
       - { series: 'quorate_storage_disk_bytes_max{instance="a"}', values: 180x30 }
       - { series: 'quorate_storage_disk_used_bytes{instance="b"}', values: 50x30 }
       - { series: 'quorate_storage_disk_free_bytes{instance="b"}', values: 50x30 }
+      - { series: 'quorate_storage_disk_total_bytes{instance="b"}', values: 100x30 }
       - { series: 'quorate_storage_disk_bytes_max{instance="b"}', values: 0x30 }
       - { series: 'quorate_storage_disk_used_bytes{instance="c"}', values: 95x30 }
       - { series: 'quorate_storage_disk_free_bytes{instance="c"}', values: 500x30 }
+      - { series: 'quorate_storage_disk_total_bytes{instance="c"}', values: 600x30 }
       - { series: 'quorate_storage_disk_bytes_max{instance="c"}', values: 100x30 }
       - { series: 'quorate_build_info{instance="a", node="host-1"}', values: 1x30 }
       - { series: 'quorate_build_info{instance="b", node="host-2"}', values: 1x30 }
@@ -273,7 +313,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
-              summary: host-1 has used 90% of its disk
+              summary: host-1 has used 97% of its disk
               do: &capacity Add a node or free disk space on that host.
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations: { summary: host-3 has used 95% of its disk, do: *capacity }
@@ -333,11 +373,11 @@ tests:
   - name: two certificates near their end, and one of them is replaced
     interval: 1m
     input_series:
-      # They expire 14 days and 10 minutes, and one day and 10 minutes, after the start.
+      # They expire 14 days and 10 minutes, and one day and 10 minutes, after the start. The second is then replaced by an expired one.
       - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="a"}', values: 1210200x30 7776000x30 }
-      - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="b"}', values: 87000x1500 }
+      - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="b"}', values: 87000x24 0x10 }
       - { series: 'quorate_build_info{instance="a", node="host-1"}', values: 1x60 }
-      - { series: 'quorate_build_info{instance="b", node="host-2"}', values: 1x1500 }
+      - { series: 'quorate_build_info{instance="b", node="host-2"}', values: 1x60 }
       - { series: 'quorate_build_info{instance="without-tls", node="host-3"}', values: 1x60 }
     alert_rule_test:
       - { alertname: QuorateCertificateEnding, eval_time: 9m }
@@ -356,4 +396,4 @@ tests:
             exp_annotations:
               summary: The certificate of host-2 expires within a day, or has expired
               do: *replace
-      - { alertname: QuorateCertificateEnding, eval_time: 1490m, exp_alerts: *ending }
+      - { alertname: QuorateCertificateEnding, eval_time: 35m, exp_alerts: *ending }

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { freeBasePort } from '../../scripts/torture/ports.ts'
+import { freeBasePort } from '../../scripts/harness/ports.ts'
 
 const CHECK = fileURLToPath(new URL('../../scripts/deploy/health-check.js', import.meta.url))
 

@@ -3,6 +3,8 @@
 # Objectives over 30 days: 99.9% of key requests get a status other than 5xx, and 99% are answered within 100 ms. The burn-rate alerts use a
 # long and a short window together (The Site Reliability Workbook, chapter 5). The long one ignores brief spikes; the short one ends the
 # alert soon after the problem ends. Each operation of a batch counts as a request for the first objective.
+#
+# A Redis command on keys counts for both. It is slow from 250 ms on, because a node holds a repeated `SET NX` for 100 ms on purpose.
 
 groups:
   - name: quorate-objectives
@@ -10,73 +12,101 @@ groups:
       - record: quorate:failed:ratio_rate5m
         expr: >-
           (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[5m])
-            or rate(quorate_batch_operations_total{class="5xx"}[5m])) or vector(0))
+            or rate(quorate_batch_operations_total{class="5xx"}[5m])
+            or rate(quorate_redis_command_duration_seconds_count{result="failed"}[5m])) or vector(0))
           / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[5m])
-            or rate(quorate_batch_operations_total[5m]))
+            or rate(quorate_batch_operations_total[5m])
+            or rate(quorate_redis_command_duration_seconds_count[5m]))
       - record: quorate:failed:ratio_rate30m
         expr: >-
           (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[30m])
-            or rate(quorate_batch_operations_total{class="5xx"}[30m])) or vector(0))
+            or rate(quorate_batch_operations_total{class="5xx"}[30m])
+            or rate(quorate_redis_command_duration_seconds_count{result="failed"}[30m])) or vector(0))
           / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[30m])
-            or rate(quorate_batch_operations_total[30m]))
+            or rate(quorate_batch_operations_total[30m])
+            or rate(quorate_redis_command_duration_seconds_count[30m]))
       - record: quorate:failed:ratio_rate1h
         expr: >-
           (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1h])
-            or rate(quorate_batch_operations_total{class="5xx"}[1h])) or vector(0))
+            or rate(quorate_batch_operations_total{class="5xx"}[1h])
+            or rate(quorate_redis_command_duration_seconds_count{result="failed"}[1h])) or vector(0))
           / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1h])
-            or rate(quorate_batch_operations_total[1h]))
+            or rate(quorate_batch_operations_total[1h])
+            or rate(quorate_redis_command_duration_seconds_count[1h]))
       - record: quorate:failed:ratio_rate2h
         expr: >-
           (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[2h])
-            or rate(quorate_batch_operations_total{class="5xx"}[2h])) or vector(0))
+            or rate(quorate_batch_operations_total{class="5xx"}[2h])
+            or rate(quorate_redis_command_duration_seconds_count{result="failed"}[2h])) or vector(0))
           / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[2h])
-            or rate(quorate_batch_operations_total[2h]))
+            or rate(quorate_batch_operations_total[2h])
+            or rate(quorate_redis_command_duration_seconds_count[2h]))
       - record: quorate:failed:ratio_rate6h
         expr: >-
           (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[6h])
-            or rate(quorate_batch_operations_total{class="5xx"}[6h])) or vector(0))
+            or rate(quorate_batch_operations_total{class="5xx"}[6h])
+            or rate(quorate_redis_command_duration_seconds_count{result="failed"}[6h])) or vector(0))
           / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[6h])
-            or rate(quorate_batch_operations_total[6h]))
+            or rate(quorate_batch_operations_total[6h])
+            or rate(quorate_redis_command_duration_seconds_count[6h]))
       - record: quorate:failed:ratio_rate1d
         expr: >-
           (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1d])
-            or rate(quorate_batch_operations_total{class="5xx"}[1d])) or vector(0))
+            or rate(quorate_batch_operations_total{class="5xx"}[1d])
+            or rate(quorate_redis_command_duration_seconds_count{result="failed"}[1d])) or vector(0))
           / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1d])
-            or rate(quorate_batch_operations_total[1d]))
+            or rate(quorate_batch_operations_total[1d])
+            or rate(quorate_redis_command_duration_seconds_count[1d]))
       - record: quorate:failed:ratio_rate3d
         expr: >-
           (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[3d])
-            or rate(quorate_batch_operations_total{class="5xx"}[3d])) or vector(0))
+            or rate(quorate_batch_operations_total{class="5xx"}[3d])
+            or rate(quorate_redis_command_duration_seconds_count{result="failed"}[3d])) or vector(0))
           / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[3d])
-            or rate(quorate_batch_operations_total[3d]))
+            or rate(quorate_batch_operations_total[3d])
+            or rate(quorate_redis_command_duration_seconds_count[3d]))
       - record: quorate:slow:ratio_rate5m
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[5m]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[5m]))
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[5m])
+            or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[5m]))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[5m])
+            or rate(quorate_redis_command_duration_seconds_count[5m]))
       - record: quorate:slow:ratio_rate30m
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[30m]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[30m]))
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[30m])
+            or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[30m]))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[30m])
+            or rate(quorate_redis_command_duration_seconds_count[30m]))
       - record: quorate:slow:ratio_rate1h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[1h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1h]))
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[1h])
+            or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[1h]))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1h])
+            or rate(quorate_redis_command_duration_seconds_count[1h]))
       - record: quorate:slow:ratio_rate2h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[2h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[2h]))
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[2h])
+            or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[2h]))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[2h])
+            or rate(quorate_redis_command_duration_seconds_count[2h]))
       - record: quorate:slow:ratio_rate6h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[6h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[6h]))
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[6h])
+            or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[6h]))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[6h])
+            or rate(quorate_redis_command_duration_seconds_count[6h]))
       - record: quorate:slow:ratio_rate1d
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[1d]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1d]))
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[1d])
+            or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[1d]))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1d])
+            or rate(quorate_redis_command_duration_seconds_count[1d]))
       - record: quorate:slow:ratio_rate3d
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[3d]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[3d]))
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[3d])
+            or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[3d]))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[3d])
+            or rate(quorate_redis_command_duration_seconds_count[3d]))
 
   - name: quorate-burn-rates
     rules:
@@ -88,8 +118,8 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: 'Quorate responds with 5xx to {{ $value | humanizePercentage }} of key requests'
-          do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.'
+          summary: 'Quorate fails {{ $value | humanizePercentage }} of key requests'
+          do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.'
       - alert: QuorateFailingSlowly
         expr: >-
           (quorate:failed:ratio_rate1d > 3 * 0.001 and quorate:failed:ratio_rate2h > 3 * 0.001)
@@ -98,8 +128,8 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: 'Quorate responds with 5xx to {{ $value | humanizePercentage }} of key requests'
-          do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.'
+          summary: 'Quorate fails {{ $value | humanizePercentage }} of key requests'
+          do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.'
       - alert: QuorateSlowFast
         expr: >-
           (quorate:slow:ratio_rate1h > 14.4 * 0.01 and quorate:slow:ratio_rate5m > 14.4 * 0.01)
@@ -192,9 +222,16 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its memory'
           do: 'Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.'
+      # The fuller of the budget and the file system. Other members and programs may share the file system, so its own size counts.
+      - record: quorate:disk_used:ratio
+        expr: >-
+          quorate_storage_disk_used_bytes / (quorate_storage_disk_bytes_max > 0)
+            > 1 - quorate_storage_disk_free_bytes / (quorate_storage_disk_total_bytes > 0)
+          or 1 - quorate_storage_disk_free_bytes / (quorate_storage_disk_total_bytes > 0)
+          or quorate_storage_disk_used_bytes / (quorate_storage_disk_bytes_max > 0)
       - alert: QuorateDiskFilling
         expr: >-
-          (quorate_storage_disk_used_bytes / ((quorate_storage_disk_bytes_max > 0) < (quorate_storage_disk_used_bytes + quorate_storage_disk_free_bytes) or (quorate_storage_disk_used_bytes + quorate_storage_disk_free_bytes)) > 0.85) * on (instance) group_left (node) quorate_build_info
+          (quorate:disk_used:ratio > 0.85) * on (instance) group_left (node) quorate_build_info
         for: 15m
         labels: { severity: ticket }
         annotations:
@@ -223,6 +260,14 @@ groups:
         annotations:
           summary: 'The value files of {{ $labels.node }} hold {{ $value | humanize1024 }}B of dead data, which is more than their live data'
           do: 'Check whether its disk is too full or too slow for compaction.'
+      - alert: QuorateRedisConnectionsRefused
+        expr: >-
+          (sum by (instance) (rate(quorate_redis_connections_total{result="rejected"}[5m])) > 0) * on (instance) group_left (node) quorate_build_info
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.node }} refuses Redis clients because it has too many connections'
+          do: 'Look for a client that leaks connections, spread the clients over more nodes, or raise the limit on open files.'
       - alert: QuorateShedding
         expr: >-
           (sum by (instance) (rate(quorate_admission_shed_total{reason!="gone"}[5m])) > 1) * on (instance) group_left (node) quorate_build_info

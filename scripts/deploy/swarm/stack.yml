@@ -7,7 +7,7 @@
 
 services:
   node:
-    image: ${QUORATE_IMAGE:-quorate:0.3.0}
+    image: ${QUORATE_IMAGE:-quorate:0.4.0}
     # With an init, a signal stops the node even before it has installed its handlers.
     init: true
     read_only: true
@@ -30,9 +30,11 @@ services:
       QUORATE_RESP_PORT: 7482
       QUORATE_RESP_DATABASES: ${QUORATE_RESP_DATABASES:-}
       QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
-      QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-4GiB}
+      # If this is empty, the node takes 75% of the limit below or of a smaller host's RAM, up to 4 GiB.
+      QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-}
       # A name without a value is passed on only if it is exported. Release 0.2.0 does not know these, and refuses them even when empty.
       QUORATE_RESP_CACHE:
+      QUORATE_FEED_EPOCH:
       # The members on each host. They share the volume, the client ports and the memory budget.
       QUORATE_PROCESSES:
     secrets: [quorate, auth, tls-cert, tls-key]
@@ -59,7 +61,7 @@ services:
       resources:
         limits:
           # Above QUORATE_MEMORY_BYTES_MAX, so that the node refuses writes before the kernel kills it. Health checks need memory too.
-          memory: ${QUORATE_MEMORY_LIMIT:-5G}
+          memory: ${QUORATE_MEMORY_LIMIT:-5500M}
       restart_policy:
         # Restart after a clean exit too: a host that shuts down stops its node cleanly.
         condition: any
