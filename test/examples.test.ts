@@ -4,19 +4,24 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, it, onTestFinished, vi } from 'vitest'
-import { WITHOUT_SETTINGS } from '../scripts/torture/node-process.ts'
-import { until } from '../scripts/torture/waiting.ts'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { WITHOUT_SETTINGS } from '../scripts/harness/node-process.ts'
+import { until } from '../scripts/harness/waiting.ts'
+import { startCluster, type TestCluster } from '../src/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
 
 const options = { cwd: resolve(import.meta.dirname, '..'), env: { ...WITHOUT_SETTINGS, PORT: '0', FORCE_COLOR: '0' } }
 
-/** Starts a server example and returns its URL. */
+let cluster: TestCluster
+beforeAll(async () => void (cluster = await startCluster({ args: ['--partitions', '16'] })))
+afterAll(() => cluster.stop())
+
+/** Starts a server example, by default on the shared cluster, and returns its URL. */
 async function serve(example: string, env: object = {}): Promise<string> {
   const npm = spawn('npm', ['run', '-s', `example:${example}`], {
     ...options,
-    env: { ...options.env, ...env },
+    env: { ...options.env, QUORATE_URL: cluster.urls[0], ...env },
     detached: true,
   })
   const closed = once(npm, 'close')
@@ -51,8 +56,8 @@ it('brings each change of the configuration to three processes, also with a node
   expect(stdout.match(/(?<=log at: ).*/g)).toEqual(['warn, warn, warn', 'info, info, info', 'debug, debug, debug'])
 })
 
-it('logs in, counts visits and logs out', async () => {
-  const url = await serve('login')
+it('logs in, counts visits and logs out, on a cluster that it starts itself', async () => {
+  const url = await serve('login', { QUORATE_URL: undefined })
   expect((await fetch(url)).status).toBe(401)
   const login = await fetch(`${url}/login`, { method: 'POST', body: new URLSearchParams({ user: 'alice' }) })
   expect(await login.json()).toEqual({ user: 'alice' })

@@ -1,32 +1,39 @@
-// Test files run in forked processes, two at a time. `suites.ts` divides them among the projects, and without
+// Test files run in forked processes. `suites.ts` divides them among the projects, and without
 // `--project` all run. Paths on the command line select files: `npm run test:only -- test/core`.
 
 import { globSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
-import { ISOLATED_SUITES, LONG_SUITES, SHARING_SUITES } from './suites.ts'
+import { IS_RELEASE, ISOLATED_SUITES, LONG_SUITES, SHARING_SUITES } from './suites.ts'
+
+/** A worker and its nodes can take more than a gigabyte. */
+const WORKERS_MAX = 8
 
 const root = resolve(import.meta.dirname, '..')
-const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: [...LONG_SUITES, ...ISOLATED_SUITES] })
+const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
+const long = globSync(LONG_SUITES, { cwd: root })
+const longSharing = long.filter((file) => sharing.includes(file))
+const globalSetup = IS_RELEASE ? [] : ['test/bundled-command.ts']
 
 const config: ViteUserConfig = defineConfig({
   root,
   test: {
     projects: [
-      { extends: true, test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...LONG_SUITES, ...sharing] } },
-      { extends: true, test: { name: 'quick-shared', include: sharing, isolate: false } },
-      // Real processes on a busy machine can miss a deadline, so a test that timed out gets a second try. A failed
-      // assertion never does.
-      {
-        extends: true,
-        test: { name: 'long', include: [...LONG_SUITES], retry: { count: 1, condition: /timed out/i } },
-      },
+      { extends: true, test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...long, ...sharing] } },
+      { extends: true, test: { name: 'quick-shared', include: sharing, exclude: long, isolate: false } },
+      { extends: true, test: { name: 'long', include: long, exclude: sharing, globalSetup } },
+      { extends: true, test: { name: 'long-shared', include: longSharing, isolate: false } },
     ],
     globals: false,
     pool: 'forks',
-    maxWorkers: 2,
-    testTimeout: 30_000,
-    hookTimeout: 30_000,
+    // Many tests wait for timers and other processes, so one more worker than cores keeps the cores busy.
+    maxWorkers: Math.min(availableParallelism() + 1, WORKERS_MAX),
+    reporters: ['default', './scripts/ci/skip-reporter.ts'],
+    testTimeout: 60_000,
+    hookTimeout: 60_000,
+    // The default of one second is shorter than a stall of a busy machine. `vi.waitFor` has no such setting.
+    expect: { poll: { timeout: 30_000 } },
     restoreMocks: true,
     coverage: {
       provider: 'v8',

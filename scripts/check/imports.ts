@@ -1,9 +1,9 @@
 // Checks every import in `src` against the table in `modules.ts`, type imports included, and rejects cycles between
-// modules and between the files of one module.
+// modules, between the files of one module, and between scripts.
 
-import { resolve, posix } from 'node:path'
+import { posix } from 'node:path'
 import { OPEN_TO_ALL, MODULES, type AllowedImports } from './modules.ts'
-import { readSources, references, report, violation, type Source, type Violation } from './source.ts'
+import { checkSources, references, violation, type Source, type Violation } from './source.ts'
 
 /** The module of a project path: `src/core/ring/x.ts` → core, `src/errors.ts` → errors; null outside src. */
 export function moduleOf(path: string): string | null {
@@ -25,6 +25,11 @@ export function importViolations(
     edges.set(from, targets)
   }
   for (const source of sources) {
+    if (source.path.startsWith('scripts/')) {
+      for (const { specifier, start } of references(source))
+        if (specifier?.startsWith('.')) addEdge(source.path, posix.join(source.path, '..', specifier), source, start)
+      continue
+    }
     const from = moduleOf(source.path)
     const allowed = from === null || !Object.hasOwn(modules, from) ? undefined : modules[from]
     if (from === null || allowed === undefined) {
@@ -88,10 +93,4 @@ function cycles(edges: ReadonlyMap<string, ReadonlyMap<string, Violation>>): Vio
   return found
 }
 
-if (import.meta.main) {
-  const sources = readSources(resolve(import.meta.dirname, '../..'), 'src')
-  const violations = importViolations(sources)
-  process.stdout.write(report(violations))
-  process.stdout.write(`${sources.length} files, ${violations.length} forbidden imports\n`)
-  process.exitCode = violations.length > 0 ? 1 : 0
-}
+if (import.meta.main) checkSources('{src/**/*.{ts,tsx},scripts/**/*.{ts,js}}', importViolations)

@@ -73,6 +73,26 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   testing: { values: ['cli', 'client'], packages: [] },
   client: { values: ['message-pack'], packages: ['msgpackr', 'xxhash-wasm'] },
   console: { values: [], types: ['schemas', 'client'], packages: ['preact', 'uplot'], nodeModules: false },
-  simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER], types: ['atomic'] },
-  cli: { values: ['client', 'node', 'http', 'resp', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
+  simulator: {
+    values: ['service', 'node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER],
+    types: ['atomic'],
+  },
+  command: { values: ['client', 'io'], packages: [] },
+  transfer: { values: ['command', 'client', 'service', 'core'], packages: ['csv-parse'] },
+  cli: {
+    values: [
+      'transfer',
+      'command',
+      'client',
+      'node',
+      'http',
+      'resp',
+      'service',
+      'io',
+      'config',
+      'telemetry',
+      'capacity',
+      'core',
+    ],
+  },
 }

@@ -6,7 +6,7 @@ import { delimiter, resolve } from 'node:path'
 export const PROJECT: string = resolve(import.meta.dirname, '../..')
 
 export interface Outcome {
-  /** Null when a signal ended it, or when it could not be started. */
+  /** Null when a signal ended it, and negative when it could not be started. */
   readonly status: number | null
   readonly output: string
 }
@@ -33,18 +33,11 @@ export function runTool(command: readonly [string, ...string[]], how: 'collect' 
     // An interrupted run must not leave its child behind.
     const stop = (signal: NodeJS.Signals): void => void child.kill(signal)
     process.on('SIGINT', stop).on('SIGTERM', stop)
-    let failure = ''
-    child.on('error', (error) => {
-      failure = `${name}: ${error.message}\n`
-      finish(null)
-    })
-    child.on('close', (status) => finish(status))
-    let finished = false
-    function finish(status: number | null): void {
-      if (finished) return
-      finished = true
+    // A command that cannot be started emits `close` after `error`.
+    child.on('error', (error) => chunks.push(Buffer.from(`${name}: ${error.message}\n`)))
+    child.on('close', (status) => {
       process.off('SIGINT', stop).off('SIGTERM', stop)
-      settle({ status, output: Buffer.concat(chunks).toString() + failure })
-    }
+      settle({ status, output: Buffer.concat(chunks).toString() })
+    })
   })
 }

@@ -1,6 +1,7 @@
 // `npm run check`: runs every step, or those named as arguments, and shows the output of the ones that failed. A
 // failure skips only the steps that would repeat its errors, so one run shows everything that needs fixing.
 
+import { readArguments, refuse } from '../command-line.ts'
 import { runTool } from './process.ts'
 import { STEPS } from './steps.ts'
 
@@ -26,10 +27,9 @@ export async function check(names: readonly string[] = []): Promise<string[]> {
 }
 
 if (import.meta.main) {
-  const names = process.argv.slice(2)
+  const usage = `npm run check [-- STEP…]\n\nsteps: ${STEPS.map(({ name }) => name).join(', ')}`
+  const names = readArguments({ allowPositionals: true }, usage).positionals
   const unknown = names.filter((name) => !STEPS.some((step) => step.name === name))
-  if (unknown.length > 0) {
-    process.stderr.write(`no such check: ${unknown.join(', ')}; there are ${STEPS.map((s) => s.name).join(', ')}\n`)
-    process.exitCode = 2
-  } else if ((await check(names)).length > 0) process.exitCode = 1
+  if (unknown.length > 0) refuse(`no such check: ${unknown.join(', ')}`, usage)
+  if ((await check(names)).length > 0) process.exitCode = 1
 }

@@ -1,21 +1,16 @@
 // Parses TypeScript sources into syntax trees for the checks, so that strings and comments cause no false reports.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAst } from 'rolldown/parseAst'
-
-/** A syntax tree node (ESTree with TypeScript's additions); offsets are UTF-16 code units. */
-export interface SyntaxNode {
-  readonly type: string
-  readonly start: number
-  readonly [property: string]: unknown
-}
+import type { ESTree } from 'rolldown/utils'
+import { PROJECT } from './process.ts'
 
 export interface Source {
   /** Relative to the project, with forward slashes: `src/core/bytes.ts`. */
   readonly path: string
   readonly text: string
-  readonly program: SyntaxNode
+  readonly program: ESTree.Program
 }
 
 export interface Violation {
@@ -30,51 +25,41 @@ export interface Violation {
 /** Throws a SyntaxError-like error that names the file when the text does not parse. */
 export function parseSource(path: string, text: string): Source {
   const lang = path.endsWith('.tsx') ? 'tsx' : 'ts'
-  const program: unknown = parseAst(text, { lang, astType: 'ts', sourceType: 'module' }, path)
-  if (!isSyntaxNode(program)) throw new Error(`${path}: the parser returned no tree`)
-  return { path, text, program }
+  return { path, text, program: parseAst(text, { lang, astType: 'ts', sourceType: 'module' }, path) }
 }
 
-/** Every `.ts` and `.tsx` file under `<root>/<folder>`, sorted by path. */
-export function readSources(root: string, folder: string): Source[] {
-  return readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
-    .map((entry) => join(entry.parentPath, entry.name))
-    .toSorted()
-    .map((file) =>
-      parseSource(file.slice(root.length).replaceAll('\\', '/').replace(/^\/+/, ''), readFileSync(file, 'utf8')),
-    )
+/** Runs a check on the files that match the pattern, prints what it finds and sets the exit status. */
+export function checkSources(pattern: string, check: (sources: readonly Source[]) => Violation[]): void {
+  const paths = globSync(pattern, { cwd: PROJECT }).map((path) => path.replaceAll('\\', '/'))
+  const violations = check(paths.sort().map((path) => parseSource(path, readFileSync(join(PROJECT, path), 'utf8'))))
+  console.log(`${report(violations)}${paths.length} files, ${violations.length} violations`)
+  process.exitCode = violations.length > 0 ? 1 : 0
 }
 
-export function isSyntaxNode(value: unknown): value is SyntaxNode {
-  return typeof value === 'object' && value !== null && 'type' in value && 'start' in value
-}
-
-/** Visits every node in source order, parents first, with the parent and the property it hangs on. */
+/** Visits every node below `parent` in source order, parents first, with the property that it hangs on. */
 export function visit(
-  node: SyntaxNode,
-  visitor: (node: SyntaxNode, parent: SyntaxNode | null, property: string) => void,
-  parent: SyntaxNode | null = null,
-  property = '',
+  parent: ESTree.Node,
+  visitor: (node: ESTree.Node, parent: ESTree.Node, property: string) => void,
 ): void {
-  visitor(node, parent, property)
-  for (const [name, value] of Object.entries(node)) {
-    if (Array.isArray(value)) {
-      for (const item of value) if (isSyntaxNode(item)) visit(item, visitor, node, name)
-    } else if (isSyntaxNode(value)) visit(value, visitor, node, name)
+  for (const [property, value] of Object.entries(parent)) {
+    if (typeof value !== 'object') continue
+    for (const node of (Array.isArray(value) ? value : [value]) as (ESTree.Node | null)[]) {
+      if (!node?.type) continue
+      visitor(node, parent, property)
+      visit(node, visitor)
+    }
   }
 }
 
 /** The text of a string literal or of a template without holes; null for anything else. */
-export function literalText(node: unknown): string | null {
-  if (!isSyntaxNode(node)) return null
-  if (node.type === 'Literal') return typeof node['value'] === 'string' ? node['value'] : null
-  if (node.type !== 'TemplateLiteral' || !Array.isArray(node['quasis']) || node['quasis'].length !== 1) return null
-  const quasi: unknown = node['quasis'][0]
-  if (!isSyntaxNode(quasi)) return null
-  const value = quasi['value']
-  if (typeof value !== 'object' || value === null || !('cooked' in value)) return null
-  return typeof value.cooked === 'string' ? value.cooked : null
+function literalText(node: ESTree.Node | undefined): string | null {
+  if (node?.type === 'Literal') return typeof node.value === 'string' ? node.value : null
+  return node?.type === 'TemplateLiteral' && node.quasis.length === 1 ? (node.quasis[0]?.value.cooked ?? null) : null
+}
+
+/** The name of a property or an export; null if it is only known at run time. */
+export function nameOf(node: ESTree.Node, isComputed = false): string | null {
+  return node.type === 'Identifier' && !isComputed ? node.name : literalText(node)
 }
 
 /** A module that a file names: by import, re-export, `import()`, `require()` or a type's `import('…')`. */
@@ -85,51 +70,23 @@ export interface Reference {
   readonly typeOnly: boolean
   /** The imported names; empty for namespaces, re-exports of everything and dynamic imports. */
   readonly names: readonly string[]
-  /** Whether everything is imported, by whatever name. */
-  readonly whole: boolean
   readonly start: number
 }
 
 export function references(source: Source): Reference[] {
   const found: Reference[] = []
   visit(source.program, (node) => {
-    switch (node.type) {
-      case 'ImportDeclaration':
-      case 'ExportNamedDeclaration':
-      case 'ExportAllDeclaration': {
-        const specifier = literalText(node['source'])
-        if (specifier === null) return
-        const { names, whole } = importedNames(node)
-        const typeOnly = node['importKind'] === 'type' || node['exportKind'] === 'type'
-        found.push({ specifier, typeOnly, names, whole, start: node.start })
-        return
-      }
-      case 'TSImportType':
-        found.push({
-          specifier: literalText(node['source'] ?? node['argument']),
-          typeOnly: true,
-          names: [],
-          whole: true,
-          start: node.start,
-        })
-        return
-      case 'ImportExpression':
-      case 'TSExternalModuleReference':
-        found.push({
-          specifier: literalText(node['source'] ?? node['expression']),
-          typeOnly: false,
-          names: [],
-          whole: true,
-          start: node.start,
-        })
-        return
-      case 'CallExpression': {
-        const callee = node['callee']
-        const first: unknown = Array.isArray(node['arguments']) ? node['arguments'][0] : undefined
-        if (!isSyntaxNode(callee) || !isRequire(callee)) return
-        found.push({ specifier: literalText(first), typeOnly: false, names: [], whole: true, start: node.start })
-      }
+    const add = (specifier: ESTree.Node | undefined, kind = 'value', names: readonly ESTree.Node[] = []): void => {
+      const typeOnly = kind === 'type'
+      found.push({ specifier: literalText(specifier), typeOnly, names: names.flatMap(importedName), start: node.start })
     }
+    if (node.type === 'ImportDeclaration') add(node.source, node.importKind, node.specifiers)
+    else if (node.type === 'ExportNamedDeclaration' && node.source) add(node.source, node.exportKind, node.specifiers)
+    else if (node.type === 'ExportAllDeclaration') add(node.source, node.exportKind)
+    else if (node.type === 'TSImportType') add(node.source, 'type')
+    else if (node.type === 'ImportExpression') add(node.source)
+    else if (node.type === 'TSExternalModuleReference') add(node.expression)
+    else if (node.type === 'CallExpression' && isRequire(node.callee)) add(node.arguments[0])
   })
   return found
 }
@@ -144,23 +101,13 @@ export function report(violations: readonly Violation[]): string {
   return violations.map((v) => `${v.path}:${v.line}  ${v.message}\n    ${v.excerpt}\n`).join('')
 }
 
-function importedNames(node: SyntaxNode): { names: string[]; whole: boolean } {
-  if (!Array.isArray(node['specifiers'])) return { names: [], whole: true }
-  const names: string[] = []
-  let whole = false
-  for (const specifier of node['specifiers']) {
-    if (!isSyntaxNode(specifier)) continue
-    // `imported` for imports, `local` for re-exports: the name in the other module.
-    const name = specifier.type === 'ExportSpecifier' ? specifier['local'] : specifier['imported']
-    if (isSyntaxNode(name)) names.push(String(name['name'] ?? name['value']))
-    else whole = true
-  }
-  return { names, whole }
+/** The name in the other module, if the specifier has one. */
+function importedName(node: ESTree.Node): string | [] {
+  if (node.type === 'ImportSpecifier') return nameOf(node.imported) ?? []
+  return node.type === 'ExportSpecifier' ? (nameOf(node.local) ?? []) : []
 }
 
-function isRequire(callee: SyntaxNode): boolean {
-  if (callee.type === 'Identifier') return callee['name'] === 'require'
-  if (callee.type !== 'MemberExpression') return false
-  const property = callee['property']
-  return isSyntaxNode(property) && ['getBuiltinModule', 'createRequire'].includes(String(property['name']))
+function isRequire(callee: ESTree.Node): boolean {
+  if (callee.type !== 'MemberExpression') return nameOf(callee) === 'require'
+  return ['getBuiltinModule', 'createRequire'].includes(nameOf(callee.property) ?? '')
 }

@@ -1,12 +1,11 @@
 // Counts the results of a vitest run from its JSON report. A report that is missing, unreadable or better than the exit
 // status counts as a failure.
 
+import type { JsonTestResult, JsonTestResults } from 'vitest/node'
+
 export interface Tally {
   readonly passed: number
   readonly failed: number
-  readonly skipped: number
-  /** What was skipped, by full name. */
-  readonly skippedNames: readonly string[]
   /** Why `failed` is greater than the count of failed tests. */
   readonly remarks: readonly string[]
 }
@@ -15,55 +14,29 @@ export interface Tally {
  * `report` is the JSON text, or null when there is none; `status` the exit status, null when a signal ended the run.
  */
 export function tally(report: string | null, status: number | null): Tally {
-  const counts = { passed: 0, failed: 0, skipped: 0 }
-  const skippedNames: string[] = []
-  const remarks: string[] = []
-  const files = report === null ? null : testFiles(report)
-  if (files === null) remarks.push('vitest left no readable report')
-  for (const file of files ?? []) {
-    const tests = list(property(file, 'assertionResults'))
-    let failedHere = 0
-    for (const test of tests) {
-      const state = property(test, 'status')
-      if (state === 'passed') counts.passed++
-      else if (state === 'failed') failedHere++
-      else {
-        counts.skipped++
-        skippedNames.push(String(property(test, 'fullName')))
-      }
-    }
-    // A file that failed as a whole (an import, a hook) may have no failed test of its own.
-    if (failedHere === 0 && property(file, 'status') === 'failed') {
-      failedHere = 1
-      remarks.push(`${String(property(file, 'name'))} failed outside its tests: ${String(property(file, 'message'))}`)
-    }
-    counts.failed += failedHere
+  const files = testFiles(report)
+  if (files === undefined) return { passed: 0, failed: 1, remarks: ['vitest left no readable report'] }
+  // A file that failed as a whole (an import, a hook) may have no failed test of its own.
+  const remarks = files
+    .filter((file) => file.status === 'failed' && count([file], 'failed') === 0)
+    .map((file) => `${file.name} failed outside its tests: ${file.message}`)
+  const passed = count(files, 'passed')
+  const failed = count(files, 'failed')
+  if (failed + remarks.length === 0) {
+    if (status !== 0) remarks.push(`vitest ended with ${status ?? 'a signal'} although no test failed`)
+    else if (passed === 0) remarks.push('no test passed')
   }
-  if (counts.failed === 0 && status !== 0) {
-    counts.failed = 1
-    remarks.push(`vitest ended with ${status === null ? 'a signal' : `status ${status}`} beyond its tests`)
-  }
-  if (counts.failed === 0 && (files === null || counts.passed === 0)) {
-    counts.failed = 1
-    remarks.push('no test passed')
-  }
-  return { ...counts, skippedNames, remarks }
+  return { passed, failed: failed + remarks.length, remarks }
 }
 
-function testFiles(report: string): unknown[] | null {
+function count(files: readonly JsonTestResult[], status: 'passed' | 'failed'): number {
+  return files.flatMap((file) => file.assertionResults).filter((test) => test.status === status).length
+}
+
+function testFiles(report: string | null): JsonTestResult[] | undefined {
   try {
-    const parsed: unknown = JSON.parse(report)
-    const files = property(parsed, 'testResults')
-    return Array.isArray(files) ? files : null
+    return (JSON.parse(report ?? '') as Partial<JsonTestResults>).testResults
   } catch {
-    return null
+    return undefined
   }
-}
-
-function property(value: unknown, name: string): unknown {
-  return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined
-}
-
-function list(value: unknown): unknown[] {
-  return Array.isArray(value) ? value : []
 }

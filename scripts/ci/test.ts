@@ -1,45 +1,37 @@
-// `npm test` runs the checks and the quick suites; `npm run test:long` runs the long suites. Further arguments go to
-// vitest. The last line is `N passed, N failed`, and the exit status is 0 only if nothing failed.
+// Runs `npm test` (quick), `test:long` and `test:release`. Further arguments go to vitest. Every step runs even
+// if an earlier one fails. The last line is `N passed, N failed`, and the exit status is 0 only if nothing failed.
 
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { runTool } from '../check/process.ts'
 import { check } from '../check/run.ts'
 import { tally, type Tally } from './tally.ts'
 
-const [project = 'quick', ...filters] = process.argv.slice(2)
-const failedChecks = project === 'quick' ? await check() : []
-const suites = await runSuites(['--project', `${project}*`, ...filters])
+const [mode = 'quick', ...filters] = process.argv.slice(2)
+if (mode === 'release') process.env['QUORATE_TEST_RELEASE'] = '1'
 
-for (const name of suites.skippedNames) process.stdout.write(`skipped: ${name}\n`)
-for (const remark of suites.remarks) process.stdout.write(`failed: ${remark}\n`)
-for (const name of failedChecks) process.stdout.write(`failed: check ${name}\n`)
-// A failed check counts as one failure, so that the last line never looks green beside a red exit status.
-const failed = suites.failed + failedChecks.length
+const failedSteps = mode === 'long' ? [] : (await check()).map((name) => `check ${name}`)
+const suites = await runSuites(mode === 'release' ? filters : ['--project', `${mode}*`, ...filters])
+for (const script of mode === 'release' ? ['mutants', 'torture'] : []) {
+  const { status } = await runTool(['npm', 'run', script], 'stream')
+  if (status !== 0) failedSteps.push(`npm run ${script}`)
+}
+
+for (const failure of [...suites.remarks, ...failedSteps]) process.stdout.write(`failed: ${failure}\n`)
+// A failed step counts as one failure, so that the last line never looks green beside a red exit status.
+const failed = suites.failed + failedSteps.length
 process.exitCode = failed === 0 ? 0 : 1
 process.stdout.write(`${suites.passed} passed, ${failed} failed\n`)
 
 async function runSuites(args: readonly string[]): Promise<Tally> {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-test-'))
-  const file = join(folder, 'report.json')
-  try {
-    const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`]
-    const { status, output } = await runTool(
-      ['vitest', 'run', '--config', 'test/vitest.config.ts', ...reporters, ...args],
-      'stream',
-    )
-    process.stdout.write(output)
-    return tally(readOrNull(file), status)
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
-}
-
-function readOrNull(file: string): string | null {
-  try {
-    return readFileSync(file, 'utf8')
-  } catch {
-    return null
-  }
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'quorate-test-'))
+  const file = join(folder.path, 'report.json')
+  const reporters = ['default', 'json', './scripts/ci/skip-reporter.ts'].map((name) => `--reporter=${name}`)
+  const { status, output } = await runTool(
+    ['vitest', 'run', '--config', 'test/vitest.config.ts', ...reporters, `--outputFile.json=${file}`, ...args],
+    'stream',
+  )
+  process.stdout.write(output)
+  return tally(existsSync(file) ? readFileSync(file, 'utf8') : null, status)
 }

@@ -1,14 +1,17 @@
 // Runs a page's commands in a shell, in a temporary directory. The ports in the page are translated to free ones in
 // each command, and back in its output. Invariant: `clear` leaves no process and no file behind.
+//
+// A fallback stands in for a replica that stalls for a quarter of a second, which changes receipts and leaves hints. So
+// curl turns sloppy quorums off, except between a `kill` and the next start of a node.
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
-import { portsInUse } from '../../src/cli/free-ports.ts'
+import { join } from 'node:path'
+import { HOST } from '../../src/cli/child-node.ts'
+import { MAIN } from '../harness/node-process.ts'
+import { freeBasePort } from '../harness/ports.ts'
 
-const PROJECT = resolve(import.meta.dirname, '../..')
-const HOST = '127.0.0.1'
 /** The five nodes of `npm start` and the two that the tutorial adds. */
 const NODES = 7
 /** In the page, node i has the client port `READER_PORT + STEP * i`, and the next two for peers and Redis clients. */
@@ -16,7 +19,7 @@ const READER_PORT = 7480
 const STEP = 10
 const SPAN = STEP * (NODES - 1) + 2
 
-const NODE = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${join(PROJECT, 'src/main.ts')}'`
+const NODE = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${MAIN}'`
 export const START = 'npm ci && npm start'
 const COMMAND = 'npm run -s quorate --'
 const READY_WITHIN_MS = 60_000
@@ -37,16 +40,8 @@ export class Stage {
   }
 
   static async open(): Promise<Stage> {
-    const ports = Array.from({ length: NODES }, (_, index) => [0, 1, 2].map((at) => STEP * index + at)).flat()
-    for (let attempt = 0; attempt < 100; attempt++) {
-      const basePort = 20_000 + 50 * Math.floor(Math.random() * 120)
-      const taken = await portsInUse(
-        HOST,
-        ports.map((port) => basePort + port),
-      )
-      if (taken.length === 0) return new Stage(mkdtempSync(join(tmpdir(), 'quorate-walk-')), basePort)
-    }
-    throw new Error('no free ports for a cluster')
+    const basePort = await freeBasePort(NODES)
+    return new Stage(mkdtempSync(join(tmpdir(), 'quorate-walk-')), basePort)
   }
 
   /** Runs a command and returns its stdout with the page's ports. A server is left running once it is ready. */
@@ -55,6 +50,7 @@ export class Stage {
       // Dependencies are already installed, so only start the cluster, on the free ports.
       return this.#serve(`${NODE} dev --base-port ${this.#basePort}`, /^Ctrl-C /)
     }
+    if (command.startsWith('kill ')) writeFileSync(join(this.#folder, '.curlrc'), '')
     const here = this.#toHere(command).replaceAll(COMMAND, NODE)
     if (command.startsWith(`${COMMAND} start `)) return this.#serve(here, /^ready /)
     const { child, ended } = this.#spawn(here)
@@ -76,6 +72,7 @@ export class Stage {
   }
 
   #serve(command: string, lastLine: RegExp): Promise<readonly string[]> {
+    writeFileSync(join(this.#folder, '.curlrc'), 'header = "Quorate-Sloppy: ?0"\n')
     const { child, ended } = this.#spawn(command)
     return new Promise((done, fail) => {
       let printed = ''
@@ -101,7 +98,7 @@ export class Stage {
   }
 
   #spawn(command: string): Running {
-    const env = { ...process.env, QUORATE_URL: `http://${HOST}:${this.#basePort}` }
+    const env = { ...process.env, CURL_HOME: this.#folder, QUORATE_URL: `http://${HOST}:${this.#basePort}` }
     const child = spawn('bash', ['-c', command], { cwd: this.#folder, env, stdio: ['ignore', 'pipe', 'pipe'] })
     const running = { child, ended: new Promise<void>((done) => child.once('close', () => done())) }
     this.#running.push(running)
@@ -111,20 +108,18 @@ export class Stage {
   #toHere(command: string): string {
     // A process id may look like a port.
     if (command.startsWith('kill ')) return command
-    return command.replaceAll(/\b7\d{3}\b/g, (text) => {
-      const offset = Number(text) - READER_PORT
-      return offset >= 0 && offset <= SPAN ? String(this.#basePort + offset) : text
-    })
+    return command.replaceAll(/\b7\d{3}\b/g, (port) => translate(port, READER_PORT, this.#basePort))
   }
 
   #toReader(printed: string): readonly string[] {
-    const shift = (text: string): string => {
-      const offset = Number(text) - this.#basePort
-      return offset >= 0 && offset <= SPAN ? String(READER_PORT + offset) : text
-    }
     return printed
       .replaceAll('\r\n', '\n')
-      .replaceAll(/(?<=127\.0\.0\.1:|redis-cli -p )\d+/g, shift)
+      .replaceAll(/(?<=127\.0\.0\.1:|redis-cli -p )\d+/g, (port) => translate(port, this.#basePort, READER_PORT))
       .split('\n')
   }
+}
+
+function translate(port: string, fromBase: number, toBase: number): string {
+  const offset = Number(port) - fromBase
+  return offset >= 0 && offset <= SPAN ? String(toBase + offset) : port
 }

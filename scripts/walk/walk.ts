@@ -1,6 +1,6 @@
 // Runs the transcript of a Markdown page against a fresh cluster and compares each command's output with the page.
 //
-// Fixed sleeps would be slow and unreliable, so a `sleep` is skipped. Instead, the command after a `sleep` or `kill` is
+// A busy machine may need longer than a page's `sleep` allows, so the command after a `sleep` or `kill` is
 // retried until its output matches. Invariant: a command that writes runs only once.
 
 import { setTimeout as pause } from 'node:timers/promises'
@@ -19,7 +19,6 @@ export interface Played {
 }
 
 const RETRY_FOR_MS = 20_000
-const SLEEP = /^sleep (\d+)$/
 const WAITS = /^(?:sleep|kill) /
 const WRITES = /-X (?:PUT|POST|DELETE)/
 
@@ -34,12 +33,7 @@ export async function play(markdown: string, isRecording = false): Promise<reado
     if (steps[0]?.command.startsWith('curl ')) await stage.run(START)
     let mayRetry = false
     for (const step of steps) {
-      const sleep = SLEEP.exec(step.command)
-      // When recording there is no expected output to wait for, so really sleep.
-      if (sleep && isRecording) await pause(Number(sleep[1]) * 1000 + 500)
-      const outcome = sleep
-        ? { step, command: step.command, recorded: [], difference: null }
-        : await once(stage, matcher, step, mayRetry && !WRITES.test(step.command), isRecording)
+      const outcome = await once(stage, matcher, step, mayRetry && !WRITES.test(step.command), isRecording)
       played.push(outcome)
       if (outcome.difference !== null && !isRecording) break
       mayRetry = WAITS.test(step.command)

@@ -101,6 +101,16 @@ describe('the import check', () => {
     ])
   })
 
+  test('scripts may import anything, but not in a cycle', () => {
+    const files = {
+      'scripts/a/one.ts': "import { two } from '../two.ts'\nimport { put } from '../../src/coordinator/put.ts'",
+      'scripts/two.ts': "import type { One } from './a/one.ts'",
+    }
+    expect(check(files)).toEqual([
+      'scripts/two.ts:1 import cycle: scripts/a/one.ts → scripts/two.ts → scripts/a/one.ts',
+    ])
+  })
+
   test('two paths to the same file are no cycle', () => {
     const files = {
       'src/core/one.ts': "import { two } from './two.ts'\nimport { three } from './three.ts'",

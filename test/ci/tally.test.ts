@@ -14,9 +14,9 @@ const file = (status: string, ...assertionResults: object[]): object => ({
 const reportOf = (...testResults: object[]): string => JSON.stringify({ testResults })
 
 describe('tally', () => {
-  test('counts tests, and names what was skipped', () => {
+  test('counts passed and failed tests', () => {
     const counted = tally(reportOf(file('passed', passed, passed), file('failed', passed, failed, skipped)), 1)
-    expect(counted).toEqual({ passed: 3, failed: 1, skipped: 1, skippedNames: ['disk full'], remarks: [] })
+    expect(counted).toEqual({ passed: 3, failed: 1, remarks: [] })
   })
 
   test('a green run is green', () => {

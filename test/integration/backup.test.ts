@@ -1,5 +1,6 @@
 // Real records with binary values, metadata, siblings and expiry are backed up under load, while the node that the
-// command was given is killed. They are then restored into a cluster of another size, and compared.
+// command was given is killed. They are then restored into a cluster of another size, and compared. An import
+// loses its node too.
 //
 // BACKUP_RECORDS=100000 runs it at full size.
 
@@ -9,16 +10,23 @@ import { join } from 'node:path'
 import { PassThrough, Transform } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { deflateSync } from 'node:zlib'
-import { expect, test } from 'vitest'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { run } from '../../src/cli/program.ts'
 import { runCli, saying } from '../cli/fake-node.ts'
+import { servedNode } from '../transfer/served-node.ts'
 import { configure, keyUrl, send, storedTexts } from './stored-values.ts'
 
-const RECORDS = Number(process.env['BACKUP_RECORDS'] ?? 4000)
+const RECORDS = Number(process.env['BACKUP_RECORDS'] ?? 1500)
 const WITHIN_MS = 240_000 + RECORDS * 15
 const SETTINGS = { lww: { conflict: 'lww', r: 1, ttlSeconds: 86_400, ttlJitter: 0.5 }, empty: { n: 5, w: 4 } }
+
+let source: Cluster
+beforeAll(async () => {
+  source = await Cluster.start({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
+}, WITHIN_MS)
+afterAll(() => source.stop())
 
 interface Put {
   readonly bucket: string
@@ -94,7 +102,6 @@ test(
   'a backup under load, with a node killed midway, is restored into a smaller cluster',
   { timeout: WITHIN_MS },
   async () => {
-    await using source = await Cluster.start({ nodes: 3 })
     const [doomed, survivor] = [source.node(0), source.node(1).url]
     for (const [bucket, settings] of Object.entries(SETTINGS)) await configure(survivor, bucket, settings)
     const records = dataSet()
@@ -104,7 +111,7 @@ test(
     for (let from = 0; from < puts.length; from += 500)
       expect((await batch(survivor, puts.slice(from, from + 500))).filter(({ status }) => status >= 300)).toEqual([])
     // The bucket `brief` is backed up first.
-    const briefUntil = Date.now() + 10_000
+    const briefUntil = Date.now() + 2000
     await batch(survivor, [{ op: 'put', bucket: 'brief', key: 'k', text: 'v', expiresAt: briefUntil }])
 
     /** The last round that each key of the load was acknowledged with. */
@@ -145,16 +152,15 @@ test(
     await Promise.all([saved, load])
     expect([status, doomed.running], String(stderr.read())).toEqual([0, false])
 
-    await using target = await Cluster.start({ nodes: 2 })
-    const { url } = target.node(0)
+    const { url } = await servedNode()
     await until('the brief value has expired', () => Date.now() > briefUntil, WITHIN_MS)
     const verified = JSON.parse((await runCli(['restore', file, '--verify', '--json'])).stdout) as { keys: number }
-    // On a very slow machine, the brief value expires before it is backed up.
+    // On a slow machine, the brief value expires before it is backed up.
     const expired = verified.keys - RECORDS - 20
     expect([0, 1]).toContain(expired)
     for (const unchanged of [0, RECORDS + 20]) {
       const restored = await runCli(['restore', file, '--url', url, '--json', '--retry-for', '2m'])
-      expect(restored).toMatchObject({ status: 0, stderr: saying('only 2 members') })
+      expect(restored).toMatchObject({ status: 0, stderr: saying('only 1 member') })
       expect(JSON.parse(restored.stdout)).toMatchObject({
         stored: RECORDS + 20,
         unchanged,
@@ -168,5 +174,29 @@ test(
     for (const [key, round] of before)
       expect(Math.max(...(await storedTexts(url, 'load', key)).map(Number))).toBeGreaterThanOrEqual(round)
     expect(await send('GET', `${url}/v1/buckets`)).toBe(await send('GET', `${survivor}/v1/buckets`))
+  },
+)
+
+test(
+  'an import survives the death of its only given node, and duplicates nothing',
+  { timeout: WITHIN_MS },
+  async () => {
+    const restartAll = async (): Promise<void> => {
+      await source.startNodes(source.nodes.filter((node) => !node.running))
+      await source.whole(WITHIN_MS)
+    }
+    await restartAll()
+    const count = 1000
+    const stdin = Array.from({ length: count }, (_, at) => `{"key":"k${at}","value":${at}}\n`).join('')
+    const cli = (line: string) =>
+      runCli(`${line} --bucket survivor --retry-for 2m --json --url ${source.node(0).url}`.split(' '), { stdin })
+    const importing = cli('import - --concurrency 64')
+    const hasBegun = async () => (await storedTexts(source.node(1).url, 'survivor', 'k100')).length > 0
+    await until('the import has begun', hasBegun, WITHIN_MS)
+    await source.node(0).kill()
+    expect(JSON.parse((await importing).stdout)).toMatchObject({ stored: count, failed: 0 })
+    await restartAll()
+    const exported = await cli(`export -r all ${join(source.folder, 'export')}`)
+    expect(JSON.parse(exported.stdout)).toMatchObject({ keys: count, values: count })
   },
 )

@@ -2,6 +2,7 @@
 
 import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 const MIB = 2 ** 20
@@ -11,7 +12,7 @@ type Fields = Record<string, unknown>
 let cluster: TestCluster
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, args: ['--partitions', '8'] })
+  cluster = await startCluster({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
 }, LONG.timeout)
 afterAll(() => cluster.stop())
 

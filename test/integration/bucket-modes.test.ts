@@ -1,6 +1,7 @@
 // On real processes, a bucket keeps the mode that its application expects: across clearing, and with a member down.
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 const WITHIN_MS = 120_000
@@ -8,7 +9,10 @@ const EVENTUALLY = { timeout: 60_000, interval: 200 }
 
 let cluster: TestCluster
 
-beforeAll(async () => void (cluster = await startCluster({ nodes: 3, args: ['--partitions', '8'] })), WITHIN_MS)
+beforeAll(
+  async () => void (cluster = await startCluster({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })),
+  WITHIN_MS,
+)
 afterAll(() => cluster.stop())
 
 async function ask(method: string, path: string, body?: object, mode?: string) {

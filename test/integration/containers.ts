@@ -5,10 +5,10 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { HttpClient } from '../../scripts/torture/http-client.ts'
+import { HttpClient } from '../../scripts/harness/http-client.ts'
 import { Namespaces } from '../../scripts/torture/namespaces.ts'
-import { NodeProcess } from '../../scripts/torture/node-process.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { NodeProcess } from '../../scripts/harness/node-process.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { NameServer } from './name-server.ts'
 
 export const NODES = 5

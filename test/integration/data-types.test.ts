@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { type Client, connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { runCli } from '../cli/fake-node.ts'
@@ -14,7 +15,7 @@ let cluster: TestCluster
 let db: Client
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, args: ['--partitions', '8'] })
+  cluster = await startCluster({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
   db = await connect(cluster.urls, { timeout: '60s' })
   for (const conflict of ['counter', 'set', 'map', 'atomic'] as const) await db.createBucket(conflict, { conflict })
 }, LONG.timeout)
@@ -109,6 +110,27 @@ test('the CLI increments and updates', LONG, async () => {
   expect(await cli('update', 'map', 'cli', '--set', 'n=2', '--set', 's=a=b')).toBe('{"n":2,"s":"a=b"}')
   expect(await cli('update', 'map', 'cli', '{"remove": ["n"]}')).toBe('{"s":"a=b"}')
   expect(await cli('update', 'map', 'long', '--set', 'n=12345678901234567891')).toBe('{"n":12345678901234567891}')
+})
+
+test('a backup restores content types and metadata that headers cannot carry', LONG, async () => {
+  const many = Object.fromEntries(Array.from({ length: 2500 }, (_, at) => [at.toString(36), '']))
+  // The first "é" makes the backup read its key with a single GET.
+  const values = [{ contentType: 'x'.repeat(100_000), meta: { a: 'é' } }, { meta: many }, { meta: { a: ' é ' } }]
+  const batch = async (query: string, fields: readonly object[]): Promise<unknown> => {
+    const ops = fields.map((one, at) => ({ op: 'put', bucket: 'wide', key: String(at), text: 'v', ...one }))
+    return JSON.parse((await send('POST', `batch${query}`, JSON.stringify({ ops })))[1])
+  }
+  await batch('?relaxLimits=true', values)
+  const file = join(directory, 'wide')
+  await cli('backup', file, '--bucket', 'wide')
+  await db.deleteBucket('wide')
+  await cli('restore', file)
+  expect(
+    await batch(
+      '',
+      values.map(() => ({ op: 'get' })),
+    ),
+  ).toMatchObject({ results: values })
 })
 
 test('a backup restores the same values however often it is loaded, and an import replaces them', LONG, async () => {

@@ -6,8 +6,9 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { freeBasePort } from '../../scripts/torture/ports.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { freeBasePort } from '../../scripts/harness/ports.ts'
+import { until } from '../../scripts/harness/waiting.ts'
+import { runCli } from '../cli/fake-node.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const READY_MS = 60_000
@@ -125,6 +126,14 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     second.process.kill('SIGINT')
     expect(await second.exited).toBe(0)
     expect(second.nodes.filter(({ pid }) => alive(pid))).toEqual([])
+  })
+
+  it('names the option that allows more time when it gives up', { timeout: 120_000 }, async () => {
+    const data = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
+    onTestFinished(() => rmSync(data, { recursive: true }))
+    const args = ['--nodes', '1', '--base-port', String(await freeBasePort(1)), '--data', data]
+    const { status, stderr } = await runCli(['dev', ...args, '--ready-within', '1ms'])
+    expect([status, stderr]).toEqual([1, expect.stringMatching(/quorate dev --ready-within 300\n$/)])
   })
 
   it("divides a container's memory among its nodes, and prints no secret", async () => {

@@ -1,8 +1,8 @@
 // Cache buckets on a real node, whose budget is for the resident memory of the process.
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import { type Answer, kvPath, problemCode } from '../../scripts/torture/http-client.ts'
+import { Cluster } from '../../scripts/harness/cluster.ts'
+import { type Answer, kvPath, problemCode } from '../../scripts/harness/http-client.ts'
 
 const MIB = 2 ** 20
 /** The process alone exceeds this budget, so data gets the minimum of 16 MiB however the overhead varies. */

@@ -3,9 +3,9 @@
 import { rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import { type Answer, kvPath, problemCode } from '../../scripts/torture/http-client.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { Cluster } from '../../scripts/harness/cluster.ts'
+import { type Answer, kvPath, problemCode } from '../../scripts/harness/http-client.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { smallFileSystem } from '../io/small-file-system.ts'
 
 const { path, mounted } = smallFileSystem('24m')

@@ -5,9 +5,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { NodeProcess } from '../../scripts/torture/node-process.ts'
-import { freePorts, type PortPair } from '../../scripts/torture/ports.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { NodeProcess } from '../../scripts/harness/node-process.ts'
+import { freePorts, type PortPair } from '../../scripts/harness/ports.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 
 const WITHIN_MS = 60_000
 const OPTIONS = { timeout: 3 * WITHIN_MS }
@@ -32,7 +32,7 @@ const logOf = (node: NodeProcess): string => readFileSync(node.plan.logFile, 'ut
 function start(index: number, ...more: string[]): NodeProcess {
   const name = `node-${index}`
   const logFile = join(scratch, `${nodes.length}.log`)
-  const node = NodeProcess.at(name, ports[index]!, join(scratch, name), more, { logFile })
+  const node = NodeProcess.at(name, ports[index]!, join(scratch, name), ['--partitions', '8', ...more], { logFile })
   nodes.push(node)
   node.start()
   return node

@@ -2,9 +2,9 @@
 // is wiped. Small requests run at the same time. Event loop delay is left to the benchmarks.
 
 import { expect, test } from 'vitest'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import { type Answer, kvPath } from '../../scripts/torture/http-client.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import { type Answer, kvPath } from '../../scripts/harness/http-client.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 
 const BYTES = 16 << 20
 
@@ -17,7 +17,15 @@ function valueOf(mark: number): Buffer {
 test('16 MiB values are read back intact', { timeout: 180_000 }, async () => {
   await using cluster = await Cluster.start({
     nodes: 3,
-    args: ['--value-bytes-max', '16MiB', '--sibling-bytes-max', '32MiB'],
+    args: [
+      '--value-bytes-max',
+      '16MiB',
+      '--sibling-bytes-max',
+      '32MiB',
+      '--partitions',
+      '8',
+      ...SLOW_FAILURE_DETECTION,
+    ],
   })
   const ask = (index: number, method: 'GET' | 'PUT', key: string, body?: Buffer, context?: string): Promise<Answer> =>
     cluster.http.call(cluster.node(index).url, method, kvPath('large', key), {
@@ -34,8 +42,7 @@ test('16 MiB values are read back intact', { timeout: 180_000 }, async () => {
   let small = 0
   let isOver = false
   const smallOnes = (async (): Promise<void> => {
-    for (; !isOver; small++)
-      expect((await ask(small % 3, 'PUT', `small${small % 7}`, Buffer.from('x'))).status).toBeLessThan(205)
+    for (; !isOver; small++) expect((await ask(small % 3, 'PUT', `small${small}`, Buffer.from('x'))).status).toBe(201)
   })()
   for (const mark of [1, 2]) expect((await ask(mark, 'PUT', `v${mark}`, valueOf(mark))).status).toBe(201)
   await isThere('v1', 1)

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { type Bucket, type ClientOptions, connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
@@ -44,13 +45,13 @@ async function waiters(node: number): Promise<number> {
 }
 
 async function storeExpired(key: string, body: string): Promise<void> {
-  await call(0, 'PUT', `kv/pages/${key}?ttl=1ms&w=all`, {}, { body })
+  await call(0, 'PUT', `kv/pages/${key}?ttl=1ms&w=all&sloppy=false`, {}, { body })
   for (let node = 0; node < 5; node++)
     await expect.poll(async () => (await call(node, 'GET', `kv/pages/${key}`)).status, SOON).toBe(404)
 }
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 5, memory: true })
+  cluster = await startCluster({ nodes: 5, memory: true, args: ['--partitions', '32', ...SLOW_FAILURE_DETECTION] })
   await using db = await connect(cluster.urls, { timeout: '60s' })
   await db.createBucket('pages', { preset: 'cache', staleWhileRevalidateSeconds: 600, negativeTtlSeconds: 600 })
 })

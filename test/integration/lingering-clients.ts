@@ -34,7 +34,7 @@ async function client(port: number, ...pieces: readonly string[]): Promise<Clien
 }
 
 /** Waits until the node has processed the bytes sent so far, by waiting for its response to a later request. */
-export async function seen(port: number): Promise<void> {
+async function seen(port: number): Promise<void> {
   const response = await fetch(`http://127.0.0.1:${port}/healthz`, { headers: { connection: 'close' } })
   await response.arrayBuffer()
 }

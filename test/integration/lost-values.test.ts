@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
@@ -30,7 +30,7 @@ beforeAll(async () => {
   const { dataDirectory } = cluster.node(0)
   url = cluster.node(0).url
   for (const [bucket, conflict] of Object.entries(BUCKETS)) {
-    await configure(url, bucket, { n: 1, conflict, values: 'disk' })
+    await configure(url, bucket, { n: 1, conflict, values: 'disk', changesSeconds: 3600 })
     for (const key of KEYS) await send('PUT', keyUrl(url, bucket, key), valueOf(key))
   }
   await until('all values are on disk', async () => (await metric('quorate_values_on_disk')) === 10, WITHIN.timeout)
@@ -47,6 +47,12 @@ test('the metrics show the values on disk', WITHIN, async () => {
   expect(await metric('quorate_bucket_disk_bytes{bucket="files"}')).toBe(5000)
   expect(await metric('quorate_storage_bytes')).toBeLessThan(2000)
   expect(await metric('quorate_values_movable_bytes')).toBeLessThan(200)
+})
+
+test('a repair that waits for its scrub finds the values that nobody has read, and fails', WITHIN, async () => {
+  const { status, stdout, stderr } = await cli('repair', '--wait', '--json')
+  expect([status, JSON.parse(stdout)]).toMatchObject([1, { scrub: { repaired: 0, unreadable: 2 } }])
+  expect(stderr).toContain('no reachable replica has an intact copy of 2 values')
 })
 
 test('a GET, a batch and a listing report value-lost for that key alone', WITHIN, async () => {
@@ -87,13 +93,34 @@ test('an export and a backup name the lost key, save the others and fail', WITHI
   const backup = await cli('backup', fileOf('lacking'), '--json')
   expect([backup.status, JSON.parse(backup.stdout)]).toMatchObject([1, { keys: 8, lost: 2 }])
   expect((await cli('restore', fileOf('lacking'), '--verify')).status).toBe(0)
+  expect(JSON.parse((await cli('backup', fileOf('salvaged'), '--r', '1', '--json')).stdout)).toMatchObject({
+    keys: 8,
+    lost: 2,
+  })
 })
+
+test(
+  'a mirror names the lost key in every run, copies the others and keeps its own copy of that key',
+  WITHIN,
+  async () => {
+    await using standby = await startCluster({ nodes: 1 })
+    const [to] = standby.urls
+    await send('PUT', keyUrl(to, 'files', 'lost'), 'the last copy')
+    for (const [written, ...flags] of [[4, '--prune'], [0]] as const) {
+      const ran = await runCli(['mirror', '--from', url, '--to', to, '--bucket', 'files', '--once', '--json', ...flags])
+      expect(ran).toMatchObject({ status: 1, stderr: saying('"lost" in "files" is skipped: source: value-lost') })
+      expect(JSON.parse(ran.stdout)).toMatchObject({ written, deleted: 0, skipped: 1 })
+    }
+    expect(await storedTexts(to, 'files', 'lost')).toEqual(['the last copy'])
+  },
+)
 
 test('a restore replaces the lost values, and gives a new bucket its place of values', WITHIN, async () => {
   const { status, stdout, stderr } = await cli('restore', fileOf('intact'), '--json')
   expect([status, JSON.parse(stdout)]).toMatchObject([0, { unchanged: 8 }])
   expect(stderr).toContain('"files" has keys with a lost value')
   for (const bucket of Object.keys(BUCKETS)) expect(await storedTexts(url, bucket, 'lost')).toEqual([valueOf('lost')])
+  expect(await cli('repair', '--wait')).toMatchObject({ status: 0, stdout: saying(/^values unreadable +0$/m) })
   await send('DELETE', `${url}/v1/buckets/files`)
   expect((await cli('bucket', 'files')).stdout).toMatch(/^values +auto$/m)
   await cli('restore', fileOf('intact'))

@@ -46,6 +46,7 @@ const INSTALL = String.raw`
 const BOOT = String.raw`
   hostname "$NAME"
   mount --bind -o ro "$CHECKOUT" opt/quorate
+  [[ ! -e $MACHINES/src ]] || mount --bind -o ro "$MACHINES/src" opt/quorate/src
   mount --bind -o ro "$NODE" usr/local/bin/node
   [[ -z $PROMETHEUS ]] || mount --bind -o ro "$PROMETHEUS" usr/local/bin/prometheus
   for folder in etc opt usr/local var; do mount --no-mtab --rbind $folder /$folder; done
@@ -63,7 +64,10 @@ export class Machine {
   readonly #env: NodeJS.ProcessEnv
   #power: ChildProcess | null = null
 
-  /** `folder` holds the files of all machines, and `names[index]` is the name of this one. */
+  /**
+   * `folder` holds the files of all machines, and `names[index]` is the name of this one. If the folder has a `src`,
+   * that replaces the checkout's.
+   */
   constructor(folder: string, network: Namespaces, names: readonly string[], index: number) {
     this.name = names[index] ?? ''
     this.address = network.hostOf(index)

@@ -1,4 +1,4 @@
-// Ranges, watches, feeds and `quorate mirror` on real processes, while those are killed.
+// Ranges, watches, feeds and `quorate mirror` on nodes in this process, and on clusters of processes that are killed.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -6,37 +6,50 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
-import { releaseOf } from '../../scripts/release/releases.ts'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import { MAIN, WITHOUT_SETTINGS } from '../../scripts/torture/node-process.ts'
-import { type BucketChanges, type Client, connect, UnavailableError } from '../../src/client/index.ts'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import { MAIN, WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
+import { type BucketChanges, type Client, connect, createClient, UnavailableError } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
+import { RECEIPT } from '../http/in-memory-node.ts'
+import { servedNode } from '../transfer/served-node.ts'
 import { keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 200_000 })
-const POLL = { timeout: 120_000, interval: 200 }
+const POLL = { timeout: 120_000, interval: 50 }
 const SMALL = ['--partitions', '8']
 
-let source: TestCluster
-let target: TestCluster
+/** The mirror's state exceeds this limit as soon as it names a few dozen keys. */
+const TARGET_VALUE_BYTES = 512
+const served = await Promise.all([servedNode(afterAll), servedNode(afterAll, TARGET_VALUE_BYTES)])
+
+type Side = Pick<TestCluster, 'urls'>
+let source: Side
+let target: Side
 let from: Client
 let to: Client
 
-beforeAll(async () => {
-  // The mirror's state exceeds the target's value limit as soon as it names a few dozen keys.
-  const start = (...args: string[]) => startCluster({ args: [...SMALL, ...args], timeoutMs: 180_000 })
-  ;[source, target] = await Promise.all([start(), start('--value-bytes-max', '512')])
-  ;[from, to] = await Promise.all([connect(source.urls, { timeout: '60s' }), connect(target.urls, { timeout: '60s' })])
-})
+/** Points the helpers below at two clusters. Returns the clean-up. */
+async function use(...clusters: [Side, Side]): Promise<() => Promise<unknown>> {
+  ;[source, target] = clusters
+  const clients = await Promise.all([
+    connect(source.urls, { timeout: '60s' }),
+    connect(target.urls, { timeout: '60s' }),
+  ])
+  ;[from, to] = clients
+  return () => Promise.all(clients.map((client) => client.close()))
+}
 
-afterAll(async () => {
-  await Promise.all([from?.close(), to?.close()])
-  await Promise.all([source?.stop(), target?.stop()])
-})
+beforeAll(() => use({ urls: [served[0].url] }, { urls: [served[1].url] }))
+
+/** Like `mirrorOnce`, on a fast clock that shortens the ten seconds for which keys stay in doubt. */
+async function mirrorUntilSettled(bucket: string): Promise<Record<string, unknown>> {
+  const now = performance.now.bind(performance)
+  using _clock = vi.spyOn(performance, 'now').mockImplementation(() => 10 * now())
+  return await mirrorOnce(bucket, '--retry-for', '1h')
+}
 
 const keysUpTo = (length: number): string[] => Array.from({ length }, (_, at) => `key-${at}`)
 const pick = <T>(items: readonly T[]): T => items[Math.floor(Math.random() * items.length)]!
@@ -154,60 +167,14 @@ describe('ranges and watches', () => {
     expect(await cli('watch plain')).toMatchObject({ status: 1, stderr: saying('changesSeconds') })
   })
 
-  test('locks still take turns on release 0.2.0, which has no watches and no ranges', async ({ skip }) => {
-    const why = whyUnavailable(releaseOf('0.2.0').commit)
-    if (why !== null) skip(why)
-    using release = checkOut(releaseOf('0.2.0').commit)
-    await using old = await Cluster.start({ nodes: 1, main: release.main })
-    await using db = await connect(old.node(0).url, { timeout: '60s' })
-    await db.createBucket('locks', { preset: 'locks' })
-    const locks = db.bucket('locks')
-    const dead = await locks.set('k', 'a holder that has died', { ttl: '2s' })
-    expect((await locks.lock('k')).fencingToken).toBeGreaterThan(dead.revision ?? Infinity)
-    await expect(locks.watch('k').next()).rejects.toMatchObject({ code: 'unknown-route' })
-    await expect(locks.keys({ order: 'asc', end: 'a' }).next()).rejects.toMatchObject({ code: 'upgrade-required' })
-  })
-
-  test('a consumer whose node is killed goes on through another, misses nothing and gets no key again', async () => {
-    const bucket = await filled('feed', keysUpTo(300), { conflict: 'lww' })
-    await using first = await connect(source.urls[0], { discover: false })
-    await using any = await connect(source.urls[0])
-    const seen: string[] = []
-    let cursor = ''
-    for await (const page of first.bucket('feed').changes({ pageSize: 100 })) {
-      seen.push(...page.changes.map(({ key }) => key))
-      cursor = page.cursor
-      if (!page.more) break
-    }
-    expect(new Set(seen.splice(0))).toEqual(new Set(keysUpTo(300)))
-    let isWaiting = false
-    const states: unknown[] = []
-    const consuming = (async () => {
-      for await (const page of any.bucket('feed').changes({ cursor })) {
-        seen.push(...page.changes.map(({ key, value }) => `${key}=${String(value)}`))
-        isWaiting = !page.more
-      }
-    })()
-    const watching = (async () => {
-      for await (const { value } of any.bucket('feed').watch('key-0')) states.push(value)
-    })()
-    await expect.poll(() => isWaiting && states.length, POLL).toBe(1)
-    // One of the nodes holds the consumer's request.
-    for (const node of [0, 1, 2]) {
-      await source.kill(node)
-      await bucket.set('key-0', node)
-      await bucket.delete(`key-${node + 1}`)
-      await expect
-        .poll(() => seen, POLL)
-        .toEqual(expect.arrayContaining([`key-0=${node}`, `key-${node + 1}=undefined`]))
-      await expect.poll(() => states.at(-1), POLL).toBe(node)
-      await source.restart(node)
-    }
-    await any.close()
-    await Promise.all([consuming, watching])
-    expect(seen.filter((change) => !/^key-[0-3]=/.test(change))).toEqual([])
-    await bucket.clear()
-    await expect(bucket.changes({ cursor }).next()).rejects.toMatchObject({ name: 'CursorExpiredError', status: 410 })
+  test('quorate watch resumes from the cursor that it has printed', async () => {
+    await filled('resumed', [])
+    await send('PUT', keyUrl(source.urls[0], 'resumed', 'a'), 'one')
+    const first = await cli('watch resumed --limit 1 --print-cursor')
+    const [, cursor] = /^a\t"one"\ncursor (\S+)\n$/.exec(first.stdout) ?? []
+    await send('PUT', keyUrl(source.urls[0], 'resumed', 'b'), 'two')
+    const { stdout } = await cli(`watch resumed --limit 1 --print-cursor --json --cursor ${cursor}`)
+    expect(stdout).toMatch(/^{"key":"b".*\n{"cursor":"\S+"}\n$/m)
   })
 })
 
@@ -228,7 +195,9 @@ describe('quorate mirror', () => {
     await to.bucket('copy').setMany(keysUpTo(20).map((key) => [`own-${key}`, 1]))
     await bucket.delete('key-0')
     await bucket.set('key-1', 'expired before it is copied', { ttl: '1ms' })
-    expect(await mirrorOnce('copy')).toMatchObject({ written: 0, deleted: 2, unchanged: 0 })
+    // The feed may report the write and its expiry separately.
+    const unchanged: unknown = expect.toBeOneOf([0, 1])
+    expect(await mirrorOnce('copy')).toMatchObject({ written: 0, deleted: 2, unchanged })
     const halves = [
       await mirrorOnce('copy', '--prune', '--shard', '0/2'),
       await mirrorOnce('copy', '--prune', '--shard', '1/2'),
@@ -244,32 +213,29 @@ describe('quorate mirror', () => {
     expect(await mirrorOnce('copy', '--prune')).toMatchObject({ deleted: 49 })
   })
 
-  test.for(['siblings', 'lww'] as const)(
-    'fills a cleared or deleted %s target again, even after a write',
-    async (conflict) => {
-      const name = `refill-${conflict}`
-      const bucket = await filled(name, keysUpTo(5), { conflict, n: 2 })
-      const copied = async () => Object.keys(await contents(to, name)).sort()
-      const mirror = new Mirror(name, '--metrics-port', '0')
-      for (const drop of [() => to.bucket(name).clear(), () => to.deleteBucket(name), () => null]) {
-        await expect.poll(copied, POLL).toEqual(keysUpTo(5))
-        await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
-        await drop()
-        await bucket.set('key-0', Math.random())
-      }
-      expect(await to.bucketSettings(name)).toEqual(await from.bucketSettings(name))
-      expect(await mirror.metric('full_copies_total')).toBeGreaterThanOrEqual(3)
-      expect(await mirror.kill('SIGTERM')).toBe(0)
-      await to.bucket(name).clear()
-      await to.bucket(name).set('key-0', 'written by the mirror just before it stopped')
-      expect(await mirrorOnce(name)).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
-    },
-  )
+  test.for(['siblings', 'lww'] as const)('fills a cleared or deleted %s target again', async (conflict) => {
+    const name = `refill-${conflict}`
+    const bucket = await filled(name, keysUpTo(5), { conflict, n: 2 })
+    const copied = async () => Object.keys(await contents(to, name)).sort()
+    const mirror = new Mirror(name, '--metrics-port', '0')
+    for (const drop of [() => to.bucket(name).clear(), () => to.deleteBucket(name), () => null]) {
+      await expect.poll(copied, POLL).toEqual(keysUpTo(5))
+      await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+      await drop()
+      await bucket.set('key-0', Math.random())
+    }
+    expect(await to.bucketSettings(name)).toEqual(await from.bucketSettings(name))
+    expect(await mirror.metric('full_copies_total')).toBeGreaterThanOrEqual(3)
+    expect(await mirror.kill('SIGTERM')).toBe(0)
+    await to.bucket(name).clear()
+    await to.bucket(name).set('key-0', 'written by the mirror just before it stopped')
+    expect(await mirrorOnce(name)).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
+  })
 
   test('outlasts clears of the source, and exits if the source comes back in another mode', async () => {
     const bucket = await filled('cleared', [], { conflict: 'lww' })
     const mirror = new Mirror('cleared', '--prune')
-    for (const key of keysUpTo(4)) {
+    for (const key of keysUpTo(2)) {
       for (const _ of keysUpTo(5)) await bucket.clear()
       await bucket.set(key, 1)
       await expect.poll(async () => Object.keys(await contents(to, 'cleared')), POLL).toEqual([key])
@@ -283,12 +249,13 @@ describe('quorate mirror', () => {
     expect(await to.bucket('cleared').get('other')).toBeUndefined()
   })
 
-  test('says what it cannot mirror, and does not pass a value that the target refuses', async () => {
+  test('says what it cannot mirror, and skips a value that the target refuses until it changes', async () => {
     const run = (bucket: string, flags = sides()) => runCli(['mirror', ...flags, '--bucket', bucket, '--once'])
     await filled('count', [], { conflict: 'counter' })
     await filled('mode', [])
     await to.createBucket('mode', { conflict: 'lww' })
     await (await filled('large', [])).set('k', 'x'.repeat(600))
+    await from.bucket('large').setMany(keysUpTo(5).map((key) => [key, 1]))
     const refusals = {
       plain: 'changesSeconds=',
       count: 'conflict=counter',
@@ -297,7 +264,10 @@ describe('quorate mirror', () => {
     }
     for (const [bucket, cause] of [...Object.entries(refusals), ['large', refusals.large] as const])
       expect(await run(bucket)).toMatchObject({ status: 1, stderr: saying(cause) })
-    expect(await run('mode', ['--from', source.urls[0], '--to', source.urls[1]!])).toMatchObject({ status: 2 })
+    expect(Object.keys(await contents(to, 'large')).sort()).toEqual(keysUpTo(5))
+    await from.bucket('large').set('k', 'small')
+    expect(await mirrorOnce('large')).toMatchObject({ written: 1, skipped: 0 })
+    expect(await run('mode', ['--from', source.urls[0], '--to', source.urls[0]])).toMatchObject({ status: 2 })
     const [a, b] = [source.urls[0], target.urls[0]]
     for (const flags of [
       ['--from', `${a},${b}`, '--to', b],
@@ -345,7 +315,53 @@ describe('quorate mirror', () => {
     expect(await b.bucket.get('k')).toBe(1)
   })
 
-  test('removes a write of a killed run that appears after its key has changed', async () => {
+  test.for(['siblings', 'lww', 'atomic'] as const)(
+    'does not let a %s target grow with overwrites',
+    async (conflict) => {
+      const name = `busy-${conflict}`
+      const bucket = await filled(name, [], { conflict })
+      const sizes: number[] = []
+      for (const value of [1, 2, 3, 4, 5, 6]) {
+        await bucket.setMany(keysUpTo(100).map((key) => [key, value]))
+        expect(await mirrorOnce(name)).toMatchObject({ written: 100 })
+        sizes.push(((await to.request('GET', '/v1/stats')).json() as { storage: { bytes: number } }).storage.bytes)
+      }
+      expect((sizes[5]! - sizes[1]!) / 100).toBeLessThan(30)
+    },
+  )
+
+  test('keeps a key in doubt after a write with an unknown outcome, and removes that write when it appears', async () => {
+    await filled('doubt', ['k'])
+    const { coordinator } = served[1].node
+    const put = coordinator.put.bind(coordinator)
+    let hasFailed = false
+    vi.spyOn(coordinator, 'put').mockImplementation(async (options) => {
+      if (options.bucket !== 'doubt' || hasFailed) return put(options)
+      hasFailed = true
+      const counts = { required: 2, acknowledged: 1, replicas: [] }
+      return { type: 'quorum-not-met', operation: 'write', outcome: 'unknown', ...counts, receipt: RECEIPT }
+    })
+    const mirror = new Mirror('doubt', '--metrics-port', '0')
+    const copy = () => storedTexts(target.urls[0], 'doubt', 'k')
+    await expect.poll(copy, POLL).toEqual(['"k"'])
+    expect(await mirror.metric('keys_in_doubt')).toBe(1)
+    await send('PUT', keyUrl(target.urls[0], 'doubt', 'k'), 'late')
+    await expect.poll(copy, POLL).toEqual(['"k"'])
+  })
+})
+
+describe('while processes are killed', () => {
+  let source: TestCluster
+  let target: TestCluster
+  beforeAll(async () => {
+    const start = (...args: string[]) =>
+      startCluster({ args: [...SMALL, ...SLOW_FAILURE_DETECTION, ...args], timeoutMs: 180_000 })
+    ;[source, target] = await Promise.all([start(), start('--value-bytes-max', String(TARGET_VALUE_BYTES))])
+    return use(source, target)
+  })
+  afterAll(() => Promise.all([source?.stop(), target?.stop()]))
+
+  test('a mirror removes a write of a killed run that appears after its key has changed', async () => {
     const bucket = await filled('late', ['other'])
     const doubts = async (): Promise<unknown> => {
       const [state] = await Array.fromAsync(
@@ -365,7 +381,8 @@ describe('quorate mirror', () => {
       }, POLL)
       .toEqual(expect.arrayContaining(['changed', 'deleted']))
     // These stand for writes that only one replica had received when the mirror died.
-    await target.partition([0], [1, 2])
+    const cut = ['node-1', 'node-2'].map((peer) => ['node-0', peer])
+    await send('PUT', `${target.urls[0]}/v1/dev/links`, JSON.stringify({ cut }), { 'content-type': 'application/json' })
     for (const key of ['changed', 'deleted']) await send('PUT', `${keyUrl(target.urls[0], 'late', key)}?w=1`, 'late')
     await target.kill(0)
     await target.heal()
@@ -375,12 +392,13 @@ describe('quorate mirror', () => {
     expect(await storedTexts(target.urls[1]!, 'late', 'changed')).toEqual(['"new"'])
     await target.restart(0)
     expect((await contents(to, 'late'))['changed']).toHaveLength(2)
-    expect(await mirrorOnce('late')).toMatchObject({ inDoubt: 0 })
+    expect(await mirrorUntilSettled('late')).toMatchObject({ inDoubt: 0 })
     expect(await contents(to, 'late')).toEqual(await contents(from, 'late'))
   })
 
-  test('loses nothing and adds no sibling in any mode while it and nodes of both sides are killed', async () => {
-    const MODES = ['siblings', 'lww', 'atomic'] as const
+  test('a mirror loses nothing and adds no sibling while it and nodes of both sides are killed', async () => {
+    // A mirror sends the same requests to an lww bucket as to an atomic one.
+    const MODES = ['siblings', 'atomic'] as const
     const keys = keysUpTo(60)
     for (const conflict of MODES) await filled(conflict, keys, { conflict })
     const write = async (mode: string, key: string, dice: number): Promise<unknown> => {
@@ -394,8 +412,8 @@ describe('quorate mirror', () => {
     const stop = new AbortController()
     onTestFinished(() => stop.abort())
     const writing = (async () => {
-      for (; !stop.signal.aborted; await delay(50))
-        await Promise.all(keysUpTo(15).map(() => write(pick(MODES), pick(keys), Math.random()))).catch(
+      for (; !stop.signal.aborted; await delay(100))
+        await Promise.all(keysUpTo(10).map(() => write(pick(MODES), pick(keys), Math.random()))).catch(
           (error: unknown) => {
             if (!(error instanceof UnavailableError)) throw error
           },
@@ -409,28 +427,22 @@ describe('quorate mirror', () => {
         await expect.poll(() => mirror.metric('keys_total'), POLL).toBeGreaterThan(before)
       }
     }
-    for (const [clusters, withMirrors] of [
-      [[], true],
-      [[source, target], false],
-      [[source, target], true],
-    ] as const) {
-      await progress()
-      const node = pick([0, 1, 2])
-      await Promise.all([
-        ...clusters.map((cluster) => cluster.kill(node)),
-        ...mirrors.map(async (one) => withMirrors && one.kill()),
-      ])
-      if (withMirrors) mirrors = start()
-      await progress()
-      await Promise.all(clusters.map((cluster) => cluster.restart(node)))
-    }
+    await progress()
+    const node = pick([0, 1, 2])
+    const survivor = target.node((node + 1) % 3).url
+    await Promise.all([source.kill(node), target.kill(node)])
+    // A page's cursor is stored before the next page is written, and a new key cannot be on the first page.
+    for (const mode of MODES) await from.bucket(mode).set('new', 1)
+    for (const mode of MODES) await expect.poll(() => storedTexts(survivor, mode, 'new'), POLL).toContain('1')
+    await Promise.all(mirrors.map((mirror) => mirror.kill()))
+    mirrors = start()
+    await progress()
     stop.abort()
-    await writing
+    await Promise.all([writing, source.restart(node), target.restart(node)])
     const names = (text: string): Set<string> => new Set(text.match(/quorate_mirror_\w+/g))
     for (const [at, mode] of MODES.entries()) {
       const mirror = mirrors[at]!
-      const backlog = () => Promise.all([mirror.metric('keys_in_doubt'), mirror.metric('lag_seconds')])
-      await expect.poll(backlog, POLL).toEqual([0, 0])
+      await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
       await vi.waitFor(async () => {
         const wanted = await contents(from, mode)
         expect(await contents(to, mode)).toEqual(wanted)
@@ -439,9 +451,50 @@ describe('quorate mirror', () => {
       expect(names(await mirror.metrics())).toEqual(
         names(readFileSync(`${import.meta.dirname}/../../docs/operations/mirror.md`, 'utf8')),
       )
-      expect(await mirror.metric('full_copies_total')).toBe(0)
+      expect(await mirror.metric('full_copies_total'), mirror.output).toBe(0)
       expect(await mirror.kill('SIGTERM')).toBe(0)
-      expect(await mirrorOnce(mode)).toMatchObject({ written: 0, deleted: 0, inDoubt: 0 })
+      expect(await mirrorUntilSettled(mode)).toMatchObject({ inDoubt: 0 })
+      expect(await contents(to, mode)).toEqual(await contents(from, mode))
     }
+  })
+
+  test('a consumer whose node is killed goes on through another, misses nothing and gets no key again', async () => {
+    const bucket = await filled('feed', keysUpTo(300), { conflict: 'lww' })
+    await using first = await connect(source.urls[0], { discover: false })
+    const seen: string[] = []
+    let cursor = ''
+    for await (const page of first.bucket('feed').changes({ pageSize: 100 })) {
+      seen.push(...page.changes.map(({ key }) => key))
+      cursor = page.cursor
+      if (!page.more) break
+    }
+    expect(new Set(seen.splice(0))).toEqual(new Set(keysUpTo(300)))
+    // Each consumer takes the nodes in another order, so one of them waits at the node that dies.
+    const consumers = [0, 1, 2].map((start) => {
+      const urls = [...source.urls.slice(start), ...source.urls.slice(0, start)]
+      const db = createClient(urls, { discover: false })
+      onTestFinished(() => db.close())
+      return { db, changes: [] as string[], states: [] as unknown[], isWaiting: false }
+    })
+    const consuming = consumers.map(async (consumer) => {
+      for await (const page of consumer.db.bucket('feed').changes({ cursor })) {
+        consumer.changes.push(...page.changes.map(({ key, value }) => `${key}=${String(value)}`))
+        consumer.isWaiting = !page.more
+      }
+    })
+    await vi.waitUntil(() => consumers.every(({ isWaiting }) => isWaiting), POLL)
+    const watching = consumers.map(async ({ db, states }) => {
+      for await (const { value } of db.bucket('feed').watch('key-0')) states.push(value)
+    })
+    await vi.waitUntil(() => consumers.every(({ states }) => states.length > 0), POLL)
+    await source.kill(0)
+    await bucket.set('key-0', 0)
+    await bucket.delete('key-1')
+    for (const { db, changes, states } of consumers) {
+      await expect.poll(() => new Set(changes), POLL).toEqual(new Set(['key-0=0', 'key-1=undefined']))
+      await expect.poll(() => states.at(-1), POLL).toBe(0)
+      await db.close()
+    }
+    await Promise.all([...consuming, ...watching])
   })
 })

@@ -3,8 +3,8 @@
 
 import { expect, test } from 'vitest'
 import { whyNoNamespaces } from '../../scripts/torture/namespaces.ts'
-import type { NodeProcess } from '../../scripts/torture/node-process.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import type { NodeProcess } from '../../scripts/harness/node-process.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { Containers, NODES } from './containers.ts'
 
 const KEYS = 20

@@ -1,9 +1,14 @@
-import { test } from 'vitest'
-import { overload } from '../../scripts/torture/scenarios/overload.ts'
-import { atLeast, SCENARIO_WITHIN_MS, shortScenario } from './short-scenario.ts'
+// A real node is starved of CPU time under more connections than it can serve.
 
-test(
-  'nothing is shed for 400 connections that wait for their answers, even if the node is paused',
-  async () => atLeast(await shortScenario(overload, 0), { 'answered in the closed loop': 400 }),
-  SCENARIO_WITHIN_MS,
-)
+import { overload } from '../../scripts/torture/scenarios/overload.ts'
+import { testScenario } from './short-scenario.ts'
+
+testScenario('an overloaded node sheds requests without applying them, serves the others, and recovers', {
+  scenario: overload,
+  atLeast: {
+    'across a pause: served': 1,
+    'requests shed': 20,
+    'a starved node: served': 1,
+    'after the overload: served': 1,
+  },
+})

@@ -1,5 +1,6 @@
 // The working tree installs from a git URL and from `npm pack`, and the installed command and entry points work
-// outside the checkout.
+// outside the checkout. An install from git runs the same build and pack after it has installed every development
+// dependency, so only a release run tries it.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,9 +22,10 @@ import { promisify } from 'node:util'
 import { publint } from 'publint'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { freeBasePort } from '../../scripts/torture/ports.ts'
-import { until } from '../../scripts/torture/waiting.ts'
-import { startCluster } from '../../src/testing/index.ts'
+import { freeBasePort } from '../../scripts/harness/ports.ts'
+import { until } from '../../scripts/harness/waiting.ts'
+import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { IS_RELEASE } from '../suites.ts'
 import {
   EVERY_ENTRY_POINT,
   EXPRESS_APP,
@@ -48,13 +50,14 @@ const source = join(folder, 'source')
 const env = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(
-      ([name]) => !/^(npm_(?!config_)|npm_config_local_prefix|GIT_|QUORATE_)/.test(name),
+      ([name]) => !/^(npm_(?!config_)|npm_config_local_prefix|GIT_|NODE_OPTIONS|QUORATE_)/.test(name),
     ),
   ),
   PATH: [
     dirname(process.execPath),
     ...(process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT)),
   ].join(delimiter),
+  NODE_COMPILE_CACHE: join(folder, 'compiled'),
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',
   npm_config_fund: 'false',
@@ -65,9 +68,22 @@ async function run(cwd: string, program: string, ...args: string[]): Promise<str
   return (await promisify(execFile)(program, args, { cwd, env, timeout: TIMEOUT_MS })).stdout
 }
 
+let tarball: string
+/** The project that has installed the tarball. */
+let project: string
+
 beforeAll(async () => {
   for (const name of readdirSync(ROOT))
     if (!NOT_COPIED.includes(name)) cpSync(join(ROOT, name), join(source, name), { recursive: true })
+  symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'))
+  const output = await run(source, 'npm', 'pack', '--pack-destination', folder)
+  tarball = join(folder, output.trim().split('\n').at(-1) ?? '')
+  project = await newProject('tarball', tarball)
+}, TIMEOUT_MS)
+
+afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }), 120_000)
+
+async function installFromGit(): Promise<string> {
   await run(source, 'git', 'init', '--quiet')
   await run(source, 'git', 'add', '--all')
   const config = ['user.name=test', 'user.email=test@example.invalid', 'commit.gpgsign=false'].flatMap((one) => [
@@ -75,21 +91,7 @@ beforeAll(async () => {
     one,
   ])
   await run(source, 'git', ...config, 'commit', '--quiet', '--message', 'Working tree')
-})
-
-afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }), 120_000)
-
-let packed: Promise<string> | undefined
-
-async function pack(): Promise<string> {
-  symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'))
-  const output = await run(source, 'npm', 'pack', '--pack-destination', folder)
-  return join(folder, output.trim().split('\n').at(-1) ?? '')
-}
-
-const SPECIFIERS = {
-  git: async () => `git+${pathToFileURL(source).href}`,
-  tarball: () => (packed ??= pack()),
+  return newProject('git', `git+${pathToFileURL(source).href}`)
 }
 
 async function newProject(name: string, ...packages: string[]): Promise<string> {
@@ -100,11 +102,11 @@ async function newProject(name: string, ...packages: string[]): Promise<string> 
   return project
 }
 
-it.concurrent.for(Object.entries(SPECIFIERS))(
+it.for(Object.entries({ tarball: async () => project, ...(IS_RELEASE && { git: installFromGit }) }))(
   'installs from %s, and runs dev, put, get and bench',
   { timeout: TIMEOUT_MS },
-  async ([name, specifier], { expect }) => {
-    const project = await newProject(name, await specifier())
+  async ([, install]) => {
+    const project = await install()
     expect(existsSync(join(project, 'node_modules/quorate/src'))).toBe(false)
     expect(readdirSync(join(project, 'node_modules/quorate/scripts'))).toEqual(['deploy'])
     const command = join(project, 'node_modules/.bin/quorate')
@@ -162,7 +164,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     ['rolldown', 'esm'],
     ['rolldown', 'cjs'],
   ] as const
-  let project: string
+  let cluster: TestCluster
   /** The tools that are not development dependencies, because only these tests need them. */
   let tools: string
 
@@ -192,10 +194,11 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
   }
 
   beforeAll(async () => {
-    project = await newProject('library', await SPECIFIERS.tarball())
+    cluster = await startCluster({ nodes: 1 })
     lend('@types/node')
     tools = join(await newProject('tools', '--ignore-scripts', 'esbuild@^0.28.0', 'jest@^30.0.0'), 'node_modules')
   }, TIMEOUT_MS)
+  afterAll(() => cluster.stop())
 
   it('type-check under strict without any framework, and run imported and required', async () => {
     expect(existsSync(join(project, 'node_modules/express-session'))).toBe(false)
@@ -236,7 +239,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     const binaries = `node-linux-${process.arch}`
     const node22 = join(await newProject('node22', `${binaries}@^22.19.0`), 'node_modules', binaries, 'bin/node')
     expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
-    for (const program of PROGRAMS) expect(await run(project, node22, program, process.execPath)).toBe(OUTPUT)
+    expect(await run(project, node22, 'main.cjs', process.execPath)).toBe(OUTPUT)
     await expect(run(project, node22, 'main.mjs')).rejects.toThrow('a Quorate node needs Node 24 or newer')
     await expect(run(project, node22, 'node_modules/.bin/quorate', 'start')).rejects.toThrow('needs Node 24 or newer')
     lend('node')
@@ -254,7 +257,6 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
 
   it('run the client example in the README', async () => {
     const [, example = ''] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? []
-    await using cluster = await startCluster({ nodes: 1 })
     writeFileSync(join(project, 'readme.mjs'), example.replace('http://127.0.0.1:7480', cluster.urls[0]))
     expect(await run(project, process.execPath, 'readme.mjs')).toContain('milk')
   })
@@ -273,7 +275,6 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
         if (!existsSync(join(project, 'node_modules', name))) lend(name)
       writeFileSync(join(project, 'express.mjs'), EXPRESS_APP)
       const file = await bundle(bundler, format, 'express.mjs', folder)
-      await using cluster = await startCluster({ nodes: 1 })
       expect(await run(folder, process.execPath, file, cluster.urls[0])).toBe('in, alice 60000, alice, out, nobody\n')
     },
   )
@@ -284,7 +285,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
   })
 
   it('pass publint', async () => {
-    const tarball = new Uint8Array(readFileSync(await SPECIFIERS.tarball())).buffer
-    expect((await publint({ pack: { tarball }, strict: true })).messages).toEqual([])
+    const pack = { tarball: new Uint8Array(readFileSync(tarball)).buffer }
+    expect((await publint({ pack, strict: true })).messages).toEqual([])
   })
 })

@@ -5,19 +5,37 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { request } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import type { ClusterStatus } from '../../src/schemas/status.ts'
 import { runCli } from '../cli/fake-node.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from '../cli/started-node.ts'
 import { RawClient } from '../resp/raw-client.ts'
 
 const WITHIN = { timeout: 300_000 }
+/** Short heartbeats speed up membership changes, but make a member unreachable when it stalls for half a second. */
 const SMALL = { partitions: 16, 'heartbeat-ms': 100 }
 
 /** Each call opens a new connection, so that any of the processes may answer it. */
 async function read(url: string, path: string): Promise<{ status: number; text: string }> {
   const { statusCode, body } = await request(url + path, { reset: true })
   return { status: statusCode, text: await body.text() }
+}
+
+/** Repeats the read while a replica is unreachable or starting. Any other answer is final. */
+async function expectValue(url: string, path: string, text: string): Promise<void> {
+  let answer = { status: 503, text: '' }
+  const isAnswered = async (): Promise<boolean> => (answer = await read(url, path)).status !== 503
+  await until(() => `${path} is readable: ${answer.text}`, isAnswered, WITHIN_MS)
+  expect(answer).toEqual({ status: 200, text })
+}
+
+/** Repeats the write while a replica is unreachable. With `latest`, that adds no sibling. */
+async function store(url: string, key: string, text: string): Promise<void> {
+  let status = 503
+  const isAnswered = async (): Promise<boolean> =>
+    (status = await put(url, key, text, { 'quorate-context': 'latest' })) !== 503
+  await until(`${key} is writable`, isAnswered, WITHIN_MS)
+  expect(status).toBeOneOf([201, 204])
 }
 
 const clusterOf = async (url: string): Promise<ClusterStatus> =>
@@ -54,7 +72,9 @@ const isRunning = (pid: number): boolean => existsSync(`/proc/${pid}/exe`)
 
 test('two processes share the ports and the budgets, are restarted, and stop on one signal', WITHIN, async () => {
   const budgets = { 'memory-bytes-max': '1GiB', 'disk-bytes-max': '2GiB', 'hint-bytes-max': '8MiB', weight: 3 }
-  const node = new StartedNode({ ...SMALL, ...budgets, processes: 2, data: scratchDirectory(), 'resp-port': 0 })
+  // An increment cannot be repeated, so a member that stalls must stay reachable.
+  const flags = { ...SMALL, ...budgets, 'heartbeat-ms': 1000, 'failure-timeout-ms': 6000 }
+  const node = new StartedNode({ ...flags, processes: 2, data: scratchDirectory(), 'resp-port': 0 })
   const url = await node.ready()
   const { members, warnings } = await settled(url, ['n', 'n.p2'])
   expect(node.stdout).toBe(`ready n ${url} pid=${node.child.pid}\n`)
@@ -80,7 +100,9 @@ test('two processes share the ports and the budgets, are restarted, and stop on 
   }
 
   expect(warnings).toEqual([expect.stringMatching(/16 of 16 partitions .* one host \(n\).* Add hosts/)])
-  expect(logOf(node)).toContainEqual(expect.objectContaining({ node: 'n.p2', level: 'warn', msg: warnings[0] }))
+  await expect
+    .poll(() => logOf(node), { timeout: WITHIN_MS })
+    .toContainEqual(expect.objectContaining({ node: 'n.p2', level: 'warn', msg: warnings[0] }))
   const shown = await runCli(['cluster', '--url', url])
   expect(shown.stdout).toMatch(/^host\s+name.*\nn\s+n\s.*\nn\s+n\.p2\s/i)
   expect(shown.stderr).toContain('2 members on 1 host')
@@ -103,12 +125,12 @@ test('a first member without data rejoins, and killing the supervisor leaves no 
   const node = new StartedNode({ ...SMALL, processes: 2, memory: true })
   const url = await node.ready()
   const { id } = await settled(url, ['n', 'n.p2'])
-  expect(await put(url, 'kept', 'value')).toBe(201)
+  await store(url, 'kept', 'value')
   process.kill(pidsOf(node, 'n')[0]!, 'SIGKILL')
   await until('a restart', () => pidsOf(node, 'n').length === 2, WITHIN_MS)
   const after = await settled(url, ['n', 'n.p2'])
   expect(after.id).toBe(id)
-  expect(await read(after.members[0]!.clientUrl, '/v1/kv/b/kept')).toEqual({ status: 200, text: 'value' })
+  await expectValue(after.members[0]!.clientUrl, '/v1/kv/b/kept', 'value')
 
   expect(pidsOf(node).filter(isRunning)).toHaveLength(2)
   node.child.kill('SIGKILL')
@@ -119,7 +141,7 @@ test('a node goes from one process to three and back without losing a key', WITH
   const flags = { ...SMALL, data: scratchDirectory() }
   const keys = Array.from({ length: 60 }, (_, index) => `/v1/kv/single/${index}`)
   const expectKeys = async (url: string): Promise<void> => {
-    for (const key of keys) expect(await read(url, key)).toEqual({ status: 200, text: key })
+    for (const key of keys) await expectValue(url, key, key)
   }
   const one = new StartedNode(flags)
   let url = await one.ready()
@@ -141,6 +163,8 @@ test('a node goes from one process to three and back without losing a key', WITH
   url = await lowering.ready()
   await settled(url, ['n', 'n.p2', 'n.p3'])
   expect(await runCli(['cluster', 'leave', '--wait', 'n.p2', 'n.p3', '--url', url])).toMatchObject({ status: 0 })
+  // A member that closes the shared port resets the connections that it has not accepted yet.
+  await until('both members have exited', () => pidsOf(lowering).filter(isRunning).length === 1, WITHIN_MS)
   await expectKeys(url)
   await lowering.terminate()
   expect(['p2', 'p3'].filter((name) => existsSync(join(flags.data, name)))).toEqual([])
@@ -149,18 +173,6 @@ test('a node goes from one process to three and back without losing a key', WITH
   url = await new StartedNode({ ...flags, processes: 1 }).ready()
   expect((await settled(url, ['n'])).members).toMatchObject([{ zone: 'n', weight: 1 }])
   await expectKeys(url)
-})
-
-test('a first member whose files are lost rebuilds from the other', WITHIN, async () => {
-  const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
-  const node = new StartedNode(flags)
-  const { id } = await settled(await node.ready(), ['n', 'n.p2'])
-  expect(await put(await node.ready(), 'kept', 'value')).toBe(201)
-  await node.terminate()
-  for (const name of readdirSync(flags.data)) if (name !== 'p2') rmSync(join(flags.data, name))
-  const url = await new StartedNode(flags).ready()
-  expect((await settled(url, ['n', 'n.p2'])).id).toBe(id)
-  expect(await read(url, '/v1/kv/b/kept')).toEqual({ status: 200, text: 'value' })
 })
 
 test('a node whose members have all left exits', WITHIN, async () => {
@@ -174,18 +186,28 @@ test('a node whose members have all left exits', WITHIN, async () => {
   await settled(staying, ['a'])
 })
 
-test('a node whose first member has left starts with the others', WITHIN, async () => {
-  const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
-  const node = new StartedNode(flags)
-  const url = await node.ready()
-  await settled(url, ['n', 'n.p2'])
-  expect(await put(url, 'kept', 'value')).toBe(201)
-  expect((await runCli(['cluster', 'leave', '--url', url])).stderr).toContain('one must stay')
-  expect(await runCli(['cluster', 'leave', 'n', '--url', url])).toMatchObject({ status: 0 })
-  await until('the first member has exited', () => !pidsOf(node, 'n').some(isRunning), WITHIN_MS)
-  await node.terminate()
-  expect(await read(await new StartedNode(flags).ready(), '/v1/kv/b/kept')).toEqual({ status: 200, text: 'value' })
-})
+test(
+  'a first member whose files are lost rebuilds, and once it has left, the node starts with the other',
+  WITHIN,
+  async () => {
+    const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
+    const before = new StartedNode(flags)
+    const { id } = await settled(await before.ready(), ['n', 'n.p2'])
+    await store(await before.ready(), 'kept', 'value')
+    await before.terminate()
+    for (const name of readdirSync(flags.data)) if (name !== 'p2') rmSync(join(flags.data, name))
+    const node = new StartedNode(flags)
+    const url = await node.ready()
+    expect((await settled(url, ['n', 'n.p2'])).id).toBe(id)
+    await expectValue(url, '/v1/kv/b/kept', 'value')
+
+    expect((await runCli(['cluster', 'leave', '--url', url])).stderr).toContain('one must stay')
+    expect(await runCli(['cluster', 'leave', 'n', '--url', url])).toMatchObject({ status: 0 })
+    await until('the first member has exited', () => !pidsOf(node, 'n').some(isRunning), WITHIN_MS)
+    await node.terminate()
+    await expectValue(await new StartedNode(flags).ready(), '/v1/kv/b/kept', 'value')
+  },
+)
 
 test('a node does not start if a member cannot, or its port is taken', WITHIN, async () => {
   const missing = join(scratchDirectory(), 'tokens')

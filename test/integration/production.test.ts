@@ -9,8 +9,10 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { Namespaces } from '../../scripts/torture/namespaces.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { connect } from '../../src/client/index.ts'
+import { bundleCommand } from '../bundled-command.ts'
+import { IS_RELEASE } from '../suites.ts'
 import { Machine, PROMETHEUS, whyNoMachines } from './machine.ts'
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../docs/operations/production.md'), 'utf8')
@@ -39,7 +41,7 @@ const BLOCKS = PAGE.split(/^## /m).flatMap((section) =>
 const why = whyNoMachines()
 const title = `the production guide${why === null ? '' : ` (skipped: ${why})`}`
 
-describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS, retry: 0 }, () => {
+describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
   const machines = new Map<string, Machine>()
   const on = (name: string): Machine => machines.get(name) ?? expect.fail(`there is no machine "${name}"`)
   let folder: string
@@ -47,6 +49,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS, retry: 0 }, () =>
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'quorate-production-'))
+    if (!IS_RELEASE) await bundleCommand(join(folder, 'src/main.ts'), '/opt/quorate')
     network = new Namespaces(NAMES.length)
     for (const [index, name] of NAMES.entries()) machines.set(name, new Machine(folder, network, NAMES, index))
     for (const machine of machines.values()) await machine.boot()
@@ -140,6 +143,15 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS, retry: 0 }, () =>
     expect(await on('db1').run('ls /var/backups/quorate')).toMatch(/^[1-7]\.backup\n$/)
   })
 
+  test('makes a backup whose timer fires before the node is up', async () => {
+    const files = await on('db1').run(`rm /var/backups/quorate/*; systemctl stop quorate
+      systemctl start quorate-backup &>/run/backup.log &
+      until [[ -s /run/backup.log ]]; do sleep 0.1; done
+      systemctl start quorate; wait $!; ls /var/backups/quorate`)
+    expect(files).toMatch(/^[1-7]\.backup\n$/)
+    await settled()
+  })
+
   test('writes units that systemd accepts', async (ctx) => {
     if (spawnSync('systemd-analyze', ['--version']).status !== 0) ctx.skip('systemd-analyze is not installed')
     // An unknown or invalid setting is only a warning, so the output matters too.
@@ -160,7 +172,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS, retry: 0 }, () =>
       // The names resolve only on the machines. The host that will be killed comes first.
       NAMES.toReversed().map((name) => `https://${on(name).address}:7480`),
       {
-        token: on('db1').read('/root/quorate/app.token').trim(),
+        token: on('db1').read('/root/quorate/app.token'),
         ca: on('db1').read('/root/quorate/ca.pem'),
         tlsName: 'db1',
         timeout: 60_000,

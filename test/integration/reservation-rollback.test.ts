@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releaseOf } from '../../scripts/release/releases.ts'
-import { Cluster } from '../../scripts/torture/cluster.ts'
+import { Cluster } from '../../scripts/harness/cluster.ts'
 import { keyUrl, send, storedTexts } from './stored-values.ts'
 
 const WITHIN = { timeout: 180_000 }

@@ -1,41 +1,36 @@
-// Runs the short form of a torture scenario and requires that it reports no violations.
+// Runs the short form of a torture scenario as a test.
 
-import { randomInt } from 'node:crypto'
-import { expect, onTestFailed } from 'vitest'
-import type { Scenario, Verdict } from '../../scripts/torture/verdict.ts'
+import { inspect } from 'node:util'
+import { expect, test } from 'vitest'
+import type { Scenario } from '../../scripts/torture/scenario.ts'
+import { Verdict } from '../../scripts/torture/verdict.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 
-/**
- * The time limit for a whole scenario on a small, busy machine. Each wait within a scenario has its own shorter limit.
- */
-export const SCENARIO_WITHIN_MS = 360_000
+/** The time limit for a whole scenario on a small, busy machine. Each wait within it has its own shorter limit. */
+const SCENARIO_WITHIN_MS = 600_000
 
-export async function shortScenario(scenario: Scenario, seconds: number, cycles: number = 0): Promise<Verdict> {
-  const seed = Number(process.env['TORTURE_SEED'] ?? randomInt(2 ** 31))
-  const replay = `to repeat its random choices: npm run torture -- ${scenario.name} --short --seed ${seed}`
-  // This also prints the command when the test times out.
-  onTestFailed(() => void process.stderr.write(`${replay}\n`))
-  const options = {
-    seconds,
-    cycles,
-    short: true,
-    random: new SeededRandom(seed).fork(scenario.name),
-    printStatus: () => {},
-  }
-  const verdict = await scenario(options).catch((error: unknown) => {
-    throw new Error(`${scenario.name} was aborted; ${replay}`, { cause: error })
-  })
-  expect(verdict.violations, replay).toEqual([])
-  expect(verdict.violated, replay).toBe(0)
-  return verdict
+interface ShortRun {
+  readonly scenario: Scenario
+  readonly cycles?: number
+  readonly from?: string
+  /** The least counts of faults and metrics, so that the scenario cannot pass without exercising its subject. */
+  readonly atLeast: Readonly<Record<string, number>>
 }
 
-/** Checks minimum counts, so that a scenario cannot pass without exercising its subject. */
-export function atLeast(verdict: Verdict, least: Readonly<Record<string, number>>): void {
-  for (const [metric, count] of Object.entries(least)) {
-    expect(
-      Number(verdict.metrics[metric] ?? 0),
-      `${metric}: ${JSON.stringify(verdict.metrics)}`,
-    ).toBeGreaterThanOrEqual(count)
-  }
+export function testScenario(title: string, { scenario, cycles = 1, from, atLeast }: ShortRun): void {
+  test(title, { timeout: SCENARIO_WITHIN_MS }, async ({ onTestFailed, skip }) => {
+    // A commit always makes the same choices here. `npm run torture` draws new ones.
+    const seed = Number(process.env['TORTURE_SEED'] ?? 1)
+    const log = [`TORTURE_SEED=${seed} repeats the random choices of ${scenario.name}`]
+    const verdict = new Verdict()
+    onTestFailed(
+      () => void process.stderr.write(`${log.join('\n')}\n${inspect([verdict.violations, verdict.metrics])}\n`),
+    )
+    const random = new SeededRandom(seed).fork(scenario.name)
+    await scenario({ seconds: 0, cycles, short: true, from, random, verdict, printStatus: (line) => log.push(line) })
+    expect(verdict.violations).toEqual([])
+    for (const [what, why] of Object.entries(verdict.skipped)) skip(`${what}: ${why}`)
+    const counts = { ...verdict.metrics, ...verdict.injected }
+    for (const [name, least] of Object.entries(atLeast)) expect(counts[name] ?? 0, name).toBeGreaterThanOrEqual(least)
+  })
 }

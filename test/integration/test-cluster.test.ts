@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { existsSync, rmSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { until } from '../../scripts/torture/waiting.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 const TIMEOUT_MS = 180_000
@@ -27,7 +27,7 @@ function isAlive(pid: number): boolean {
 describe('a cluster of three nodes', { timeout: TIMEOUT_MS }, () => {
   let cluster: TestCluster
   beforeAll(async () => {
-    cluster = await startCluster({ args: ({ index }) => ['--zone', `zone-${index}`] })
+    cluster = await startCluster({ args: ({ index }) => ['--zone', `zone-${index}`, '--partitions', '16'] })
   }, TIMEOUT_MS)
   afterAll(() => cluster.stop())
 

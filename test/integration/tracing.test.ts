@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SpanStatusCode } from '@opentelemetry/api'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import type { RecordedSpan } from './tracing-sdk.ts'
 
@@ -19,7 +20,8 @@ let cluster: TestCluster
 beforeAll(async () => {
   writeFileSync(file, '')
   const sdk = join(import.meta.dirname, 'tracing-sdk.ts')
-  cluster = await startCluster({ nodes: 3, env: { NODE_OPTIONS: `--import "${sdk}"`, SPANS_FILE: file } })
+  const env = { NODE_OPTIONS: `--import "${sdk}"`, SPANS_FILE: file }
+  cluster = await startCluster({ nodes: 3, args: SLOW_FAILURE_DETECTION, env })
 }, 120_000)
 
 afterAll(async () => {

@@ -4,25 +4,20 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, describe, expect, test } from 'vitest'
+import { Cluster } from '../../scripts/harness/cluster.ts'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releaseOf } from '../../scripts/release/releases.ts'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { connect } from '../../src/client/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory, StartedNode } from '../cli/started-node.ts'
+import { servedNode } from '../transfer/served-node.ts'
 import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
 const WITHIN = { timeout: 180_000 }
 
-let cluster: Cluster
-let url: string
-beforeAll(async () => {
-  cluster = await Cluster.start({ nodes: 3, args: ['--value-bytes-max', '8MiB', '--sibling-bytes-max', '16MiB'] })
-  url = cluster.node(0).url
-}, WITHIN.timeout)
-afterAll(() => cluster.stop())
+const { url } = await servedNode(afterAll)
 
 function cli(line: string, stdin: string = '', origin: string = url): Promise<Ran> {
   return runCli([...line.split(' '), '--url', origin, '--quiet'], { stdin })
@@ -105,7 +100,7 @@ async function writeEveryKind(origin: string, bucket: string, isCurrent: boolean
     ['twins', 'same', {}],
   ]
   if (isCurrent) {
-    puts.push(['gzip', gzipSync('packed'), { 'content-encoding': 'gzip' }], ['huge', randomBytes(7 << 20), {}])
+    puts.push(['gzip', gzipSync('packed'), { 'content-encoding': 'gzip' }])
     puts.push(['ttl', 't', { 'quorate-ttl': '1h' }], ['twins', 'ttl', { 'quorate-ttl': '2h' }])
   }
   for (const [key, body, headers] of puts) await send('PUT', keyUrl(origin, bucket, key), body, headers)
@@ -125,7 +120,8 @@ async function expectEqual(
 }
 
 test('an export is imported whole, also into a bucket with a default TTL and jitter', WITHIN, async () => {
-  const keys = await writeEveryKind(url, 'source', true)
+  const keys = [...(await writeEveryKind(url, 'source', true)), 'huge']
+  await send('PUT', keyUrl(url, 'source', 'huge'), randomBytes(6 << 20))
   const file = join(scratchDirectory(), 'export.jsonl')
   expect(await summary(`export --bucket source ${file}`)).toMatchObject({ keys: keys.length, values: keys.length + 4 })
   await configure(url, 'copy', { ttlSeconds: 600, ttlJitter: 0.5 })
@@ -143,17 +139,10 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
   async function backedUp(bucket: string): Promise<string> {
     const file = join(scratchDirectory(), 'backup')
     await configure(url, bucket, { w: 'all' })
-    await until('all nodes have the settings', () => haveW(bucket, 'all'), WITHIN.timeout)
     for (const key of ['same', 'changed', 'deleted']) await send('PUT', keyUrl(url, bucket, key), 'old')
     await summary(`backup ${file} --bucket ${bucket}`)
     return file
   }
-  const settingsOf = async (bucket: string): Promise<unknown[]> =>
-    Promise.all(
-      cluster.nodes.map(async (node) => JSON.parse(await send('GET', `${node.url}/v1/buckets/${bucket}`)) as unknown),
-    )
-  const haveW = async (bucket: string, w: string): Promise<boolean> =>
-    (await settingsOf(bucket)).every((settings) => (settings as { w: unknown }).w === w)
 
   test('other values and settings are kept, unless --overwrite is given', async () => {
     const file = await backedUp('live')
@@ -161,20 +150,18 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
     await send('PUT', keyUrl(url, 'live', 'added'), 'new')
     await send('DELETE', keyUrl(url, 'live', 'deleted'))
     await configure(url, 'live', { w: 'quorum' })
-    await until('all nodes have the settings', () => haveW('live', 'quorum'), WITHIN.timeout)
     const ran = await cli(`restore ${file}`)
     expect(ran).toMatchObject({ status: 0, stdout: saying('1 written, 1 unchanged, 1 kept') })
     expect(ran.stderr).toMatch(/w="quorum" \(the backup has "all"\)[^]*key "changed"/)
     expect(await texts('live', 'same', 'changed', 'deleted', 'added')).toEqual([['old'], ['new'], ['old'], ['new']])
     expect(await summary(`restore ${file} --overwrite`)).toMatchObject({ stored: 3, unchanged: 2, kept: 0 })
     expect(await texts('live', 'same', 'changed', 'deleted', 'added')).toEqual([['old'], ['old'], ['old'], ['new']])
-    await until('all nodes have the settings of the backup', () => haveW('live', 'all'), WITHIN.timeout)
+    expect(JSON.parse(await send('GET', `${url}/v1/buckets/live`))).toMatchObject({ w: 'all' })
   })
 
   test('another fixed setting stops the restore, unless --keep-settings is given', async () => {
     const file = await backedUp('fixed-mode')
-    await using other = await Cluster.start({ nodes: 1 })
-    const target = other.node(0).url
+    const { url: target } = await servedNode()
     await configure(target, 'fixed-mode', { conflict: 'lww' })
     const ran = await cli(`restore ${file} --overwrite`, '', target)
     expect(ran).toMatchObject({ status: 1, stderr: saying(/conflict="lww"[^]*--keep-settings/) })
@@ -184,8 +171,7 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
   })
 
   test('--keep-settings warns of a missing bucket that does not get the mode of the backup', async () => {
-    await using other = await Cluster.start({ nodes: 1 })
-    const target = other.node(0).url
+    const { url: target } = await servedNode()
     await configure(target, 'exists', {})
     await configure(target, 'missing', { conflict: 'atomic' })
     const file = join(scratchDirectory(), 'backup')
@@ -200,14 +186,25 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
   })
 })
 
+/** Release 0.2.0 has no watches and no ranges. */
+async function expectLocksToTakeTurns(origin: string): Promise<void> {
+  await using db = await connect(origin, { timeout: '60s' })
+  await db.createBucket('locks', { preset: 'locks' })
+  const locks = db.bucket('locks')
+  const dead = await locks.set('k', 'a holder that has died', { ttl: '500ms' })
+  expect((await locks.lock('k')).fencingToken).toBeGreaterThan(dead.revision ?? Infinity)
+  await expect(locks.watch('k').next()).rejects.toMatchObject({ code: 'unknown-route' })
+  await expect(locks.keys({ order: 'asc', end: 'a' }).next()).rejects.toMatchObject({ code: 'upgrade-required' })
+}
+
 const RELEASES = ['0.1.0', '0.2.0']
 
-test.for(RELEASES)('a node of release %s is imported into, exported and backed up', WITHIN, async (name, { skip }) => {
+test.for(RELEASES)('a node of release %s serves the transfers and the client', WITHIN, async (name, { skip }) => {
   const why = whyUnavailable(releaseOf(name).commit)
   if (why !== null) skip(why)
   using release = checkOut(releaseOf(name).commit)
   const bucket = `old-${name}`
-  const args = name === '0.1.0' ? [] : ['--value-bytes-max', '8MiB', '--sibling-bytes-max', '16MiB']
+  const args = ['--partitions', '8']
   await using old = await Cluster.start({ nodes: 1, main: release.main, args })
   const origin = old.node(0).url
   const read = async (bucket: string, key: string): Promise<string[]> => storedTexts(origin, bucket, key)
@@ -230,6 +227,7 @@ test.for(RELEASES)('a node of release %s is imported into, exported and backed u
   await summary(`backup ${folder}/backup --bucket ${bucket}`, '', origin)
   await summary(`restore ${folder}/backup`)
   await expectEqual(keys, [origin, bucket], [url, bucket])
+  if (name === '0.2.0') await expectLocksToTakeTurns(origin)
 })
 
 test('the commands pass on --token and --tls-ca, and a backup refuses to miss buckets', WITHIN, async () => {
@@ -253,24 +251,6 @@ test('the commands pass on --token and --tls-ca, and a backup refuses to miss bu
   expect(await as(writer, `restore ${folder}/backup`)).toMatchObject({ status: 0, stdout: saying('1 unchanged') })
 })
 
-test('an import survives the death of the only node that it was given, and duplicates nothing', WITHIN, async () => {
-  const count = 4000
-  const lines = Array.from({ length: count }, (_, at) => `{"key":"k${at}","value":${at}}\n`).join('')
-  const importing = summary('import - --bucket survivor --concurrency 256 --retry-for 2m', lines)
-  const other = cluster.node(1).url
-  await until(
-    'the import has begun',
-    async () => (await storedTexts(other, 'survivor', 'k300')).length > 0,
-    WITHIN.timeout,
-  )
-  await cluster.node(0).kill()
-  expect(await importing).toMatchObject({ stored: count, failed: 0 })
-  await cluster.startNodes([cluster.node(0)])
-  await cluster.whole(WITHIN.timeout)
-  const file = join(scratchDirectory(), 'export')
-  expect(await summary(`export --bucket survivor -r all ${file}`)).toMatchObject({ keys: count, values: count })
-})
-
 test('a restore into another cluster does not lower the revisions of atomic keys', WITHIN, async () => {
   const revisionAt = async (origin: string): Promise<number> =>
     Number((await fetch(keyUrl(origin, 'fenced', 'lock'))).headers.get('quorate-revision'))
@@ -281,11 +261,7 @@ test('a restore into another cluster does not lower the revisions of atomic keys
   expect(await revisionAt(url)).toBeGreaterThan(floor)
   const file = join(scratchDirectory(), 'fenced.backup')
   await summary(`backup ${file} --bucket fenced`)
-  const other = await Cluster.start({ nodes: 1 })
-  try {
-    await summary(`restore ${file}`, '', other.node(0).url)
-    expect(await revisionAt(other.node(0).url)).toBeGreaterThan(await revisionAt(url))
-  } finally {
-    await other.stop()
-  }
+  const other = await servedNode()
+  await summary(`restore ${file}`, '', other.url)
+  expect(await revisionAt(other.url)).toBeGreaterThan(await revisionAt(url))
 })

@@ -1,36 +1,35 @@
-// The upgrade guide, followed from each recorded release to tokens, TLS and encrypted links, with a rollback on the way.
+// The upgrade guide, followed to tokens, TLS and encrypted links, with a rollback on the way. It starts from the latest
+// recorded release, and in `npm run test:release` from each.
 
-import { expect, test } from 'vitest'
-import { whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
 import { upgrade } from '../../scripts/torture/scenarios/upgrade.ts'
 import { MODES } from '../../scripts/torture/upgrade/modes.ts'
 import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
-import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
+import { IS_RELEASE } from '../suites.ts'
+import { testScenario } from './short-scenario.ts'
 
-test.for(releases().toReversed())(
-  'a cluster of $version is upgraded and secured node by node under load, as the guide says',
-  // It starts eleven nodes, one after another.
-  { timeout: 2 * SCENARIO_WITHIN_MS },
-  async ({ version, commit }, { skip }) => {
-    const why = whyUnavailable(commit)
-    if (why !== null) skip(why)
-    const verdict = await shortScenario((options) => upgrade({ ...options, from: version }), 0)
-    const hasModes = version !== '0.1.0'
-    const modes = MODES.filter(({ level }) => hasModes || level === 0)
-    atLeast(verdict, {
-      upgrades: 4,
-      rollbacks: 1,
-      restarts: 3,
+for (const { version } of releases().slice(IS_RELEASE ? 0 : -1)) {
+  const hasModes = version !== '0.1.0'
+  const modes = MODES.filter(({ level }) => hasModes || level === 0)
+  // Six features are tried five times, the last time with every node upgraded.
+  const refused = { '0.1.0': 24, '0.2.0': 4 }[version] ?? 0
+  testScenario(`a cluster of ${version} is upgraded and secured node by node under load, as the guide says`, {
+    scenario: upgrade,
+    from: version,
+    atLeast: {
+      upgrade: 4,
+      rollback: 1,
+      restart: 3,
       'nodes secured': 3,
-      'features refused': hasModes ? 4 : 24,
-      'features used': hasModes ? 26 : 6,
+      'feature level after': FEATURE_LEVEL,
+      'features refused': refused,
+      'features used': 30 - refused,
+      ...(version === '0.3.0' && { 'whole cursors as event ids': 4, 'short event ids': 1 }),
       ...Object.fromEntries(modes.map(({ name }) => [`client writes: ${name}`, 80])),
       'crossings between versions': 8,
       ...(hasModes && { 'crossings in other modes': 8 }),
       'acknowledged writes': 400,
       'strict reads': 100,
-    })
-    expect(verdict.metrics['feature level after']).toBe(FEATURE_LEVEL)
-  },
-)
+    },
+  })
+}

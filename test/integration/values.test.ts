@@ -3,11 +3,10 @@
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { configure } from '../../scripts/bench/parts/cluster.ts'
-import { Cluster } from '../../scripts/torture/cluster.ts'
-import { type Answer, kvPath, problemCode } from '../../scripts/torture/http-client.ts'
-import type { NodeProcess } from '../../scripts/torture/node-process.ts'
-import { until } from '../../scripts/torture/waiting.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
+import { type Answer, kvPath, problemCode } from '../../scripts/harness/http-client.ts'
+import type { NodeProcess } from '../../scripts/harness/node-process.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { smallFileSystem } from '../io/small-file-system.ts'
 
 interface Stats {
@@ -43,16 +42,18 @@ function flip(node: NodeProcess, key: number): void {
 }
 
 test('damaged and deleted value files are repaired from peers, and delete nothing', WITHIN, async () => {
-  await using cluster = await Cluster.start({ nodes: 3, args: ['--partitions', '8'] })
+  await using cluster = await Cluster.start({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
   const { call, stats, untilAll } = callsTo(cluster)
   const [a, b, c] = cluster.nodes
   const readsAll = async (node: NodeProcess, from = 0): Promise<void> => {
     for (const key of range(40).slice(from))
       expect((await call(node, 'GET', key)).body.toString()).toBe(`${valueOf(key)}`)
   }
-  await configure(cluster, { values: 'disk' }, 'files')
+  await cluster.configure('files', { values: 'disk' })
   for (const key of range(40)) await call(a, 'PUT', key, valueOf(key))
   await untilAll('the values are on disk', ({ onDisk }) => onDisk === 40)
+  // A durable write also syncs the WAL entries of those moves. Without them, a restart finds the values in the WAL.
+  await cluster.call(b, 'PUT', `${kvPath('other', 'k')}?w=all`, { body: 'v' })
 
   // Key 7 is left on one replica only.
   flip(a, 7)

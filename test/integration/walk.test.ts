@@ -11,19 +11,23 @@ function page(path: string): string {
   return readFileSync(resolve(import.meta.dirname, '../..', path), 'utf8')
 }
 
+/** A reader comes to the tutorial with the keys that the README has written. */
+function tutorialAfterReadme(): string {
+  const blocks = page('README.md').match(/^```console\n[^]*?^```\n/gm) ?? []
+  return page('docs/guides/tutorial.md').replace('## Write and read', (heading) => blocks.join('') + heading)
+}
+
 describe('the examples in the manual', () => {
   it.for([
-    ['README.md', 7],
-    ['docs/guides/tutorial.md', 40],
-    ['docs/operations/capacity.md', 1],
-    ['docs/guides/caching.md', 10],
-  ] as const)('print what %s shows', { timeout: 240_000 }, async ([path, stepsMin]) => {
-    const markdown = page(path)
+    ['the README and then the tutorial', tutorialAfterReadme(), stepsOf(page('docs/guides/tutorial.md')).length + 7],
+    ['the capacity guide', page('docs/operations/capacity.md'), 1],
+    ['the caching guide', page('docs/guides/caching.md'), 10],
+  ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
     const steps = stepsOf(markdown)
     expect(steps.length).toBeGreaterThanOrEqual(stepsMin)
     const played = await play(markdown)
     const differing = played.filter(({ difference }) => difference !== null)
-    expect(differing.map(({ step, difference }) => `line ${step.line}: ${step.command}\n${difference}`)).toEqual([])
+    expect(differing.map(({ step, difference }) => `${step.command}\n${difference}`)).toEqual([])
     expect(played).toHaveLength(steps.length)
   })
 

@@ -1,13 +1,14 @@
 // Ranges, a watch and a feed over HTTP on real nodes, while one of them shuts down.
 
 import { expect, onTestFinished, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { startCluster } from '../../src/testing/index.ts'
 
 test(
   'a stream that a shutdown ends goes on through another node, and misses nothing',
   { timeout: 140_000 },
   async () => {
-    const cluster = await startCluster({ nodes: 3, args: ['--partitions', '16'] })
+    const cluster = await startCluster({ nodes: 3, args: SLOW_FAILURE_DETECTION })
     onTestFinished(() => cluster.stop())
     const ask = (node: number, path: string, init?: RequestInit) => fetch(`${cluster.urls[node]}/v1/${path}`, init)
     const put = (key: string, body: string) => ask(1, `kv/b/${encodeURIComponent(key)}`, { method: 'PUT', body })
@@ -29,6 +30,12 @@ test(
     }
     await configure({ conflict: 'lww' })
     for (const key of ['\u{1f600}', '\uffee', 'k', 'a']) await put(key, 'first')
+    // Writes to all partitions, in any bucket, make the cursor too long for an event id.
+    const ops = Array.from({ length: 1000 }, (_, at) => ({ op: 'put', bucket: 'other', key: `k${at}`, text: '' }))
+    for (const node of [0, 1, 2]) {
+      const body = JSON.stringify({ ops: ops.map((op) => ({ ...op, key: `${node}${op.key}` })) })
+      await (await ask(node, 'batch', { method: 'POST', body })).text()
+    }
     await configure({ ordered: true, changesSeconds: '1h' })
     const listing = await (await ask(0, 'kv/b?order=desc&start=b&values=true')).json()
     expect(listing).toMatchObject({ items: [{ key: '\u{1f600}' }, { key: '\uffee' }, { key: 'k' }] })
@@ -45,6 +52,7 @@ test(
     }
     await put('k', 'third')
     for (const [at, path] of paths.entries()) {
+      expect(before[at]?.lastId()?.length).toBeLessThan(200)
       const after = await stream(2, path, before[at]?.lastId())
       await after.shows('"third"')
       expect(after.text()).not.toContain('"first"')
