@@ -5,6 +5,7 @@
 // Invariant: if any replica may hold the write, every primary that did not acknowledge it gets a hint, kept by a
 // fallback or by this node. A touch is the exception: it is left to read repair and anti-entropy.
 
+import { EMPTY_KEY_STATE } from '../core/causality/key-state.ts'
 import { VOLATILE_QUORUM_MS_MAX } from '../core/quorum/guarantee.ts'
 import {
   beginWrite,
@@ -53,8 +54,8 @@ export interface WriteRoundResult {
   readonly hinted: readonly PriorState[]
   readonly tally: WriteTally<RefusalReason>
   /**
-   * The primaries whose acknowledgements count towards W but not towards a strict receipt: those that are resyncing, or
-   * all of them if a write to a memory-only bucket took too long.
+   * The primaries whose acknowledgements count towards W but not towards a strict receipt: those that are resyncing or
+   * may lack the write, or all of them if a write to a memory-only bucket took too long.
    */
   readonly doubted?: readonly string[]
   /**
@@ -99,9 +100,9 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   #verdict: ((result: WriteRoundResult) => void) | null
   readonly #startedAt: number
   #decidedAt = 0
-  /** Null unless a resyncing replica has acknowledged. */
-  #resyncing: string[] | null = null
-  /** The state of the wait for another primary's acknowledgement, if W was met only with a resyncing replica. */
+  /** Null unless a doubted replica has acknowledged; see `WriteRoundResult.doubted`. */
+  #doubted: string[] | null = null
+  /** The state of the wait for another primary's acknowledgement, if W was met only with a doubted replica. */
   #strictWait: 'running' | 'elapsed' | null = null
 
   /**
@@ -218,11 +219,14 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     if (isTaken(answer)) this.#params.silent?.delete(member)
     if (this.#waiting && isTaken(answer)) this.#askWaiting(this.#waiting)
     switch (answer.type) {
-      case 'written':
+      case 'written': {
+        // An empty state stands for a retired actor's write (`writing.ts`), which only complete replicas surely have.
+        const mayLackWrite = answer.bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
         this.#written.push(acknowledgementOf(member, answer))
-        if (answer.resyncing) this.#resyncing = [...(this.#resyncing ?? []), member]
-        this.#note({ type: 'acknowledged', replica: member, durable: answer.durable })
+        if (answer.resyncing || mayLackWrite) this.#doubted = [...(this.#doubted ?? []), member]
+        this.#note({ type: 'acknowledged', replica: member, durable: answer.durable && !mayLackWrite })
         return
+      }
       case 'hinted':
         this.#hinted.push(answer)
         this.#fallbackByPrimary?.set(hintFor as string, member)
@@ -342,16 +346,16 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     const written = this.#written.slice()
     this.#decidedAt = this.#deps.clock.monotonic()
     const isSlow = !this.#write.durable && this.#decidedAt - this.#startedAt > VOLATILE_QUORUM_MS_MAX
-    const doubted = isSlow ? written.map(({ member }) => member) : (this.#resyncing ?? NO_MEMBERS)
+    const doubted = isSlow ? written.map(({ member }) => member) : (this.#doubted ?? NO_MEMBERS)
     callback({ verdict: final, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
     if (final.state === 'met') for (const primary of this.#uncovered ?? NONE) this.#askNextFallback(primary)
   }
 
-  /** If W was met only with a resyncing replica, the primaries that have not answered yet get one hedge delay. */
+  /** If W was met only with a doubted replica, the primaries that have not answered yet get one hedge delay. */
   #awaitsStrictQuorum(): boolean {
     const { required, primaries } = this.#params
-    if (this.#resyncing === null || this.#strictWait === 'elapsed' || this.#tally.closed) return false
-    const missing = required - (this.#written.length - this.#resyncing.length)
+    if (this.#doubted === null || this.#strictWait === 'elapsed' || this.#tally.closed) return false
+    const missing = required - (this.#written.length - this.#doubted.length)
     const open = this.#tally.replicas.filter(
       ({ replica, state }) => state === 'in-flight' && primaries.includes(replica),
     )

@@ -120,22 +120,14 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
   const bucketW = effectiveQuorum(key.settings.w, receipt.n)
   const bucketR = effectiveQuorum(key.settings.r, receipt.n)
   if (receipt.required + bucketR <= receipt.n) report('cannot be strict')
-  // Every complete primary has a retired actor's writes, so a bootstrapping one gets them before it counts in a read.
-  const view = world.cluster.host(observed.host).node?.components?.clusterViewCache.current()
-  const isRetired = view ? dot.actor <= view.epochBounds.retired : false
-  const willHold = (node: string): boolean =>
-    isRetired && world.cluster.host(node).node?.components?.bootstrap.isBootstrapping(key.partition) === true
-  const holdersAmong = (nodes: readonly string[]): string[] => [
-    ...new Set([...holdersOf(world, observed, nodes, dot), ...nodes.filter(willHold)]),
-  ]
-  const holding = holdersAmong(primaries)
+  const holding = holdersOf(world, observed, primaries, dot)
   if (holding.length < strictPrimariesNeeded(receipt.n, bucketR, bucketW))
     report(`is known only to ${holding.join() || 'none'} of its primaries`)
   // During a membership change, other coordinators may read from the primaries of the other ring layout.
   const others = observed.ring?.quorumsOf(key.partition).others
   if (!others) return
   const { length: n } = others
-  const there = holdersAmong(others)
+  const there = holdersOf(world, observed, others, dot)
   if (there.length < strictPrimariesNeeded(n, effectiveQuorum(key.settings.r, n), effectiveQuorum(key.settings.w, n)))
     report(`is known only to ${there.join() || 'none'} of ${others.join()}, the primaries of the other ring layout`)
 }

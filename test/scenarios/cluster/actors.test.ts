@@ -88,6 +88,28 @@ test('a joining node and a wiped node both receive the data of retired actors', 
     for (let i = 0; i < 5; i++) expect(await scenario.shows(host, {}, `key ${i}`)).toEqual([`value ${i}`])
 })
 
+test("a rebuilding primary that lacks a retired actor's write does not make its retry strict", async () => {
+  const timings = { epochMsMin: 2000 }
+  const scenario = await Scenario.begin({ nodes: 3, partitions: 1, limits: { endedActorsMax: -1000 }, timings })
+  const { cluster, r0, r1, r2 } = scenario
+  const epoch = epochOn(r0)
+  const untilEpoch = (n: number) => scenario.until(() => cluster.hosts.every((host) => epochOn(host) === epoch + n))
+  const once = { idempotencyKey: 'once' }
+  const context = await scenario.write(r0, 'tea', once)
+  await untilEpoch(1)
+  await scenario.write(r0, 'coffee', { context })
+  // Now the second write is too old for a replica that lacks it to accept it with the retry.
+  await untilEpoch(4)
+  await scenario.kill(r1, r2)
+  r1.disk.wipe()
+  await scenario.restart(r1)
+  const retried = await scenario.put(r0, 'tea', once)
+  expect(retried).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual', durable: 1 } })
+  await scenario.restart(r2)
+  expect(await scenario.put(r0, 'tea', once)).toMatchObject({ type: 'stored', receipt: { guarantee: 'strict' } })
+  expect(await scenario.shows(r0)).toEqual(['coffee'])
+})
+
 // An actor stays in the middle of retirement while primary replicas are down. Fallbacks must still accept its versions.
 describe('a request that is retried three actor epochs later, with two primary replicas down', () => {
   async function later(first: (scenario: Scenario) => Promise<unknown>): Promise<Scenario> {
