@@ -223,9 +223,9 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G11',
     edits: [
       edit(
-        'coordinator/write-round.ts',
-        'if (!sloppy || this.#fallbackByPrimary?.has(primary)',
-        'if (true || this.#fallbackByPrimary?.has(primary)',
+        'coordinator/write-fallbacks.ts',
+        'if (!sloppy || this.#byPrimary.has(primary)',
+        'if (true || this.#byPrimary.has(primary)',
       ),
     ],
   },

@@ -10,7 +10,6 @@ import { VOLATILE_QUORUM_MS_MAX } from '../core/quorum/guarantee.ts'
 import {
   beginWrite,
   mayProveNotApplied,
-  neediestOf,
   type PendingPrimaries,
   tallyWrite,
   writeCounts,
@@ -30,6 +29,7 @@ import { bringsValue } from '../replica/write-limits.ts'
 import type { PriorState, Written } from '../replica/written.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
+import { WriteFallbacks } from './write-fallbacks.ts'
 
 export interface WriteRoundParams extends Omit<WriteParams, 'moving' | 'durable'> {
   /** Null unless a membership change is moving this partition. */
@@ -84,12 +84,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   readonly #onComplete: (fullyReplicatedMs: number | null) => void
   readonly #written: Acknowledgement[] = []
   readonly #hinted: PriorState[] = []
-  /** The next position in the list of fallbacks. */
-  #fallbacksAsked = 0
-  /** For each primary, the fallback that holds its hint or was last asked to. Allocated lazily. */
-  #fallbackByPrimary: Map<string, string> | null = null
-  /** While primaries move: the slow or absent ones that have been given no fallback yet. */
-  #uncovered: Set<string> | null = null
+  /** Null until a primary is slow or absent. */
+  #fallbacksInUse: WriteFallbacks | null = null
   #notAsked: Set<string> | null = null
   /** Whether a full replica would refuse the write. */
   readonly #needsRoom: boolean
@@ -139,7 +135,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     }
     if (this.#needsRoom && this.#needsFullReplica()) this.#waiting = []
     for (const primary of primaries) this.#ask(primary, null)
-    for (const primary of primaries) if (silent?.has(primary)) this.#askFallbackFor(primary)
+    for (const primary of primaries) if (silent?.has(primary)) this.#fallbacks.cover(primary)
   }
 
   #needsFullReplica(): boolean {
@@ -156,14 +152,10 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
 
   #ask(member: string, hintFor: string | null): void {
     const { replicas, clock } = this.#deps
-    const explanation = this.#explanation
-    const inReach = replicas.reachable(member)
-    if (this.#params.nothingToSend || !inReach) {
-      if (inReach) this.#skip(member)
-      explanation?.note(member, hintFor, inReach ? 'not-asked' : 'unreachable', clock.monotonic())
-      this.#note({ type: 'unreachable', replica: member })
-      this.#replace(member, hintFor)
-      return
+    if (this.#skips(member)) {
+      const why = this.#notAsked?.has(member) ? 'not-asked' : 'unreachable'
+      this.#explanation?.note(member, hintFor, why, clock.monotonic())
+      return this.#replace(member, hintFor)
     }
     if (this.#waiting && !replicas.full.has(member)) return void this.#waiting.push(() => this.#ask(member, hintFor))
     this.ask(member, hintFor)
@@ -209,9 +201,13 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     for (const ask of waiting) ask()
   }
 
-  #skip(member: string): void {
-    this.#notAsked ??= new Set()
-    this.#notAsked.add(member)
+  /** Returns true, after telling the tally, if nothing can be sent to the member. */
+  #skips(member: string): boolean {
+    const inReach = this.#deps.replicas.reachable(member)
+    if (inReach && !this.#params.nothingToSend) return false
+    if (inReach) this.#notAsked = (this.#notAsked ?? new Set<string>()).add(member)
+    this.#note({ type: 'unreachable', replica: member })
+    return true
   }
 
   protected take(member: string, hintFor: string | null, answer: WriteAnswer): void {
@@ -229,7 +225,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
       }
       case 'hinted':
         this.#hinted.push(answer)
-        this.#fallbackByPrimary?.set(hintFor as string, member)
+        this.#fallbacks.noteHinted(member, hintFor as string)
         this.#note({ type: 'hinted', replica: member, hintFor: hintFor as string, durable: answer.durable })
         return
       case 'refused':
@@ -259,61 +255,26 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     if (this.#verdict) this.#replace(fallback, primary)
   }
 
-  /**
-   * Asks a fallback to hold the write in place of `member`, unless `member` is a fallback that was already replaced.
-   */
   #replace(member: string, hintFor: string | null): void {
-    if (hintFor !== null) {
-      if (this.#fallbackByPrimary?.get(hintFor) !== member) return
-      this.#fallbackByPrimary.delete(hintFor)
-    }
-    this.#askFallbackFor(hintFor ?? member)
+    if (hintFor === null) this.#fallbacks.cover(member)
+    else this.#fallbacks.replace(member, hintFor)
   }
 
-  #askFallbackFor(primary: string): void {
-    if (!this.#params.moving || !this.#verdict) this.#askNextFallback(primary)
-    else if (!this.#fallbackByPrimary?.has(primary)) (this.#uncovered ??= new Set()).add(primary)
-  }
-
-  /** Fallbacks may be scarce, so until the verdict they go only to a set of primaries that would lack its quorum. */
-  #coverQuorums(uncovered: Set<string>): void {
-    for (let primary; (primary = neediestOf(this.#tally, uncovered)) !== undefined;) {
-      uncovered.delete(primary)
-      this.#askNextFallback(primary)
-    }
-  }
-
-  /** Asks the next reachable fallback to hold the write for `primary`. */
-  #askNextFallback(primary: string): void {
-    const { sloppy, fallbacks, nothingToSend } = this.#params
-    if (!sloppy || this.#fallbackByPrimary?.has(primary) || this.#tally.closed || this.#hasAnswered(primary)) return
-    for (;;) {
-      const fallback = fallbacks[this.#fallbacksAsked++]
-      if (fallback === undefined) return
-      const inReach = this.#deps.replicas.reachable(fallback)
-      if (nothingToSend || !inReach) {
-        if (inReach) this.#skip(fallback)
-        this.#note({ type: 'unreachable', replica: fallback })
-        continue
-      }
-      this.#fallbackByPrimary ??= new Map()
-      this.#fallbackByPrimary.set(primary, fallback)
-      this.#ask(fallback, primary)
-      return
-    }
-  }
-
-  /** Whether the primary has acknowledged the write or rejected it for good. */
-  #hasAnswered(primary: string): boolean {
-    const entry = this.#tally.replicas.find(({ replica }) => replica === primary)
-    return entry?.state === 'acknowledged' || (entry?.state === 'refused' && !entry.absent)
+  get #fallbacks(): WriteFallbacks {
+    this.#fallbacksInUse ??= new WriteFallbacks({
+      tally: () => this.#tally,
+      isUndecided: () => this.#verdict !== null,
+      skips: (fallback) => this.#skips(fallback),
+      ask: (fallback, primary) => this.#ask(fallback, primary),
+    })
+    return this.#fallbacksInUse
   }
 
   protected hedge(): void {
     for (const { replica, state } of this.#tally.replicas) {
       if (state !== 'in-flight' || !this.#params.primaries.includes(replica)) continue
       this.#params.silent?.add(replica)
-      this.#askFallbackFor(replica)
+      this.#fallbacks.cover(replica)
     }
   }
 
@@ -322,7 +283,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   }
 
   protected judge(): void {
-    if (this.#verdict && this.#uncovered) this.#coverQuorums(this.#uncovered)
+    if (this.#verdict) this.#fallbacksInUse?.coverQuorums()
     if (this.#verdict) this.#deliver(this.#verdict)
     if (this.open > 0 || this.#verdict) return
     this.end()
@@ -348,7 +309,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     const isSlow = !this.#write.durable && this.#decidedAt - this.#startedAt > VOLATILE_QUORUM_MS_MAX
     const doubted = isSlow ? written.map(({ member }) => member) : (this.#doubted ?? NO_MEMBERS)
     callback({ verdict: final, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
-    if (final.state === 'met') for (const primary of this.#uncovered ?? NONE) this.#askNextFallback(primary)
+    if (final.state === 'met') this.#fallbacksInUse?.coverRest()
   }
 
   /** If W was met only with a doubted replica, the primaries that have not answered yet get one hedge delay. */
