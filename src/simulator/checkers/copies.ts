@@ -15,7 +15,7 @@ import type { Host, SimulatedCluster } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { describe, judge } from './inclusion.ts'
-import { lossOf } from './excuses.ts'
+import { evictionOf, lossOf } from './excuses.ts'
 
 interface Watched {
   readonly key: KeyHistory
@@ -50,11 +50,10 @@ export class Copies {
     this.#world = world
   }
 
-  note({ key, write, outcome }: ObservedWrite): void {
+  note(observed: ObservedWrite): void {
+    const { key, write, outcome } = observed
     if (!write || !outcome.version) return
-    const isEvictable = key.settings.eviction && this.#isOnlyInRecord(key, outcome.version)
-    const excuse = isEvictable && 'a superseded write was known only from a record that may be evicted'
-    if (!this.#world.violations.judges('G1 copies', lossOf(this.#world), excuse)) return
+    if (!this.#world.violations.judges('G1 copies', lossOf(this.#world), evictionOf(this.#world, observed))) return
     const { required } = outcome.receipt
     this.#watched.push({ key, write, dot: outcome.version, required, heldIn: new Map(), stableIn: -1, isLost: false })
   }
@@ -87,13 +86,6 @@ export class Copies {
         `${describe(watched.write)} of ${key.name}, acknowledged at W=${watched.required}, is now held only by ${holding.map(({ name }) => name).join() || 'no node'}`,
       )
     }
-  }
-
-  /** A primary that missed a superseded write acknowledges its retry, but has the dot only in its record. */
-  #isOnlyInRecord(key: KeyHistory, dot: Dot): boolean {
-    return this.#world.cluster.hosts
-      .map(storageOf)
-      .some((storage) => storage && primaryKnows(storage, key, dot) && !storage.clockOf(key.partition).has(dot))
   }
 
   #isInClock(host: Host, watched: Watched): boolean {

@@ -12,7 +12,7 @@ import { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { DiskImage } from '../simulated-disk.ts'
 import type { World } from '../world.ts'
-import { lossOf } from './excuses.ts'
+import { evictionOf, lossOf } from './excuses.ts'
 
 interface Sample {
   readonly key: KeyHistory
@@ -43,7 +43,7 @@ export class Durability {
     const { cluster, violations, plan } = this.#world
     const { key, outcome, startedAt, options } = observed
     const dot = outcome.version
-    if (!dot || !violations.judges('G1 durability', lossOf(this.#world, key))) return
+    if (!dot || !violations.judges('G1 durability', lossOf(this.#world, key), evictionOf(this.#world, observed))) return
     const primaries = primariesOf(cluster, key)
     // This is a retry of a write whose actor is retired: all primaries have long had it, and no clock lists its dot any
     // more.

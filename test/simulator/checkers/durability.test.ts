@@ -44,6 +44,17 @@ describe('in memory', () => {
     expect(await runChecker(stored(2), {}, { receipt: { required: 3 } })).toEqual(['G1'])
   })
 
+  test('only a cache may forget a retried write, and only one that was replaced', async () => {
+    const retry = { guarantee: 'eventual', options: { idempotencyKey: 'once' } } as const
+    const cache = { bucket: { conflict: 'lww', eviction: true } } as const
+    const replaced = (scene: Scene, staged: StagedWrite, primaries: readonly Host[]) =>
+      scene.store(scene.write('b', { on: [staged] }), primaries.slice(0, 1))
+    expect(await runChecker(replaced, cache, retry)).toEqual([])
+    expect(await runChecker(replaced, cache)).toEqual(['G1'])
+    expect(await runChecker(replaced, { bucket: { conflict: 'lww' } }, retry)).toEqual(['G1'])
+    expect(await runChecker(stored(1), cache, retry)).toEqual(['G1'])
+  })
+
   test('a hint on a fallback counts as a copy', async () =>
     expect(
       await runChecker(async (scene, staged, primaries) => {
