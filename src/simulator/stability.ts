@@ -4,7 +4,7 @@
 /** The longest time until a member has a working link again: a failed attempt to connect, the backoff and a handshake. */
 export const RECONNECT_MS = 2500
 /** For this long after a pause, a node assumes that a request may have waited during it. */
-export const AFTER_PAUSE_MS = 2000
+const AFTER_PAUSE_MS = 2000
 /** The time for what a fault has held up, such as the close of a connection, to arrive. */
 const SETTLE_MS = 20
 
@@ -42,6 +42,11 @@ export class Stability {
   isClearSince(name: string, since: number): boolean {
     const { troubles, clearSince } = this.#state(name)
     return troubles === 0 && clearSince <= since
+  }
+
+  /** Whether a request that arrives at that time counts as held up by a pause of the host. */
+  followsPause(host: string, at: number): boolean {
+    return this.wasEverTroubled(pauseOf(host)) && !this.isClearSince(pauseOf(host), at - AFTER_PAUSE_MS)
   }
 
   wasEverTroubled(name: string): boolean {
@@ -87,6 +92,11 @@ export function cloneOf(host: string): string {
 /** The name under which it is recorded that the host is short of disk space. */
 export function spaceOf(host: string): string {
   return `space of ${host}`
+}
+
+/** The name under which the end of a host's pause is recorded. */
+export function pauseOf(host: string): string {
+  return `pause of ${host}`
 }
 
 export function clockOf(host: string): string {

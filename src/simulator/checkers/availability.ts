@@ -7,7 +7,7 @@ import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
 import { rejectionOf } from '../front-end.ts'
 import { ringsOf } from '../holdings.ts'
 import type { ObservedFailure } from '../observed.ts'
-import { AFTER_PAUSE_MS, ALL_CLOCKS, clockOf, cloneOf, RECONNECT_MS, type Stability } from '../stability.ts'
+import { ALL_CLOCKS, clockOf, cloneOf, RECONNECT_MS, type Stability } from '../stability.ts'
 import type { World } from '../world.ts'
 import { ROLLED_BACK } from './excuses.ts'
 
@@ -67,7 +67,7 @@ function whyNotServing(
 ): string | false {
   // A leaving node stays for as long as it holds data that full primaries do not accept.
   if (cluster.host(host).node?.components?.membership.leaving.includes(host)) return 'the coordinator was leaving'
-  if ('idempotencyKey' in options && !stability.isClearSince(host, startedAt - AFTER_PAUSE_MS))
+  if ('idempotencyKey' in options && stability.followsPause(host, startedAt))
     return 'an idempotent write followed a pause'
   // Only the peer whose clock disagreed with the coordinator's can report the correction.
   const isAccused = [...cluster.everyHost].some(

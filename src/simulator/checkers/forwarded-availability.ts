@@ -4,7 +4,7 @@
 import type { Failure, KeyOptions } from '../../coordinator/operations.ts'
 import { latestRing } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { AFTER_PAUSE_MS, ALL_CLOCKS, RECONNECT_MS, spaceOf } from '../stability.ts'
+import { ALL_CLOCKS, RECONNECT_MS, spaceOf } from '../stability.ts'
 import { isMovingSince, type World } from '../world.ts'
 
 /** The longest timeout of the clients, and so how long a write that met a fault may hold up the next ones. */
@@ -37,7 +37,7 @@ export function checkForwardedAvailability(
     'G11 failed operations',
     !primaries.every(isWell) && 'a forwarded write may have met a fault',
     idempotencyKey !== undefined &&
-      !stability.isClearSince(host.name, startedAt - AFTER_PAUSE_MS) &&
+      stability.followsPause(host.name, startedAt) &&
       'an idempotent write followed a pause',
     isMovingSince(world, since) && 'a forwarded write may have met a ring change',
     !stability.isClearSince(ALL_CLOCKS, startedAt - RECONNECT_MS) && 'clocks disagreed',

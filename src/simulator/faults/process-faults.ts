@@ -6,6 +6,7 @@ import { primariesOf } from '../holdings.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../simulated-disk.ts'
+import { pauseOf } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'
@@ -104,6 +105,7 @@ export class ProcessFaultKinds {
     stability.begin(host.name)
     host.process?.pause(durationMs)
     await wait(time, durationMs + 50)
+    stability.disturb(pauseOf(host.name))
     stability.end(host.name)
   }
 
@@ -120,6 +122,7 @@ export class ProcessFaultKinds {
       host.process?.pause(stallMs)
       await wait(time, stallMs + random.exponential(25))
     }
+    stability.disturb(pauseOf(host.name))
     stability.end(host.name)
   }
 
