@@ -168,8 +168,11 @@ export class TombstoneGc {
           ? this.#pruneRegister(entry, partition, rules)
           : replica.prune(entry, partition, rules)
         this.#purged += pruned.purged
-        if (pruned.isWaiting && rules.heldUntilMs === undefined) due.markWaiting(leaf)
-        else if (pruned.isWaiting) due.note(leaf, (rules.heldUntilMs ?? 0) - 2 * this.#deps.clockBoundMs)
+        const { heldUntilMs, stable } = rules
+        // Nothing is pruned until the peers report the actors that this node has retired, whatever the floor says.
+        const awaitsReports = heldUntilMs === undefined || stable.retired < storage.clockOf(partition).retired
+        if (pruned.isWaiting && awaitsReports) due.markWaiting(leaf)
+        if (pruned.isWaiting && heldUntilMs !== undefined) due.note(leaf, heldUntilMs - 2 * this.#deps.clockBoundMs)
         due.note(leaf, pruned.againAtMs)
       }
       yield (entry === null ? 0 : WORK.pruned) + passedOver * WORK.passedOver
