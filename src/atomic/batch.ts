@@ -58,8 +58,8 @@ export interface Job {
 type Results = readonly (readonly [Job, CommandResult])[]
 
 /**
- * The timeout of a round. It is short, so that a lost message delays a key only briefly, and doubles after each failure
- * that is not due to contention.
+ * The timeout of a round. It is short, so that a lost message delays a key only briefly, and doubles after each round
+ * that used at least half of it. A quick refusal does not show that a round needs longer.
  */
 const ROUND_MS = 1000
 const BACKOFF_MS_MAX = 64
@@ -90,10 +90,12 @@ export class ProposalBatch {
     const { bucket } = this.#name
     if (!floors.isKnown(bucket) && !(await floors.learn(bucket))) return this.#fail('no-quorum')
     const { version: ringVersion } = clusterView().ring
+    let roundMs = ROUND_MS
     for (let attempt = 0, setbacks = 0; this.#hasJobs(); attempt++) {
       const view = clusterView()
       const lastDeadlineAt = this.#jobs.reduce((latest, job) => Math.max(latest, job.deadlineAt), 0)
-      const deadlineAt = Math.min(lastDeadlineAt, clock.monotonic() + ROUND_MS * 2 ** setbacks)
+      const startedAt = clock.monotonic()
+      const deadlineAt = Math.min(lastDeadlineAt, startedAt + roundMs)
       const trace = this.#jobs.find((job) => job.trace !== null)?.trace ?? null
       const round = new PaxosRound(this.#deps, view, this.#name, deadlineAt, trace)
       // The register records which of this node's proposals were adopted. Only an acceptor can keep the sweeper from
@@ -104,6 +106,7 @@ export class ProposalBatch {
       if (!canStart) return this.#fail('no-quorum')
       if (await (attempt === 0 ? this.#firstRound(round) : this.#fullRound(round))) return
       if (round.isFull) return this.#fail('storage-full')
+      if (clock.monotonic() - startedAt >= roundMs / 2) roundMs *= 2
       setbacks = round.isContended ? 0 : setbacks + 1
       if (setbacks > SETBACKS_MAX) return this.#fail('no-quorum')
       if (attempt > 0) await sleep(clock, random.next() * Math.min(2 ** attempt, BACKOFF_MS_MAX))

@@ -9,6 +9,8 @@ import { isMovingSince, type World } from '../world.ts'
 
 /** The longest timeout of the clients, and so how long a write that met a fault may hold up the next ones. */
 const QUEUE_MS = 400
+/** How long the manual lets a lost message hold up an atomic key. */
+const LOST_MESSAGE_MS = 1000
 /** How often a node asks its file system for the free space. */
 const SPACE_NOTICED_MS = 1000
 
@@ -22,9 +24,9 @@ export function checkForwardedAvailability(
   if (outcome?.type !== ('quorum-not-met' satisfies Failure['type'])) return
   const { cluster, plan, stability, violations } = world
   const ring = latestRing(cluster)
-  const n = plan.buckets.find(({ name }) => name === bucket)?.settings.n
-  if (!ring || n === undefined) return
-  const partition = ring.partitionIdOf(bucket, key, n)
+  const settings = plan.buckets.find(({ name }) => name === bucket)?.settings
+  if (!ring || !settings) return
+  const partition = ring.partitionIdOf(bucket, key, settings.n)
   const primaries = ring.primaries(partition)
   const isComplete = (name: string): boolean =>
     cluster.host(name).node?.components?.bootstrap.isBootstrapping(partition) === false
@@ -39,6 +41,9 @@ export function checkForwardedAvailability(
     idempotencyKey !== undefined &&
       stability.followsPause(host.name, startedAt) &&
       'an idempotent write followed a pause',
+    settings.conflict === 'atomic' &&
+      !stability.isClearSince('everything', startedAt - LOST_MESSAGE_MS) &&
+      'a round of Paxos may have waited for a lost message',
     isMovingSince(world, since) && 'a forwarded write may have met a ring change',
     !stability.isClearSince(ALL_CLOCKS, startedAt - RECONNECT_MS) && 'clocks disagreed',
     primaries.some((name) => !stability.isClearSince(spaceOf(name), since - SPACE_NOTICED_MS)) &&

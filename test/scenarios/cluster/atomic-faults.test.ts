@@ -1,6 +1,7 @@
 // Atomic buckets under partitions, crashes, lost disks, full disks and membership changes.
 
 import { expect, test } from 'vitest'
+import { QuorateError } from '../../../src/errors.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../../src/simulator/virtual-clock.ts'
 import { beginAtomic, beginIncrement, increment } from './atomic-helpers.ts'
@@ -35,6 +36,25 @@ test('a write whose votes are lost is unknown, and its retry through another nod
   await scenario.reunite()
   expect(await increment(scenario, r0, once)).toMatchObject({ value: 2n })
   expect(await scenario.shows(r0)).toEqual(['3'])
+})
+
+test('a lost reply holds up a key for one second, also after several quick failures', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0, r2 } = scenario
+  const { time } = scenario.cluster
+  await increment(scenario, r0)
+  await scenario.kill(r2)
+  const { links } = r0.node!.components!
+  const refuse: typeof links.ask = (_member, _request, _options, done) => done(new QuorateError('unreachable', 'reset'))
+  const lose: typeof links.ask = (_member, _request, { budgetMs }, done) =>
+    void time.after(budgetMs, () => done(new QuorateError('timeout', 'no reply arrived')))
+  const fates = [refuse, refuse, refuse, lose]
+  const ask = links.ask.bind(links)
+  links.ask = (member, request, ...rest) =>
+    ((request.type !== 'probe' && fates.shift()) || ask)(member, request, ...rest)
+  const startedAt = time.now
+  expect(await increment(scenario, r0, { timeoutMs: 20_000 })).toMatchObject({ value: 2n })
+  expect((time.now - startedAt) / 1000).toBeCloseTo(1, 0)
 })
 
 test('2,000 increments count exactly once while nodes are killed and restarted', async () => {
