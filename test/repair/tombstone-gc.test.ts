@@ -2,10 +2,13 @@
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { IDEMPOTENCY_WINDOW_MS } from '../../src/core/causality/attempts.ts'
+import { lastActorOf } from '../../src/core/causality/actor.ts'
+import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { decodeRecord } from '../../src/core/causality/record.ts'
 import type { Clock } from '../../src/ports/clock.ts'
 import { TombstoneGc } from '../../src/repair/tombstone-gc.ts'
 import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
+import { PurgeFloors } from '../../src/replica/purge-floors.ts'
 import {
   A,
   B,
@@ -25,6 +28,7 @@ class PurgingPrimary {
   readonly primary: MemoryPrimary
   readonly reported = new ReportedClocks()
   readonly tombstoneGc: TombstoneGc
+  readonly floors: PurgeFloors
   // Later than the versions' timestamps by more than the two clock bounds for which a tombstone is kept.
   nowMs = NOW_MS + 1001
   isClockOff = false
@@ -42,8 +46,10 @@ class PurgingPrimary {
     }
     const { storage, replica, indexes, clusterView } = primary
     const deps = { storage, replica, indexes, clusterView: () => clusterView, reported: this.reported }
+    this.floors = new PurgeFloors(storage, (bucket) => clusterView.settingsOf(bucket))
     this.tombstoneGc = new TombstoneGc({
       ...deps,
+      floors: this.floors,
       clock,
       clockBoundMs: 500,
       mayMark: () => true,
@@ -97,6 +103,26 @@ class PurgingPrimary {
 }
 
 describe('tombstone GC', () => {
+  it("purges a tombstone below a feed's floor as soon as the peers have retired the same actors", async () => {
+    const primary = await PurgingPrimary.open()
+    const { replica, clusterView } = primary.primary
+    const { bucket, partition } = keyIn(clusterView, 1)
+    const reportAll = () => PEERS.forEach((peer) => primary.report(peer))
+    primary.floors.follow([bucket])
+    await primary.put(1, null)
+    reportAll()
+    await primary.pass()
+    replica.joinClock(partition, DotSet.retiredUpTo(lastActorOf(1)))
+    reportAll()
+    replica.joinClock(partition, DotSet.retiredUpTo(lastActorOf(2)))
+    primary.nowMs += 60_000
+    await primary.pass()
+    expect(primary.records()).toHaveLength(1)
+    reportAll()
+    await primary.pass()
+    expect(primary.records()).toHaveLength(0)
+  })
+
   it('purges no expired value while its clock disagrees with the peers', async () => {
     const primary = await PurgingPrimary.open()
     await primary.put(1, 'for an hour', { ttlMs: 3_600_000 })
