@@ -4,7 +4,7 @@
 // Invariants: a periodic task never overlaps with itself, no task outlives `stop`, and errors are logged instead of
 // thrown. An error that is a bug is also reported as one.
 
-import { reportIfBug } from '../errors.ts'
+import { codeOf, reportIfBug } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { Logger } from '../telemetry/log.ts'
@@ -47,7 +47,10 @@ export class Background {
     const end = this.begin()
     work.then(end, (error: unknown) => {
       reportIfBug(error)
-      this.#logger.error({ error: String(error) }, 'background work failed')
+      const fields = { error: String(error) }
+      // A failed storage stops the node, and ends every task that was waiting for it.
+      if (codeOf(error) === 'storage-failed') this.#logger.warn(fields, 'background work was interrupted')
+      else this.#logger.error(fields, 'background work failed')
       end()
     })
   }
