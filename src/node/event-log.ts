@@ -41,6 +41,7 @@ export class EventLog {
     for (const { name, status: state } of this.#cluster.members) this.#noteLink(name, state !== 'unreachable')
     parts.links.onChange((name, isReachable) => this.#noteLink(name, isReachable))
     parts.membershipChanges.subscribe(() => this.#noteMembers())
+    parts.removalNotices.onNews((host, text) => this.#add('membership', host, text))
     parts.buckets.onChange((bucket, before, after) => {
       const change = bucketChange(before, after)
       if (change !== null) this.#add('bucket', null, `The bucket "${bucket}" ${change}.`)

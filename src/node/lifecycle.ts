@@ -139,6 +139,7 @@ export class NodeLifecycle implements LifecycleState {
       membership.tick()
       components.sharedHosts()
       components.reachability.tick()
+      components.absences.tick()
       components.gossip.tick()
       components.buckets.reservation.withdrawBroken()
       this.#watchClock(components)

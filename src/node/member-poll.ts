@@ -22,14 +22,14 @@ export async function progressOf(
   return reply && { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
 }
 
-/** What this node and the reachable members cannot finish for lack of space. */
+/** What this node and the reachable members cannot finish for lack of space or of a member. */
 export async function pollStalls(
   { links, featureLevels, membership, repairScheduler }: Components,
   budgetMs: number,
 ): Promise<string[]> {
   const members = membership.peers.filter(({ name }) => links.reachable(name) && featureLevels.of(name) >= STALLS_LEVEL)
   const replies = await Promise.all(members.map(({ name }) => poll(links, name, { type: 'stalls' }, budgetMs)))
-  return [...repairScheduler.stalls, ...replies.flatMap((reply) => reply?.warnings ?? [])]
+  return [...new Set([...repairScheduler.stalls, ...replies.flatMap((reply) => reply?.warnings ?? [])])]
 }
 
 /** Marks the reachable members that are bootstrapping with the public status `filling`. */

@@ -15,9 +15,11 @@ import { registerRepairHandlers } from '../repair/peer-handlers.ts'
 import { reclaim } from '../repair/reclaiming.ts'
 import { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../repair/reported-clocks.ts'
+import { Absences } from './absences.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
+import { RemovalNotices } from './removal-notices.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
 import { hintReportOf } from './hint-status.ts'
 import { readForHint, sendHint } from './hint-writes.ts'
@@ -30,6 +32,8 @@ const EXPIRY_MARKERS_LEVEL = 2
 
 export interface RepairLayer {
   readonly repairScheduler: RepairScheduler
+  readonly absences: Absences
+  readonly removalNotices: RemovalNotices
 }
 
 export function buildRepairLayer(
@@ -151,5 +155,6 @@ export function buildRepairLayer(
     progress: () => repairScheduler.progress,
   })
   below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))
-  return { repairScheduler }
+  const absences = new Absences({ ...below, options, background: lifecycle.background, antiEntropy })
+  return { repairScheduler, absences, removalNotices: new RemovalNotices(options, links) }
 }

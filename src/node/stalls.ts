@@ -1,9 +1,12 @@
-// Describes the work that this node cannot finish for lack of space. The texts go to its log, and to the `warnings` of
-// `/v1/cluster` and `/v1/transfers` on every member. The first sentence says what is wrong, and the rest what to do.
+// Describes the work that this node cannot finish for lack of space or of a member. The texts go to its log, and to the
+// `warnings` of `/v1/cluster` and `/v1/transfers` on every member. The first sentence says what is wrong, and the rest
+// what to do.
 
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import type { AntiEntropy } from '../repair/anti-entropy.ts'
+import type { ControlPlane } from './control-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
+import { waitsOf } from './waits.ts'
 
 /** The feature level from which a member answers the `stalls` request. */
 export const STALLS_LEVEL = 3
@@ -15,7 +18,7 @@ const LACKS = {
   memory: ['memory', 'Raise --memory-bytes-max, delete data, or set values=auto.'],
 } as const
 
-export function stallsOf(parts: StorageLayer & { readonly antiEntropy: AntiEntropy }): string[] {
+export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEntropy: AntiEntropy }): string[] {
   const { storage, bootstrap, antiEntropy, clusterViewCache } = parts
   const clusterView = clusterViewCache.current()
   if (!clusterView) return []
@@ -33,5 +36,5 @@ export function stallsOf(parts: StorageLayer & { readonly antiEntropy: AntiEntro
     stalls.push(stall('disk', 'for the hints of a leaving member, which can hold up the membership change'))
   if (ring.pending && storage.capacity.exceeded.log)
     stalls.push(stall('disk', 'for its write-ahead log, so the membership change cannot finish'))
-  return stalls
+  return [...stalls, ...waitsOf(parts)]
 }

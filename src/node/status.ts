@@ -67,6 +67,7 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     featureLevel: featureLevels.cluster,
     members,
     warnings: components.sharedHosts().warnings,
+    removals: components.removalNotices.current.filter(({ host }) => table.member(host)),
     change,
     replacements: [...transitions.awaitedReplacements].map(([member, replacement]) => ({ member, with: replacement })),
   }

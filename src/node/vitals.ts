@@ -3,14 +3,13 @@
 import { nodeNameOf } from '../core/ring/hosts.ts'
 import { REASON_CHARS_MAX, type VitalsReply } from '../protocol/vitals-messages.ts'
 import type { Vitals } from '../schemas/status.ts'
-import type { DiskMetrics } from '../storage/disk-budget.ts'
 import { TrafficMeter } from '../telemetry/traffic.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { hintStatus } from './hint-status.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
-import { movableBytesOf } from './movable-bytes.ts'
 import type { NodeOptions } from './options.ts'
 import type { RepairLayer } from './repair-layer.ts'
+import { diskBytesMax, evictableBytesOf } from './room.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 /** The node must be a member of a cluster. */
@@ -19,7 +18,7 @@ export function ownVitals(
   lifecycle: LifecycleState,
   parts: StorageLayer & ControlPlane & RepairLayer,
 ): VitalsReply {
-  const { storage, replica, links, membership, repairScheduler } = parts
+  const { storage, links, membership, repairScheduler } = parts
   const { clock, name } = options
   const { full, fullReason, memory, disk } = storage.capacity
   const repair = repairScheduler.status()
@@ -33,7 +32,7 @@ export function ownVitals(
     full: full ? fullReason : null,
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },
-    evictableBytes: [...replica.evictor.buckets].reduce((sum, { bytes }) => sum + bytes, movableBytesOf(parts)),
+    evictableBytes: evictableBytesOf(parts),
     disk: disk && { usedBytes: disk.usedBytes, bytesMax: diskBytesMax(disk, processes) },
     unreachable: others.filter((member) => !links.reachable(member)),
     hints: targets.map(({ node, hints, bytes, oldestMs }) => ({ node, hints, bytes, oldestMs })),
@@ -47,17 +46,6 @@ export function ownVitals(
     traffic: (options.traffic ?? new TrafficMeter()).totals(),
   }
   return { type: 'vitals', vitals, progress: repairScheduler.progress }
-}
-
-/**
- * The size to which the data directory can grow: its budget, or what the file system leaves, whichever is less. The
- * processes of one node share the free space.
- */
-export function diskBytesMax({ bytesMax, usedBytes, freeBytes, totalBytes }: DiskMetrics, processes: number): number {
-  const limits = [bytesMax, totalBytes === 0 ? 0 : usedBytes + Math.floor(freeBytes / processes)].filter(
-    (limit) => limit > 0,
-  )
-  return limits.length === 0 ? 0 : Math.min(...limits)
 }
 
 function bounded(reason: string | null): string | null {

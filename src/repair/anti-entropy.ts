@@ -63,6 +63,7 @@ export class AntiEntropy {
    * actor retirement.
    */
   readonly #syncedIn = new Map<string, string>()
+  readonly #syncedAt = new Map<string, number>()
   /** Whether the current round found a partition bootstrapping on either side. */
   #isPartial = false
   /** The partitions in which the current round has skipped a record for lack of disk space. */
@@ -81,6 +82,11 @@ export class AntiEntropy {
     return this.#skipped.size > 0 || this.#pausedUntil.keys().some((peer) => this.#deps.peers.reachable(peer))
   }
 
+  /** The monotonic time at which the last successful round with this peer began. */
+  syncedAt(peer: string): number {
+    return this.#syncedAt.get(peer) ?? -Infinity
+  }
+
   /** Runs one round with one peer. Rejects with a `QuorateError` if a request fails or the disk has no room. */
   async round(peer: string): Promise<RoundOutcome> {
     const { bootstrap, clock, storage } = this.#deps
@@ -97,6 +103,7 @@ export class AntiEntropy {
       throw noSpaceError()
     }
     this.#pausedUntil.delete(peer)
+    this.#syncedAt.set(peer, startedAt)
     if (!this.#isPartial && this.#clusterView().syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
     await this.#rebuildTracker.noteCompared(peer)
     return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole: !this.#isPartial }

@@ -6,7 +6,20 @@
 // `collected` counts purged tombstones.
 
 import { Type } from 'typebox'
-import { text, flag, number, integer, count, texts, listOf, rows, orNull, oneOf, type Shape } from './parts.ts'
+import {
+  text,
+  flag,
+  number,
+  integer,
+  count,
+  texts,
+  listOf,
+  rows,
+  orNull,
+  oneOf,
+  optional,
+  type Shape,
+} from './parts.ts'
 
 const changeJson = {
   change: orNull(
@@ -60,6 +73,16 @@ export const ClusterJson = Type.Object({
     ),
   }),
   warnings: texts('Risks that an operator should remove, such as replicas that share a host, and how.'),
+  removals: rows(
+    {
+      host: text('Named after the first of `members`.'),
+      members: texts('The host’s unreachable members.'),
+      state: oneOf(['waiting', 'blocked', 'removing']),
+      remainingMs: count('The time until the removal is due. It also runs down while there is an obstacle.'),
+      obstacle: orNull(text(), 'What blocks the removal and what to do, or null. Its wording may change.'),
+    },
+    'The unreachable hosts that `--remove-after` applies to. Empty without that setting.',
+  ),
   ...changeJson,
 })
 
@@ -79,7 +102,7 @@ export const TransfersJson = Type.Object({
     node: text(),
     progress: orNull(ProgressJson, 'Null if the node did not respond.'),
   }),
-  warnings: texts('What members cannot finish for lack of space, and what to do.'),
+  warnings: texts('What members cannot finish for lack of space or of another member, and what to do.'),
 })
 
 export const MemberPlanJson = Type.Object({
@@ -204,7 +227,15 @@ export const HealthJson = Type.Object({
   ),
 })
 
-export const ReadyJson = Type.Object({ status: Type.Literal('ready'), node: text() })
+export const ReadyJson = Type.Object({
+  status: Type.Literal('ready'),
+  node: text(),
+  warnings: optional(
+    texts(
+      'Present while a membership change, a rebuild or a resync waits for an unreachable member: for which, and what to do.',
+    ),
+  ),
+})
 
 const usage = (used: string, limit: string) =>
   Type.Object({ usedBytes: Type.Number({ description: used }), bytesMax: Type.Number({ description: limit }) })
@@ -308,6 +339,7 @@ export const LinksJson = Type.Object({
 
 export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
+export type Removal = ClusterStatus['removals'][number]
 export type MemberPlan = Shape<typeof MemberPlanJson>
 export type Progress = Shape<typeof ProgressJson>
 export type TransfersStatus = Shape<typeof TransfersJson>
