@@ -243,8 +243,14 @@ export class PaxosRound {
   /** Whether the last proposal cannot reach a quorum because too many acceptors are full. */
   get isFull(): boolean {
     const { canAsk, replicas } = this.#deps
-    if (!this.#addsData || replicas.full.isEmpty) return false
-    return this.isQuorumInReach && !isQuorum(this.primaries, (member) => canAsk(member) && !replicas.full.has(member))
+    if (replicas.full.isEmpty && this.#answers === null) return false
+    // An acceptor that is not full may still lack the space for this register, even for one that is only adopted.
+    const hasSpace = (member: string): boolean => {
+      const answer = this.#answers?.get(member)
+      if (answer?.type === 'refused' && answer.reason === 'storage-full') return false
+      return canAsk(member) && !(this.#addsData && replicas.full.has(member))
+    }
+    return this.isQuorumInReach && !isQuorum(this.primaries, hasSpace)
   }
 
   /**
