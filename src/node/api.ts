@@ -117,6 +117,8 @@ export interface NodeApi {
    * readable reason.
    */
   readiness(): Readiness
+  /** Why the node is not ready, or fails one of these further checks (`readiness.ts`). Null if it passes. */
+  whyNotReady(checks: { readonly quorum: boolean; readonly complete: boolean }): Promise<string | null>
   listBuckets(): readonly ListedBucket[]
   /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
   listAllBuckets(salvage?: boolean): Promise<AllBuckets>

@@ -26,6 +26,10 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleS
   control.requests.register('vitals', () =>
     storage.clusterViewCache.current() === null ? control.requests.refuse('not-serving') : vitals(),
   )
+  control.requests.register('sentinel', (from, announcement) => {
+    options.onSentinel?.(from.name, announcement)
+    return { type: 'sentinel' }
+  })
   control.requests.assertComplete()
   return { ...layers, vitals }
 }

@@ -53,6 +53,7 @@ import { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
+import { whyIncomplete, whyNoQuorum } from './readiness.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, keyPlacement, ringStatus } from './status.ts'
@@ -127,6 +128,12 @@ export class QuorateNode implements NodeApi {
 
   readiness(): Readiness {
     return this.lifecycle.readiness()
+  }
+
+  async whyNotReady({ quorum, complete }: Parameters<NodeApi['whyNotReady']>[0]): Promise<string | null> {
+    const readiness = this.readiness()
+    if (!readiness.ready) return readiness.reason
+    return (quorum ? whyNoQuorum(this.#opened()) : null) ?? (complete ? await whyIncomplete(this.#opened()) : null)
   }
 
   nowMs(): number {

@@ -2,7 +2,7 @@
 // these.
 
 import type { Programs } from '../atomic/serial-batch.ts'
-import type { ScriptRequest } from '../protocol/messages.ts'
+import type { SentinelRequest, ScriptRequest } from '../protocol/messages.ts'
 import type { ReservedMode } from '../cluster/bucket-reservation.ts'
 import type { Schedule } from '../link/outbox.ts'
 import { DEFAULT_LINK_SETTINGS } from '../link/settings.ts'
@@ -52,6 +52,8 @@ export interface NodeOptions {
    * sources.
    */
   readonly programs?: Programs & { answer(request: ScriptRequest): Uint8Array | null }
+  /** Gets what a member announces about its Sentinel (`sentinels.ts`). */
+  readonly onSentinel?: (member: string, announcement: SentinelRequest) => void
 
   readonly clock: Clock
   readonly transport: Transport

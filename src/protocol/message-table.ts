@@ -273,6 +273,11 @@ const MESSAGES: Table = {
     request: { action: oneOf(['add', 'find', 'flush']), bytes: BINARY },
     reply: { source: nullable(BINARY) },
   },
+  sentinel: {
+    code: 79,
+    request: { host: LABEL, respPort: INTEGER, sentinelPort: INTEGER, isMaster: BOOLEAN, wasAsked: BOOLEAN },
+    reply: {},
+  },
   scan: {
     code: 80,
     request: {

@@ -234,6 +234,7 @@ export type Request =
   | ProbeRequest
   | UsesRequest
   | StallsRequest
+  | SentinelRequest
   | RatesRequest
   | ScriptRequest
   | VitalsRequest
@@ -368,6 +369,22 @@ export interface StallsReply {
   readonly warnings: readonly string[]
 }
 
+/** Announces where the sender serves Redis clients. Feature level 3. */
+export interface SentinelRequest {
+  readonly type: 'sentinel'
+  readonly host: string
+  readonly respPort: number
+  readonly sentinelPort: number
+  /** Whether the sender is ready and has a quorum. */
+  readonly isMaster: boolean
+  /** Whether a client has asked the sender for the master. */
+  readonly wasAsked: boolean
+}
+
+export interface SentinelReply {
+  readonly type: 'sentinel'
+}
+
 export interface UsesReply {
   readonly type: 'uses'
 }
@@ -399,6 +416,7 @@ export type Reply =
   | ProbeReply
   | UsesReply
   | StallsReply
+  | SentinelReply
   | RatesReply
   | ScriptReply
   | VitalsReply

@@ -208,6 +208,10 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('progress' as const) }),
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('stalls' as const) }),
+  fc.record({
+    type: fc.constant('sentinel' as const),
+    ...{ host: label, respPort: uint, sentinelPort: uint, isMaster: fc.boolean(), wasAsked: fc.boolean() },
+  }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
   fc.record({ type: fc.constant('script' as const), action: fc.constantFrom('add', 'find', 'flush'), bytes: binary }),
@@ -398,6 +402,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('uses' as const) }),
   fc.record({ type: fc.constant('stalls' as const), warnings: fc.array(label) }),
+  fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({
     type: fc.constant('read-batch' as const),
     results: fc.array(
