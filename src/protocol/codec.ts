@@ -136,7 +136,8 @@ function frameFields(frame: Frame): readonly unknown[] {
         frame.membersDigest,
         frame.settingsDigest,
         frame.synced,
-        ...(frame.gossip === undefined ? [] : [frame.gossip]),
+        ...(frame.gossip === undefined && frame.slowness === undefined ? [] : [frame.gossip ?? null]),
+        ...(frame.slowness === undefined ? [] : [frame.slowness]),
       ]
     case 'hello':
       return [
@@ -177,7 +178,7 @@ function parseFrame(fields: Fields): Frame {
     case REPLY:
       return { type: 'reply', id: integer(fields, 1), time: amount(fields, 2), reply: REPLIES.parse(fields, 3) }
     case HEARTBEAT:
-      if (fields.length !== 9) exactly(fields, 8)
+      if (fields.length !== 9 && fields.length !== 10) exactly(fields, 8)
       return {
         type: 'heartbeat',
         sentAt: amount(fields, 1),
@@ -187,7 +188,8 @@ function parseFrame(fields: Fields): Frame {
         membersDigest: text(fields, 5, LABEL_BYTES_MAX),
         settingsDigest: text(fields, 6, LABEL_BYTES_MAX),
         synced: amount(fields, 7),
-        ...(fields.length > 8 && { gossip: binary(fields, 8) }),
+        ...((fields.length === 9 || (fields.length === 10 && fields[8] !== null)) && { gossip: binary(fields, 8) }),
+        ...(fields.length === 10 && { slowness: integer(fields, 9) }),
       }
     case HELLO:
       return parseHello(fields)

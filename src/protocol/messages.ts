@@ -509,6 +509,8 @@ export interface HeartbeatFrame {
   readonly synced: number
   /** Rumors and a member table delta (cluster/gossip-bytes.ts). Absent if there is nothing new. */
   readonly gossip?: Uint8Array
+  /** Bits that say which end of the link is slow (link/slow-members.ts). Absent if neither is. Needs feature level 3. */
+  readonly slowness?: number
 }
 
 /** The reason why the connection is about to close; sent once, best effort. */
