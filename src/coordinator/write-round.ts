@@ -74,6 +74,8 @@ export interface RoundDeps {
 
 const NONE: ReadonlySet<string> = new Set()
 const NO_MEMBERS: readonly string[] = []
+/** How often a write tries again to enter the full send queue of a primary. */
+const RESEND_MS = 50
 
 /** The `Role` of a request is the primary that it stores a hint for, or null. The round ends with its last request. */
 export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
@@ -87,6 +89,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   /** Null until a primary is slow or absent. */
   #fallbacksInUse: WriteFallbacks | null = null
   #notAsked: Set<string> | null = null
+  /** The primaries whose send queue had no room for the write. */
+  #backedUp: Set<string> | null = null
   /** Whether a full replica would refuse the write. */
   readonly #needsRoom: boolean
   /** The requests that wait until a replica that was full has accepted the write; see `full-replicas.ts`. */
@@ -164,7 +168,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   protected send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
-    if (hintFor === null && this.#params.inFlight) return this.#params.inFlight.adopt(member, done)
+    if (hintFor === null && this.#params.inFlight && !this.#backedUp?.has(member))
+      return this.#params.inFlight.adopt(member, done)
     if (explanation === null && hintFor === null) return this.#send(member, hintFor, done)
     const startedAt = this.#deps.clock.monotonic()
     const delayMs = this.#params.silent?.has(member) ? 0 : this.fanOut.hedgeDelayMs()
@@ -211,6 +216,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   }
 
   protected take(member: string, hintFor: string | null, answer: WriteAnswer): void {
+    if (answer.type === 'unreachable' && hintFor === null && this.#mayResend(member)) return this.#resendLater(member)
     if (this.#needsRoom) this.#deps.replicas.full.note(member, answer)
     if (isTaken(answer)) this.#params.silent?.delete(member)
     if (this.#waiting && isTaken(answer)) this.#askWaiting(this.#waiting)
@@ -244,6 +250,25 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
         this.#note({ type: answer.type, replica: member })
     }
     this.#replace(member, hintFor)
+  }
+
+  #mayResend(primary: string): boolean {
+    return this.#verdict !== null && this.fanOut.leftMs > RESEND_MS && this.#deps.replicas.reachable(primary)
+  }
+
+  /**
+   * Writes that have met their quorum elsewhere can fill the send queue of a stalled primary. That primary is only
+   * slow, so its request stays open while the client waits. Admission control bounds the memory of such writes.
+   */
+  #resendLater(primary: string): void {
+    ;(this.#backedUp ??= new Set()).add(primary)
+    this.open++
+    this.after(RESEND_MS, () => {
+      this.open--
+      if (this.#mayResend(primary)) this.ask(primary, null)
+      else this.take(primary, null, { type: 'unreachable' })
+    })
+    this.#fallbacks.cover(primary)
   }
 
   /**

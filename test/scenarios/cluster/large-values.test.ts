@@ -46,6 +46,18 @@ describe('large values', () => {
     expect(await scenario.shows(r0, { r: 3 })).toEqual([...waiting, 'resolved'])
   })
 
+  test('a write that needs a paused replica waits although the send queue to it is full', async () => {
+    const timings = { heartbeatMs: 1000, failureTimeoutMs: 6000 }
+    const limits = { siblingBytesMax: MIB }
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' }, timings, limits })
+    const { r0, r1 } = scenario
+    const value = 'v'.repeat(MIB)
+    r1.process?.pause(1000)
+    for (let i = 0; i < 40; i++) await scenario.write(r0, value)
+    expect(await scenario.put(r0, value, { w: 'all', timeoutMs: 100 })).toMatchObject({ type: 'quorum-not-met' })
+    expect(await scenario.put(r0, value, { w: 'all' })).toMatchObject({ type: 'stored', receipt: { replied: 3 } })
+  })
+
   test('ordinary frames hold the siblings of three replicas, oversize frames those of fifteen', () => {
     expect(frameBounds(1).frameBytesMax).toBe(24 * MIB)
     expect(frameBounds(4 * MIB).frameBytesMax).toBe((12 * 4 + 4) * MIB)
