@@ -11,6 +11,7 @@ import {
   asRetry,
   type Command,
   type CommandResult,
+  isReadOnly,
   type Proposal,
   propose,
 } from '../core/atomic/proposal.ts'
@@ -88,7 +89,7 @@ export class ProposalBatch {
   async run(): Promise<void> {
     const { clock, random, clusterView, acceptor, floors } = this.#deps
     const { bucket } = this.#name
-    if (!floors.isKnown(bucket) && !(await floors.learn(bucket))) return this.#fail('no-quorum')
+    if (!floors.isKnown(bucket) && !(await floors.learn(bucket))) return this.#fail()
     const { version: ringVersion } = clusterView().ring
     let roundMs = ROUND_MS
     for (let attempt = 0, setbacks = 0; this.#hasJobs(); attempt++) {
@@ -103,12 +104,12 @@ export class ProposalBatch {
       const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.version <= ringVersion + 1
       const canStart = isAcceptor && round.isQuorumInReach
       if (canStart || this.#round === null) this.#round = round
-      if (!canStart) return this.#fail('no-quorum')
+      if (!canStart) return this.#fail()
       if (await (attempt === 0 ? this.#firstRound(round) : this.#fullRound(round))) return
-      if (round.isFull) return this.#fail('storage-full')
+      if (round.isFull) this.#refuseWrites()
       if (clock.monotonic() - startedAt >= roundMs / 2) roundMs *= 2
       setbacks = round.isContended ? 0 : setbacks + 1
-      if (setbacks > SETBACKS_MAX) return this.#fail('no-quorum')
+      if (setbacks > SETBACKS_MAX) return this.#fail()
       if (attempt > 0) await sleep(clock, random.next() * Math.min(2 ** attempt, BACKOFF_MS_MAX))
     }
   }
@@ -152,7 +153,7 @@ export class ProposalBatch {
       ...(this.#proposed?.keys() ?? []),
     ])
     if (adopted === 'unknown') {
-      this.#fail('no-quorum')
+      this.#fail()
       return true
     }
     const earlier = adopted === null ? undefined : this.#proposed?.get(adopted)
@@ -222,9 +223,15 @@ export class ProposalBatch {
     return true
   }
 
-  #fail(verdict: 'no-quorum' | 'storage-full'): void {
+  /** The reads of the batch go on, because they may need no space. */
+  #refuseWrites(): void {
     const { tally } = this
-    for (const job of this.#jobs) job.end(failureOf(job, verdict, tally))
+    for (const job of this.#jobs) if (!isReadOnly(job.command)) job.end(failureOf(job, 'storage-full', tally))
+  }
+
+  #fail(): void {
+    const { tally } = this
+    for (const job of this.#jobs) job.end(failureOf(job, 'no-quorum', tally))
   }
 }
 

@@ -240,10 +240,14 @@ export function notStrict(receipt: Receipt): Receipt {
 }
 
 /** Whether the write failed only because primaries or fallbacks are full. The client sees both as `storage-full`. */
-function isOutOfSpaceFailure({ replicas }: WriteRoundResult['tally'], reasons: readonly RefusalReason[]): boolean {
+function isOutOfSpaceFailure(
+  { replicas, closed }: WriteRoundResult['tally'],
+  reasons: readonly RefusalReason[],
+): boolean {
   const isSpace = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
-  const allAnswered = replicas.every(({ state }) => state !== 'failed' && state !== 'in-flight')
-  return isSpace && allAnswered && reasons.includes('storage-full')
+  // Before its deadline, a write is lost only if the outstanding answers cannot save it.
+  const isAnyLate = replicas.some(({ state }) => state === 'failed' || (state === 'in-flight' && closed))
+  return isSpace && !isAnyLate && reasons.includes('storage-full')
 }
 
 export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
