@@ -140,6 +140,8 @@ export interface NodeApi {
   revisionFloor(raiseTo?: number): Promise<RevisionFloorOutcome>
   /** The cluster status from this node's own knowledge. */
   cluster(): ClusterStatus
+  /** The work on this node that waits for an unreachable member, with advice. */
+  waits(): readonly string[]
   /** Like `cluster`, but also asks each member whether it is bootstrapping. */
   pollCluster(): Promise<ClusterStatus>
   ring(n?: number): RingStatus

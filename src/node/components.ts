@@ -30,6 +30,11 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleS
     options.onSentinel?.(from.name, announcement)
     return { type: 'sentinel' }
   })
+  control.requests.registerGuarded('absence', (_from, request) => repair.absences.answer(request))
+  control.requests.registerGuarded('removals', (from, { removals }) => {
+    repair.removalNotices.receive(from.name, removals)
+    return { type: 'removals' }
+  })
   control.requests.assertComplete()
   return { ...layers, vitals }
 }

@@ -62,6 +62,7 @@ import type { ScriptRequest } from '../protocol/messages.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 import { hintStatus } from './hint-status.ts'
+import { waitsOf } from './waits.ts'
 
 /** How long an operator's request waits for this node to become eligible to propose a membership change. */
 const PROPOSE_WITHIN_MS = 5000
@@ -236,6 +237,10 @@ export class QuorateNode implements NodeApi {
 
   cluster(): ClusterStatus {
     return clusterStatus(this.#joined(), this.#options)
+  }
+
+  waits(): readonly string[] {
+    return waitsOf(this.#opened())
   }
 
   ring(n?: number): RingStatus {

@@ -51,6 +51,7 @@ import {
 } from './layout.ts'
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
+import { ABSENCE, REMOVALS } from './removal-messages.ts'
 import { REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
 import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
@@ -243,6 +244,8 @@ const MESSAGES: Table = {
       keys: listOf(tuple<KeyRate>({ bucket: BUCKET, key: KEY, readsPerSecond: AMOUNT, writesPerSecond: AMOUNT })),
     },
   },
+  absence: { code: 62, ...ABSENCE },
+  removals: { code: 63, ...REMOVALS },
   vitals: { code: 64, ...VITALS },
   stalls: { code: 65, request: {}, reply: { warnings: listOf(textOf(3 * REASON_CHARS_MAX)) } },
   'write-batch': {

@@ -25,6 +25,7 @@ import type {
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
 import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
+import type { AbsenceReply, AbsenceRequest, RemovalsReply, RemovalsRequest } from './removal-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 import type {
   ChangesReply,
@@ -235,6 +236,8 @@ export type Request =
   | UsesRequest
   | StallsRequest
   | SentinelRequest
+  | AbsenceRequest
+  | RemovalsRequest
   | RatesRequest
   | ScriptRequest
   | VitalsRequest
@@ -359,7 +362,7 @@ export interface LeaseReply {
   readonly isTaken: boolean
 }
 
-/** Asks what a member cannot finish for lack of space. Feature level 3. */
+/** Asks what a member cannot finish for lack of space or of another member. Feature level 3. */
 export interface StallsRequest {
   readonly type: 'stalls'
 }
@@ -417,6 +420,8 @@ export type Reply =
   | UsesReply
   | StallsReply
   | SentinelReply
+  | AbsenceReply
+  | RemovalsReply
   | RatesReply
   | ScriptReply
   | VitalsReply

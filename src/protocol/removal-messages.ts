@@ -1,0 +1,58 @@
+// The messages that prepare the removal of members that are gone. Feature level 3.
+
+import type { Removal } from '../schemas/status.ts'
+import { NAME_BYTES_MAX } from './fields.ts'
+import { AMOUNT, BOOLEAN, type Layouts, listOf, nullable, oneOf, textOf, tuple } from './layout.ts'
+import { REASON_CHARS_MAX } from './vitals-messages.ts'
+
+/** Asks a member whether it could do without `members`. */
+export interface AbsenceRequest {
+  readonly type: 'absence'
+  readonly members: readonly string[]
+  /** Whether to start an anti-entropy round now. */
+  readonly sync: boolean
+}
+
+export interface Room {
+  readonly dataBytes: number
+  readonly freeBytes: number
+}
+
+export interface AbsenceReply {
+  readonly type: 'absence'
+  /** For how long the member has listened for all of them in vain. */
+  readonly silentMs: number
+  /** The member has all that the other reachable replicas held this long ago. */
+  readonly syncedMs: number
+  readonly unreachable: readonly string[]
+  readonly memory: Room
+  /** Null without a disk, or if its size is unknown. */
+  readonly disk: Room | null
+}
+
+/** The member that carries out `--remove-after` tells the others what it intends. */
+export interface RemovalsRequest {
+  readonly type: 'removals'
+  readonly removals: readonly Removal[]
+}
+
+export interface RemovalsReply {
+  readonly type: 'removals'
+}
+
+const NAME = textOf(NAME_BYTES_MAX, 1)
+const ROOM = tuple<Room>({ dataBytes: AMOUNT, freeBytes: AMOUNT })
+const REMOVAL = tuple<Removal>({
+  host: NAME,
+  members: listOf(NAME),
+  state: oneOf(['waiting', 'blocked', 'removing']),
+  remainingMs: AMOUNT,
+  obstacle: nullable(textOf(3 * REASON_CHARS_MAX)),
+})
+
+export const ABSENCE: Layouts<AbsenceRequest, AbsenceReply> = {
+  request: { members: listOf(NAME), sync: BOOLEAN },
+  reply: { silentMs: AMOUNT, syncedMs: AMOUNT, unreachable: listOf(NAME), memory: ROOM, disk: nullable(ROOM) },
+}
+
+export const REMOVALS: Layouts<RemovalsRequest, RemovalsReply> = { request: { removals: listOf(REMOVAL) }, reply: {} }
