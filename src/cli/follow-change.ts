@@ -77,9 +77,9 @@ function stateOf(transfers: JsonObject): {
       : isInProgress
         ? `waiting for ${textsAt(jsonObject(change), 'waitingFor').join(', ')}`
         : awaited.length > 0
-          ? `waiting for ${awaited.join(', ')} to be started`
+          ? `waiting for ${awaited.join(', ')} to be started with --join`
           : silent.length > 0
-            ? `waiting for ${silent.join(', ')} to answer`
+            ? `waiting for ${silent.join(', ')} to answer: start what is down, or use "quorate cluster remove" if it is gone for good`
             : 'dropping the replicas that have moved'
   const fraction = open + done === 0 ? null : done / (open + done)
   return { fraction, text, isOver: !isInProgress && awaited.length + silent.length + open + leaving === 0 }

@@ -75,7 +75,10 @@ function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): Peer
   const merged = theirs.type === 'formed' ? table.merge(theirs.table) : table
   if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
   if (hello.clusterId === null || merged.member(hello.name)) return ACCEPTED
-  return refused('unknown-member', `${hello.name} is no longer a member of ${table.clusterId}`)
+  return refused(
+    'unknown-member',
+    `${hello.name} is no longer a member of ${table.clusterId}; with an empty directory it may join again`,
+  )
 }
 
 /**

@@ -5,6 +5,7 @@
 // node's start, the end of a long pause, and the last moment at which the node reached no majority. Without the last
 // rule, the host that reconnects last after an outage of the whole network would be removed at once.
 
+import type { AbsenceReply, AbsenceRequest } from '../protocol/removal-messages.ts'
 import type { AntiEntropy } from '../repair/anti-entropy.ts'
 import type { Background } from './background.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -52,14 +53,14 @@ export class Absences {
     return this.#ageOf(Math.max(since, ...members.map((member) => links.lastHeardAt(member) ?? -Infinity)))
   }
 
-  answer({ members, sync }: { members: readonly string[]; sync: boolean }) {
+  answer({ members, sync }: AbsenceRequest): AbsenceReply {
     const { options, membership, links, antiEntropy, background } = this.#deps
     if (sync) background.wake('anti-entropy')
     const others = membership.peers.map(({ name }) => name).filter((name) => name !== options.name)
     const sources = others.filter((name) => this.#isRead(name) && links.reachable(name) && !members.includes(name))
     const syncAges = sources.map((name) => this.#ageOf(antiEntropy.syncedAt(name)))
     return {
-      type: 'absence' as const,
+      type: 'absence',
       silentMs: this.silentMs(members),
       syncedMs: this.#isRead(options.name) ? Math.max(0, ...syncAges) : 0,
       unreachable: others.filter((name) => !links.reachable(name)),

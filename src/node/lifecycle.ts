@@ -16,6 +16,7 @@ import { sleep } from '../ports/clock.ts'
 import { SteadyTime } from '../repair/steady-time.ts'
 import { LatencyRecorder } from '../telemetry/latency.ts'
 import type { Readiness } from './api.ts'
+import { AutoRemoval } from './auto-removal.ts'
 import { Background } from './background.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
@@ -151,6 +152,10 @@ export class NodeLifecycle implements LifecycleState {
       for (const [bucket, { generation }] of components.buckets.configured)
         if (generation > 0 && !signal.aborted) await components.atomic.learnFloor(bucket)
     })
+    if (this.#options.autoRemoval) {
+      const removal = new AutoRemoval(components, this.#options, this.#options.autoRemoval)
+      this.background.every('removal', timings.heartbeatMs, async () => (this.isReady() ? removal.pass() : undefined))
+    }
     for (const listener of this.#servingListeners) listener(components)
     logger.info({ filling: bootstrap.isActive, keys: storage.memtable.totalKeys }, 'serving')
   }

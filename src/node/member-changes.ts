@@ -16,6 +16,8 @@ import type { MemberPlan } from '../schemas/status.ts'
 /** A member is `away` if it does not answer or is rebuilding a lost storage, but not if it only receives partitions. */
 export type MemberCondition = 'complete' | 'resyncing' | 'away' | 'removed'
 
+export type Prediction = Omit<MemberPlan, 'unsynced'>
+
 /** Sums the plans for all replication factors in use, yielding to the event loop between them. */
 export async function planOf(
   table: MemberTable,
@@ -23,8 +25,8 @@ export async function planOf(
   buckets: readonly BucketSettings[],
   conditions: ReadonlyMap<string, MemberCondition>,
   clock: Clock,
-): Promise<MemberPlan> {
-  const plans: MemberPlan[] = []
+): Promise<Prediction> {
+  const plans: Prediction[] = []
   for (const [n, alike] of [...Map.groupBy(buckets, (bucket) => bucket.n)].sort(([a], [b]) => a - b)) {
     if (plans.length > 0) await sleep(clock, 0)
     plans.push(planOfFactor(table, changes, n, alike, conditions))
@@ -33,7 +35,7 @@ export async function planOf(
 }
 
 /** Adds two plans that list the same members in the same order. */
-function together(a: MemberPlan, b: MemberPlan): MemberPlan {
+function together(a: Prediction, b: Prediction): Prediction {
   return {
     replicationFactors: [...a.replicationFactors, ...b.replicationFactors],
     homesMoved: a.homesMoved + b.homesMoved,
@@ -56,7 +58,7 @@ function planOfFactor(
   n: number,
   buckets: readonly BucketSettings[],
   conditions: ReadonlyMap<string, MemberCondition>,
-): MemberPlan {
+): Prediction {
   const { transitions, params } = table
   const { layouts, next, step } = transitions
   const levels = [...new Set(buckets.map(({ w }) => w))]

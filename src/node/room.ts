@@ -1,18 +1,17 @@
 // Measures this node's live data and the room for more, in memory and on disk. Caches and values that can move to disk
 // need no room in memory.
 
+import type { AbsenceReply } from '../protocol/removal-messages.ts'
 import type { DiskMetrics } from '../storage/disk-budget.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { movableBytesOf } from './movable-bytes.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
-type Room = { readonly dataBytes: number; readonly freeBytes: number }
-
 export function roomOf(
   parts: StorageLayer & ControlPlane,
   { limits }: NodeOptions,
-): { memory: Room; disk: Room | null } {
+): Pick<AbsenceReply, 'memory' | 'disk'> {
   const { memtable, valueStats, capacity, spareBytes } = parts.storage
   const { disk, exceeded } = capacity
   const evictableBytes = evictableBytesOf(parts)

@@ -115,6 +115,10 @@ export const MemberPlanJson = Type.Object({
   away: texts(
     'The members that those partitions are missing: unreachable, rebuilding, resyncing, or about to be removed.',
   ),
+  unsynced: texts(
+    'For a removal, the members that are not known to have synced with the others since the removed one was last heard from. Unless it is empty, a disk that is lost during the removal can take the last copy of a write.',
+  ),
+  warnings: optional(texts('Present if the change was accepted, but waits for an unreachable member.')),
   needsForce: flag('Whether the change is refused with `quorum-at-risk` unless `force` is set.'),
   members: rows({ name: text(), before: count(), after: count() }),
 })

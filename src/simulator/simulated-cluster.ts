@@ -40,6 +40,7 @@ export interface SimulatedClusterOptions {
   readonly repairOptions?: Partial<RepairOptions>
   readonly limits?: Partial<NodeLimits>
   readonly timings?: Partial<NodeTimings>
+  readonly autoRemoval?: NodeOptions['autoRemoval']
   readonly clockOf?: (host: string) => ClockSettings
   readonly latency?: Latency
   /** Receives every event, in order. These events go into the history hash. */
@@ -235,6 +236,7 @@ export class SimulatedCluster {
       peerAddress: `${host.name}:${PEER_PORT}`,
       advertisedPeerAddress: `${host.name}:${PEER_PORT}`,
       clientAddress: `${host.name}:7480`,
+      ...(this.#options.autoRemoval && { autoRemoval: this.#options.autoRemoval }),
       ...host.attributes,
       dev: false,
       programs: new SimulatedPrograms(process.clock, this.random.fork(`programs ${label}`)),

@@ -157,6 +157,16 @@ test('status --wait shows the change in progress and waits for it', async () => 
   expect([status, stderr]).toEqual([0, expect.stringContaining('d joins; waiting for d')])
 })
 
+test('status shows the countdown or the obstacle of an automatic removal', async () => {
+  const removals = [
+    { host: 'a', state: 'waiting', remainingMs: 600_000, obstacle: null },
+    { host: 'b', state: 'blocked', remainingMs: 0, obstacle: 'Why.' },
+  ]
+  node = await fakeNode(() => ({ status: 200, body: { id: 'x', members: [], removals } }))
+  const { stderr } = await runCli(['cluster', '--url', node.url])
+  expect(stderr).toMatch(/a will be removed automatically in 10\.0 min.*b cannot be removed automatically\. Why\./s)
+})
+
 test('plan names the members whose absence risks quorums, and accepts weights and zones', async () => {
   const seen: unknown[] = []
   node = await fakeNode(({ body }) => {

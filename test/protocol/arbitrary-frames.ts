@@ -27,6 +27,7 @@ const atomicAddress = { bucket, key, partition: uint, membersDigest: label, sett
 
 const batch = { bucket, membersDigest: label, settingsVersion: amount, keys: fc.array(key), partitions: fc.array(uint) }
 
+const room = fc.record({ dataBytes: amount, freeBytes: amount })
 const traced = { traces: fc.array(label) }
 
 const atomicRequest: Arbitrary<AtomicRequest> = fc.oneof(
@@ -208,6 +209,20 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('progress' as const) }),
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('stalls' as const) }),
+  fc.record({ type: fc.constant('absence' as const), members: fc.array(bucket), sync: fc.boolean() }),
+  fc.record({
+    type: fc.constant('removals' as const),
+    removals: fc.array(
+      fc.record({
+        host: bucket,
+        members: fc.array(bucket),
+        state: fc.constantFrom('waiting', 'blocked', 'removing'),
+        remainingMs: amount,
+        obstacle: orNull(label),
+      }),
+      { maxLength: 3 },
+    ),
+  }),
   fc.record({
     type: fc.constant('sentinel' as const),
     ...{ host: label, respPort: uint, sentinelPort: uint, isMaster: fc.boolean(), wasAsked: fc.boolean() },
@@ -402,6 +417,15 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('uses' as const) }),
   fc.record({ type: fc.constant('stalls' as const), warnings: fc.array(label) }),
+  fc.record({
+    type: fc.constant('absence' as const),
+    silentMs: amount,
+    syncedMs: amount,
+    unreachable: fc.array(bucket),
+    memory: room,
+    disk: orNull(room),
+  }),
+  fc.record({ type: fc.constant('removals' as const) }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({
     type: fc.constant('read-batch' as const),
@@ -511,6 +535,8 @@ export const frame: Arbitrary<Frame> = fc.oneof(
       fc.oneof(
         fc.constant(heartbeat),
         binary.map((gossip) => ({ ...heartbeat, gossip })),
+        fc.nat(3).map((slowness) => ({ ...heartbeat, slowness })),
+        fc.tuple(binary, fc.nat(3)).map(([gossip, slowness]) => ({ ...heartbeat, gossip, slowness })),
       ),
     ),
   fc.record({

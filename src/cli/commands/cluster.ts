@@ -184,6 +184,7 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
     `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
   )
   for (const warning of textsAt(cluster, 'warnings')) warn(io, warning)
+  for (const removal of objectsAt(cluster, 'removals')) printStatus(io, removalInWords(removal))
   const pending = cluster.get('change')
   if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
   for (const replacement of objectsAt(cluster, 'replacements'))
@@ -191,6 +192,14 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
       io,
       `${textAt(replacement, 'member')} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join`,
     )
+}
+
+function removalInWords(removal: JsonObject): string {
+  const [host, obstacle] = [textAt(removal, 'host'), textAt(removal, 'obstacle')]
+  if (obstacle !== null) return `${host} cannot be removed automatically. ${obstacle}`
+  return textAt(removal, 'state') === 'removing'
+    ? `${host} is being removed automatically`
+    : `${host} will be removed automatically in ${formatAge(numberAt(removal, 'remainingMs'))}, unless it returns`
 }
 
 function linkOf(member: JsonObject): Cell {
@@ -238,6 +247,7 @@ async function changeThrough(
   await present(node, io, plan, showPlan)
   await warnAfterChange(node, io, plan)
   if (waits) await followChange(node, io, path === LEAVE)
+  else for (const warning of textsAt(plan, 'warnings')) warn(io, warning)
   return plan
 }
 
@@ -254,6 +264,9 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
     io,
     `${moved} of ${primaries} partition replicas move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
   )
+  const unsynced = textsAt(plan, 'unsynced').join(', ')
+  if (unsynced !== '')
+    printStatus(io, `not yet synced: ${unsynced}; until then, the latest writes may be left with only one copy`)
 }
 
 function memberPath(member: string): string {

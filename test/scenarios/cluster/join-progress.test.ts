@@ -22,3 +22,26 @@ test('the share of partitions that have arrived rises with the data, and never f
   expect(new Set(shares).size).toBeGreaterThan(4)
   for (const { share, keys } of seen) expect(Math.abs(share - keys / seen.at(-1)!.keys)).toBeLessThan(0.3)
 })
+
+test.each(['join', 'leave'])('a %s says for which member or link it waits, and what to do', async (type) => {
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { r0, r1, r2, f, cluster } = scenario
+  const warnings = async () => {
+    await cluster.time.runFor(3000)
+    return (await cluster.time.runToCompletion(r0.node!.transfers())).warnings
+  }
+  await scenario.kill(r1)
+  if (type === 'join') cluster.start(cluster.add())
+  else {
+    const leave = r0.node!.changeMembers([{ type: 'leave', name: f.name }], true)
+    expect(await cluster.time.runToCompletion(leave)).toMatchObject({ plan: { warnings: { length: 1 } } })
+  }
+  expect(await warnings()).toEqual([expect.stringMatching(`waiting for ${r1.name}. .*cluster remove ${r1.name}`)])
+  cluster.network.cut(r1.name, r2.name)
+  cluster.start(r1)
+  expect(await warnings()).toContain(
+    `A membership change is waiting for the link from ${r2.name} to ${r1.name}. Repair the network between them.`,
+  )
+  await scenario.reunite()
+  expect(await warnings()).toEqual([])
+})

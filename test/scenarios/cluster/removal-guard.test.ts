@@ -88,3 +88,21 @@ test.each(['f', 'last'] as const)(
     expect((await ask(scenario, f, removalOf(r0))).type).toBe('ok')
   },
 )
+
+test('a disk that is lost during a removal does not take the last copy of a strict write', async () => {
+  const timings = { antiEntropyIntervalMs: 600_000 }
+  const scenario = await Scenario.begin({ nodes: 3, timings, repairOptions: { handoff: false } })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.kill(r0)
+  await scenario.write(r1, 'paid')
+  cluster.destroy(r1)
+  await scenario.restart(r0)
+  expect(await ask(scenario, r0, removalOf(r1), false)).toMatchObject({ plan: { unsynced: { length: 2 } } })
+  const outcome = await ask(scenario, r0, removalOf(r1))
+  cluster.crash(r2, 'reset', true)
+  r2.disk.wipe()
+  await scenario.restart(r2)
+  await scenario.until(() => !cluster.isChanging)
+  expect(await scenario.shows(r0)).toEqual(['paid'])
+  expect(outcome).toMatchObject({ plan: { unsynced: [] } })
+})
