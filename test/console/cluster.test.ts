@@ -227,6 +227,20 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await press(page, 'Cancel')
   })
 
+  test('a member is replaced by a node that is started afterwards', async () => {
+    await press(page, 'Replace node-1')
+    await page.getByLabel('Name of the new node').fill('node-2')
+    await shows(page, 'node-2 is already a member')
+    await page.getByLabel('Name of the new node').fill('node-5')
+    await page.getByRole('region', { name: 'Plan' }).getByRole('row', { name: 'node-5' }).waitFor()
+    await cluster.kill(1)
+    await page.getByLabel('Type node-1 to confirm').fill('node-1')
+    await press(page, 'Confirm and start')
+    await shows(page, '--name node-5 --join 127.0.0.1:')
+    await cluster.addNode()
+    await shows(page, 'node-1 has been replaced')
+  })
+
   test('a serving node that leaves is not shown as a failure', async () => {
     await using leaver = await openTab(browser, `${cluster.urls[2]}/console#/members`)
     await press(leaver.page, 'Leave node-2')
@@ -238,8 +252,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
   test('the death of the serving node is shown, with links to the other members', async () => {
     await cluster.kill(0)
     await shows(page, 'node-0, which serves this page, is unreachable')
-    expect(await page.getByRole('alert').getByRole('link', { name: 'node-1' }).getAttribute('href')).toBe(
-      `${cluster.urls[1]}/console`,
+    expect(await page.getByRole('alert').getByRole('link', { name: 'node-5' }).getAttribute('href')).toBe(
+      `${cluster.node(5).url}/console`,
     )
   })
 })

@@ -113,6 +113,22 @@ test('a member has the findings that name it, and the errors of its own traffic'
   expect(about('c')).toEqual(['c is unreachable, but every partition still has a majority.'])
 })
 
+test('a dead member has the countdown or obstacle of its removal, and the work that waits for it', () => {
+  const given = facts({ b: { status: 'filling' }, c: DOWN })
+  const about = (cluster: object): string[] =>
+    findingsAbout({ ...given, cluster: { ...given.cluster, ...cluster } }, 'c', []).map(
+      ({ what, advice }) => `${what} ${advice}`,
+    )
+  const removal = { host: 'c', members: ['c'], state: 'waiting', remainingMs: 600_000, obstacle: null }
+  expect(about({ removals: [removal] }).slice(1)).toEqual([
+    'c will be removed automatically in 10 min. Start it before then to keep it.',
+    expect.stringMatching(/^The rebuild of b is waiting for c\. Start it .* remove or replace it/),
+  ])
+  expect(about({ removals: [{ ...removal, state: 'blocked', obstacle: 'Why.' }] })).toContain(
+    'c cannot be removed automatically. Why.',
+  )
+})
+
 test('each warning of the node is a finding with its advice', () => {
   const given = facts({})
   const warnings = ['a and a.p2 share 3 partitions. Add a host. Or lower n.', 'The second has no advice.']

@@ -12,12 +12,17 @@ import { isMoving, Transfers } from './transfers.tsx'
 /** The last change that was started from this page. */
 const last = new Store<{ started: (Change & { readonly atMs: number }) | null }>({ started: null })
 
-const DONE = { leave: 'has left the cluster', remove: 'has been removed', weight: 'has its new weight' }
+const DONE = {
+  leave: 'has left the cluster',
+  remove: 'has been removed',
+  replace: 'has been replaced',
+  weight: 'has its new weight',
+}
 
 /** A leave may begin and end between two polls, so the member's state does not always tell. */
 export function wasToldToLeave(member: string): boolean {
   const { started } = last.state
-  return started?.kind === 'leave' && started.member.name === member
+  return (started?.kind === 'leave' || started?.kind === 'replace') && started.member.name === member
 }
 
 interface Actions {
@@ -30,6 +35,7 @@ export function useActions(snapshot: Snapshot): Actions {
   const [change, setChange] = useState<Change | null>(null)
   const isAlone = snapshot.cluster.members.length === 1 && 'A cluster needs at least one member.'
   const buttonsOf = (member: Member): ComponentChildren => {
+    const isReplaced = snapshot.cluster.replacements.some((one) => one.member === member.name)
     const button = (kind: Change['kind'], label: string, whyNot: string | false) => (
       <Button
         class={kind === 'remove' ? 'danger' : ''}
@@ -45,6 +51,11 @@ export function useActions(snapshot: Snapshot): Actions {
       <>
         {button('weight', 'Weight', member.status === 'leaving' && 'It is leaving.')}
         {button('leave', 'Leave', isAlone || whyNotLeave(member))}
+        {button(
+          'replace',
+          'Replace',
+          isReplaced ? 'It has a replacement.' : member.status === 'leaving' && 'It is leaving.',
+        )}
         {button('remove', 'Remove', snapshot.servers.includes(member.name) && 'It serves this page, so let it leave.')}
       </>
     )
@@ -70,6 +81,19 @@ export function Progress({ snapshot, member }: { snapshot: Snapshot; member?: st
     return (
       <Card title="Progress">
         <Transfers snapshot={snapshot} />
+      </Card>
+    )
+  const awaited = snapshot.cluster.replacements.filter((one) => member === undefined || one.member === member)
+  const contact = snapshot.cluster.members.find(({ name }) => name === snapshot.node)
+  if (awaited.length > 0)
+    return (
+      <Card title="Progress">
+        {awaited.map((one) => (
+          <Notice tone="info">
+            {one.member} will be replaced once {one.with} joins. Start it with the settings of the other nodes and{' '}
+            <code>{`--name ${one.with} --join ${contact?.peerAddress}`}</code>.
+          </Notice>
+        ))}
       </Card>
     )
   if (started === null || (member !== undefined && member !== started.member.name)) return null

@@ -11,7 +11,7 @@ import { byName, counted, formatCount, formatShare, listed, subject, sum } from 
 import { Bar, Empty, Failure, Loading, Notice, Table } from '../ui/parts.tsx'
 
 export interface Change {
-  readonly kind: 'leave' | 'remove' | 'weight'
+  readonly kind: 'leave' | 'remove' | 'replace' | 'weight'
   readonly member: Member
 }
 
@@ -24,41 +24,52 @@ interface Props {
 
 export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onStarted }: Props) {
   const { name } = member
-  const [typed, setTyped] = useState(String(member.weight))
+  const joining = snapshot.cluster.change?.joining.find((other) => other !== name)
+  const isRunning = snapshot.cluster.members.some(
+    (one) => one.name === name && ['here', 'others'].includes(one.reachableFrom),
+  )
+  // A member that is replaced leaves if it is running, and is removed otherwise.
+  const isRemoval = kind === 'remove' || (kind === 'replace' && !isRunning)
+  const [typed, setTyped] = useState(kind === 'weight' ? String(member.weight) : (joining ?? ''))
   const [confirmation, setConfirmation] = useState('')
   const [isForced, setForced] = useState(false)
   const action = useAction()
   const planned = useDebounced(typed)
-  const weight = Number(planned)
+  const [weight, replacement] = [Number(planned), planned.trim()]
   const isValid = weight >= 0.01 && weight <= 100
-  const isPlannable = kind !== 'weight' || (isValid && weight !== member.weight)
+  const isPlannable = kind === 'weight' ? isValid && weight !== member.weight : kind !== 'replace' || replacement !== ''
   // A plan depends on who is a member and who is reachable.
   const reachability = snapshot.cluster.members.map((one) => `${one.name} ${one.status === 'unreachable'}`).join()
   const plan = useLoad(
     async (signal) => {
-      const json = kind === 'weight' ? { set: [{ name, weight }] } : { [kind]: [name] }
+      const json =
+        kind === 'weight'
+          ? { set: [{ name, weight }] }
+          : { [kind]: [kind === 'replace' ? { name, with: replacement } : name] }
       return isPlannable ? request<Plan>('v1/cluster/plan', { method: 'POST', json, signal }) : null
     },
-    [planned, reachability],
+    [planned, reachability, isRemoval],
   )
-  const needsForce = kind === 'remove' && plan.value?.needsForce === true
-  const isConfirmed = kind !== 'remove' || (confirmation === name && (isForced || !needsForce))
+  const needsForce = isRemoval && plan.value?.needsForce === true
+  const isConfirmed = !isRemoval || (confirmation === name && (isForced || !needsForce))
   const isReady = Boolean(plan.value) && typed === planned && isConfirmed && !action.isBusy
-  const isRunning = snapshot.cluster.members.some(
-    (one) => one.name === name && ['here', 'others'].includes(one.reachableFrom),
-  )
-
   const blocking = snapshot.cluster.members
-    .filter((one) => one.status === 'unreachable' && (kind !== 'remove' || one.name !== name))
+    .filter((one) => one.status === 'unreachable' && (!isRemoval || one.name !== name))
     .map((one) => one.name)
 
   const start = async (): Promise<void> => {
     const path = `v1/cluster/members/${segment(name)}`
+    const json = { ...(kind === 'replace' && { with: replacement }), ...(needsForce && { force: true }) }
     if (kind === 'weight') await request(path, { method: 'PATCH', json: { weight } })
-    else await request(`${path}/${kind}`, { method: 'POST', json: needsForce ? { force: true } : {} })
+    else await request(`${path}/${kind}`, { method: 'POST', json })
     onStarted()
   }
-  const title = { leave: `Let ${name} leave`, remove: `Remove ${name}`, weight: `Change the weight of ${name}` }[kind]
+  const title = {
+    leave: `Let ${name} leave`,
+    remove: `Remove ${name}`,
+    replace: `Replace ${name}`,
+    weight: `Change the weight of ${name}`,
+  }[kind]
   return (
     <Dialog title={title} onClose={onClose}>
       <Form onSubmit={() => isReady && action.run(start)}>
@@ -71,11 +82,27 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
             hint="From 0.01 to 100. Twice the weight means twice the data."
           />
         )}
+        {kind === 'replace' && (
+          <>
+            <p>
+              {isRunning
+                ? `${name} hands off its partitions to a new node, and then its process exits.`
+                : `A new node rebuilds the replicas of ${name}. Writes that only ${name} holds are lost.`}
+            </p>
+            <TextField
+              label="Name of the new node"
+              value={typed}
+              onChange={setTyped}
+              autofocus
+              hint="Start it with --join after you confirm, unless it is joining already."
+            />
+          </>
+        )}
         {kind === 'leave' && <p>{name} hands off its data to the other members, and then its process exits.</p>}
         {kind === 'remove' && (
           <p>The other members rebuild the replicas of {name}. Writes that only it holds are lost.</p>
         )}
-        {kind === 'leave' && name === snapshot.node && !snapshot.isShared && (
+        {kind !== 'weight' && name === snapshot.node && !snapshot.isShared && (
           <Notice tone="warn">{name} serves this page, so you will have to open the console on another member.</Notice>
         )}
         {kind === 'remove' && isRunning && (
@@ -83,7 +110,8 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
         )}
         <Failure error={plan.error} retry={plan.reload} />
         {plan.value === undefined && !plan.error && <Loading what="the plan" />}
-        {plan.value === null && (
+        {plan.value === null && kind === 'replace' && <Empty title="Enter a name to see the plan" />}
+        {plan.value === null && kind === 'weight' && (
           <Empty title={isValid ? 'Enter another weight to see the plan' : 'A weight is a number from 0.01 to 100'} />
         )}
         {plan.value && <PlanView plan={plan.value} snapshot={snapshot} />}
@@ -101,10 +129,8 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
             onChange={setForced}
           />
         )}
-        {kind === 'remove' && (
-          <TextField label={`Type ${name} to confirm`} value={confirmation} onChange={setConfirmation} />
-        )}
-        <Submit action={action} onCancel={onClose} isDanger={kind === 'remove'} isReady={isReady}>
+        {isRemoval && <TextField label={`Type ${name} to confirm`} value={confirmation} onChange={setConfirmation} />}
+        <Submit action={action} onCancel={onClose} isDanger={isRemoval} isReady={isReady}>
           {action.isBusy ? 'Starting…' : 'Confirm and start'}
         </Submit>
       </Form>

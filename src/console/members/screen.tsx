@@ -2,11 +2,12 @@
 
 import { isAdmin } from '../api/scopes.ts'
 import type { Identity, Member } from '../api/types.ts'
+import { removals } from '../overview/health.ts'
 import { MemberGroups } from '../overview/member-groups.tsx'
 import { MemberLink, MemberState, sortedMembers } from '../overview/member-state.tsx'
 import type { Snapshot } from '../state/feed.ts'
 import { formatCount } from '../ui/format.ts'
-import { Card, Table } from '../ui/parts.tsx'
+import { Card, Notice, Table } from '../ui/parts.tsx'
 import { Progress, useActions } from './actions.tsx'
 
 export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; identity: Identity }) {
@@ -57,6 +58,9 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
             : 'Changing the members needs a token with the admin scope.'}
         </p>
       </header>
+      {removals(snapshot).map(({ tone, what, advice }) => (
+        <Notice tone={tone}>{`${what} ${advice}`}</Notice>
+      ))}
       <Progress snapshot={snapshot} />
       <section class="card">
         <Table label="Members" head={head}>
@@ -76,9 +80,10 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
               For a member that is running. It hands off its data first and then exits, so no copy is lost.
             </p>
           </Card>
-          <Card title="Remove">
+          <Card title="Remove or replace">
             <p class="note">
-              For a member that is gone for good. The others rebuild its replicas from their own copies.
+              For a member that is gone for good. The others rebuild its replicas from their own copies. A replacement
+              takes over exactly its partitions, and can also relieve a running member.
             </p>
           </Card>
         </div>

@@ -1,9 +1,9 @@
 // The progress of a membership change or a rebuild: its step, and each member's partitions.
 
-import { changeInWords } from '../overview/health.ts'
+import { changeInWords, waiting } from '../overview/health.ts'
 import type { Snapshot } from '../state/feed.ts'
 import { counted, formatBytes, listed } from '../ui/format.ts'
-import { Bar, Empty, Status } from '../ui/parts.tsx'
+import { Bar, Empty, Notice, Status } from '../ui/parts.tsx'
 
 const STEPS = ['Stream', 'Cut over', 'Clean up']
 
@@ -14,6 +14,7 @@ export function isMoving({ cluster, reports }: Snapshot): boolean {
 export function Transfers({ snapshot }: { snapshot: Snapshot }) {
   if (!isMoving(snapshot)) return <Empty title="No data is moving" />
   const { change } = snapshot.cluster
+  const blocked = waiting(snapshot)
   const isReceiving = snapshot.reports.some(({ progress }) => progress?.open)
   const current = change ? (change.step === 'gathering' ? 0 : 1) : isReceiving ? 0 : 2
   return (
@@ -28,9 +29,10 @@ export function Transfers({ snapshot }: { snapshot: Snapshot }) {
       {change && (
         <p class="note">
           {changeInWords(snapshot.cluster)}.
-          {change.waitingFor.length > 0 && ` This step is waiting for ${listed(change.waitingFor)}.`}
+          {!blocked && change.waitingFor.length > 0 && ` This step is waiting for ${listed(change.waitingFor)}.`}
         </p>
       )}
+      {blocked && <Notice tone="warn">{`${blocked.what} ${blocked.advice}`}</Notice>}
       <ul class="progress">
         {snapshot.reports.map(({ name, progress }) => {
           if (!progress) return null

@@ -1,7 +1,7 @@
 // Finds what is wrong with the cluster, worst first, and says what to do about each finding.
 
 import type { Cluster, Member, Overview, Ring, Vitals } from '../api/types.ts'
-import { counted, formatRate, formatShare, listed, sentence, subject, sum } from '../ui/format.ts'
+import { counted, formatRate, formatShare, formatSpan, listed, sentence, subject, sum } from '../ui/format.ts'
 import type { Tone } from '../ui/tone.ts'
 import type { Sample } from './rates.ts'
 
@@ -34,8 +34,10 @@ export interface Facts extends Overview {
 }
 
 export function findingsOf(facts: Facts): [Finding, ...Finding[]] {
-  const checks = [reachability, serving, capacity, errors, warnings, background]
-  const [first = allWell(facts), ...rest] = worstFirst(checks.flatMap((check) => [...check(facts)]))
+  const checks = [reachability, removals, serving, capacity, errors, warnings, background]
+  // A node's warning may repeat a finding of the console.
+  const distinct = new Map(checks.flatMap((check) => [...check(facts)]).map((finding) => [finding.what, finding]))
+  const [first = allWell(facts), ...rest] = worstFirst([...distinct.values()])
   return [first, ...rest]
 }
 
@@ -54,6 +56,50 @@ function warnings({ cluster }: Facts): Finding[] {
     const [what = '', ...advice] = warning.split(/(?<=\.) /)
     return { tone: 'warn', what, advice: advice.join(' ') }
   })
+}
+
+/** The countdowns and obstacles of `--remove-after`. Older nodes report none. */
+export function removals({ cluster }: Pick<Facts, 'cluster'>): Finding[] {
+  return (cluster.removals ?? [])
+    .filter(({ state }) => state !== 'removing')
+    .map(({ host, members, remainingMs, obstacle }) => ({
+      tone: 'warn',
+      what:
+        obstacle === null
+          ? `${host} will be removed automatically in ${formatSpan(remainingMs)}.`
+          : `${host} cannot be removed automatically.`,
+      advice: obstacle ?? 'Start it before then to keep it.',
+      about: members,
+    }))
+}
+
+/** The membership change or rebuild that waits for unreachable members, if any. */
+export function waiting(facts: Pick<Facts, 'cluster' | 'reports'>): Finding | null {
+  const { change, members } = facts.cluster
+  const receiving = receivingIn(facts)
+  const blocking = members.filter(
+    ({ name, status }) =>
+      status === 'unreachable' && (change ? change.waitingFor.includes(name) : receiving.length > 0),
+  )
+  if (blocking.length === 0) return null
+  const names = blocking.map(({ name }) => name)
+  const [them, one] = names.length === 1 ? ['it', 'it'] : ['them', 'one']
+  return {
+    tone: 'warn',
+    what: `${change ? 'A membership change' : `The rebuild of ${listed(receiving)}`} is waiting for ${listed(names)}.`,
+    advice: blocking.every(({ reachableFrom }) => reachableFrom === 'others')
+      ? `Other members reach ${them}, so repair the network.`
+      : `Start ${them} or repair the network. If ${one} is gone for good, remove or replace it under Members.`,
+    about: [...names, ...(change ? [...change.joining, ...change.leaving] : receiving)],
+  }
+}
+
+function receivingIn({ cluster, reports }: Pick<Facts, 'cluster' | 'reports'>): string[] {
+  return cluster.members
+    .filter(
+      ({ name, status }) => status === 'filling' || reports.some((one) => one.name === name && one.progress?.open),
+    )
+    .map(({ name }) => name)
 }
 
 function allWell({ cluster: { members }, reports }: Facts): Finding {
@@ -204,20 +250,9 @@ function* background(facts: Facts): Generator<Finding> {
   const { cluster, reports } = facts
   const { change, members, replacements } = cluster
   const away = members.filter(({ status }) => status === 'unreachable').map(({ name }) => name)
-  const blocking = change?.waitingFor.filter((name) => away.includes(name)) ?? []
-  const receiving = members
-    .filter(
-      ({ name, status }) => status === 'filling' || reports.some((one) => one.name === name && one.progress?.open),
-    )
-    .map(({ name }) => name)
+  const [blocked, receiving] = [waiting(facts), receivingIn(facts)]
   const wait = 'Wait for it to finish. Requests are served meanwhile.'
-  if (blocking.length > 0)
-    yield {
-      tone: 'warn',
-      what: `A membership change is waiting for ${listed(blocking)}.`,
-      advice: 'It continues once every member is reachable or removed.',
-      about: blocking,
-    }
+  if (blocked) yield blocked
   else if (change)
     yield {
       tone: beingRemoved(cluster).length > 0 ? 'warn' : 'info',
