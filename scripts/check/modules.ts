@@ -34,6 +34,7 @@ const ENGINE = [
 export const MODULES: Readonly<Record<string, AllowedImports>> = {
   errors: { values: [], packages: [], nodeModules: false },
   'message-pack': { values: [], packages: ['msgpackr'], nodeModules: false },
+  'key-record': { values: [], packages: [] },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
   capacity: { values: ['core'], packages: [], nodeModules: false },
@@ -51,7 +52,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   'data-types': { values: ['coordinator', ...LOWER], types: ['replica'] },
   cache: { values: ['coordinator', ...LOWER], types: ['link'] },
   watch: { values: ['coordinator', ...LOWER] },
-  repair: { values: ['replica', 'storage', 'link', ...LOWER] },
+  repair: { values: ['replica', 'storage', 'link', 'key-record', ...LOWER] },
   node: { values: ENGINE, types: ['schemas'] },
   service: {
     values: ['protocol', 'core'],
@@ -78,7 +79,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     types: ['atomic'],
   },
   command: { values: ['client', 'io'], packages: [] },
-  transfer: { values: ['command', 'client', 'service', 'core'], packages: ['csv-parse'] },
+  transfer: { values: ['command', 'client', 'service', 'core', 'key-record'], packages: ['csv-parse'] },
   cli: {
     values: [
       'transfer',

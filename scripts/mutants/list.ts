@@ -596,7 +596,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'deletion-acknowledged-early',
     guarantee: 'G17',
     needs: fault('bucket-deletion'),
-    edits: [edit('cluster/bucket-deletion.ts', 'next.length > 0;', 'next.length < 0;')],
+    edits: [edit('cluster/bucket-peers.ts', 'next.length > 0;', 'next.length < 0;')],
   },
   {
     name: 'hints-outlive-their-bucket',

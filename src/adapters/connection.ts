@@ -196,7 +196,7 @@ export class Connection<T> {
     const wanted = this.#wanted
     this.#check(wanted)
     const isOptional = !this.#settings
-    // Check for keys first: with a member down, `createBucket` cannot tell if there are any, and would time out.
+    // Check for keys first: with too many members down, `createBucket` cannot tell if there are any, and would time out.
     if (isOptional && wanted.conflict !== 'siblings' && (await this.#holdsKeys())) return this.#lookUp()
     try {
       return await this.client.createBucket(this.#reader.name, wanted, { keepExisting: true })

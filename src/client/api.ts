@@ -14,6 +14,7 @@ import type {
   ChangesOptions,
   ComputeOptions,
   CreateBucketOptions,
+  DeleteBucketOptions,
   DeleteOptions,
   Duration,
   Entry,
@@ -42,8 +43,8 @@ export interface Client extends AsyncDisposable {
   /** Creates the bucket, or gives an existing one these settings. Settings that are fixed must match. */
   createBucket(name: string, settings?: BucketChanges, options?: CreateBucketOptions): Promise<BucketSettings>
   bucketSettings(name: string, options?: WaitOptions): Promise<BucketSettings>
-  /** Drops the bucket's keys and settings. It needs every member. */
-  deleteBucket(name: string, options?: WaitOptions): Promise<void>
+  /** Drops the bucket's keys and settings. It needs every member, or `withoutAbsent`. */
+  deleteBucket(name: string, options?: DeleteBucketOptions): Promise<void>
   listBuckets(options?: ListBucketsOptions): Promise<BucketInfo[]>
   /** Sends one request to one node, without contexts, batching or retries. Any status is a result. */
   request(method: Method, path: string, options?: RequestOptions): Promise<NodeResponse>
@@ -108,8 +109,8 @@ export interface Bucket<T> {
   delete(key: string, options?: DeleteOptions): Promise<boolean>
   /** Deletes each key, not atomically. Returns whether each had a value, in the order of the keys. */
   deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<boolean[]>
-  /** Drops all keys and keeps the settings. It needs the `admin` scope and every member. */
-  clear(options?: WaitOptions): Promise<void>
+  /** Drops all keys and keeps the settings. It needs the `admin` scope, and every member or `withoutAbsent`. */
+  clear(options?: DeleteBucketOptions): Promise<void>
   /** Changes only the expiry, in an `lww` or atomic bucket. Returns whether there was a value. */
   touch(key: string, ttl: Duration | null, options?: CallOptions): Promise<boolean>
   /**

@@ -12,6 +12,7 @@ import type {
   BucketInfo,
   BucketSettings,
   CreateBucketOptions,
+  DeleteBucketOptions,
   Duration,
   ListBucketsOptions,
   WaitOptions,
@@ -77,8 +78,9 @@ export async function listBuckets(session: Session, options: ListBucketsOptions)
   return (await ask(session, 'listing buckets', { method: 'GET', path }, wait))['buckets'] as BucketInfo[]
 }
 
-export async function deleteBucket(session: Session, name: string, options: WaitOptions): Promise<void> {
-  const request = { method: 'DELETE', path: checkedPath(name) } as const
+export async function deleteBucket(session: Session, name: string, given: DeleteBucketOptions): Promise<void> {
+  const { query, options } = splitQuery(given)
+  const request = { method: 'DELETE', path: checkedPath(name) + query } as const
   try {
     await ask(session, `deleting bucket ${shown(name)}`, request, options)
   } catch (error) {
@@ -92,12 +94,12 @@ export async function deleteBucket(session: Session, name: string, options: Wait
 export async function clearBucket(
   session: Session,
   name: string,
-  options: WaitOptions,
+  given: DeleteBucketOptions,
   timeout: Duration | undefined,
 ): Promise<void> {
-  beforeWrite(() => checkOptions(options, WAIT))
+  const { query, options } = beforeWrite(() => splitQuery(given))
   const what = `clearing bucket ${shown(name)}`
-  const request = { method: 'POST', path: `${checkedPath(name)}/clear` } as const
+  const request = { method: 'POST', path: `${checkedPath(name)}/clear${query}` } as const
   try {
     await ask(session, what, request, { ...options, timeout: options.timeout ?? timeout })
   } catch (error) {
@@ -107,6 +109,14 @@ export async function clearBucket(
   } finally {
     session.contexts.clear(name)
   }
+}
+
+function splitQuery(given: DeleteBucketOptions): { readonly query: string; readonly options: WaitOptions } {
+  checkOptions(given, ['withoutAbsent', ...WAIT])
+  const { withoutAbsent = false, ...options } = given
+  if (typeof withoutAbsent !== 'boolean')
+    throw invalid(`withoutAbsent must be true or false (got ${shown(withoutAbsent)})`)
+  return { query: withoutAbsent ? '?withoutAbsent=true' : '', options }
 }
 
 function ask(session: Session, what: string, request: HttpRequest, options: WaitOptions): Promise<Fields> {

@@ -41,6 +41,7 @@ import type {
   ChangeResult,
   ChangesOptions,
   ComputeOptions,
+  DeleteBucketOptions,
   DeleteOptions,
   Duration,
   Entry,
@@ -52,7 +53,6 @@ import type {
   RemoveOptions,
   SetOptions,
   ValueOptions,
-  WaitOptions,
   WatchOptions,
   WriteResult,
 } from './types.ts'
@@ -260,7 +260,7 @@ export class BucketHandle<T> implements Bucket<T> {
     return this.#writeAll(writes)
   }
 
-  clear(options: WaitOptions = {}): Promise<void> {
+  clear(options: DeleteBucketOptions = {}): Promise<void> {
     const cleared = clearBucket(this.#session, this.name, options, this.#defaults.timeout)
     return cleared.finally(() => this.#computations.detachBucket(this.name))
   }

@@ -27,6 +27,7 @@ import type {
   BucketSettings,
   ClientOptions,
   CreateBucketOptions,
+  DeleteBucketOptions,
   ListBucketsOptions,
   Method,
   NodeResponse,
@@ -113,7 +114,7 @@ class ClusterClient implements Client {
     return bucketSettings(this.#session, name, options)
   }
 
-  deleteBucket(name: string, options: WaitOptions = {}): Promise<void> {
+  deleteBucket(name: string, options: DeleteBucketOptions = {}): Promise<void> {
     return deleteBucket(this.#session, name, options)
   }
 

@@ -299,6 +299,11 @@ export interface CreateBucketOptions extends WaitOptions {
   readonly keepExisting?: boolean | undefined
 }
 
+export interface DeleteBucketOptions extends WaitOptions {
+  /** Goes ahead while every key has a quorum. Absent members drop what they hold when they return. */
+  readonly withoutAbsent?: boolean | undefined
+}
+
 export interface BucketInfo {
   readonly name: string
   readonly settings: BucketSettings

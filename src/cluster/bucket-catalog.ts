@@ -14,7 +14,7 @@ import {
   isReserved,
 } from '../core/membership/bucket-entries.ts'
 import { mergeBucketTables } from '../core/membership/bucket-merge.ts'
-import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import { type BucketSettings, fixedSettingChanged } from '../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-view.ts'
 import type { Storage } from '../storage/storage.ts'
 import { TABLE } from './bucket-messages.ts'
@@ -37,6 +37,8 @@ interface Resolved extends SettingsInForce {
 type ChangeListener = (bucket: string, before: BucketEntry | undefined, after: BucketEntry) => void
 
 const CATALOG = 'buckets'
+/** Followed by a stored name. */
+const LEFT_BEHIND = 'left-behind/'
 /** Clients can name any bucket, so the cache of resolved names is bounded. */
 const RESOLVED_MAX = 10_000
 
@@ -45,6 +47,7 @@ export class BucketCatalog {
   readonly #defaults: () => BucketSettings
   readonly #resolved = new Map<string, Resolved>()
   readonly #listeners: ChangeListener[] = []
+  readonly #leftBehind = new Set<string>()
   #table: BucketTable = new Map()
   #configured: BucketTable = new Map()
   #reserved: BucketTable = new Map()
@@ -59,6 +62,11 @@ export class BucketCatalog {
     this.#defaults = defaults
     const stored = storage.catalog(CATALOG)
     this.#adopt(stored ? decodeBucketTable(stored) : new Map())
+    for (const key of storage.catalogNames(LEFT_BEHIND)) {
+      const name = key.slice(LEFT_BEHIND.length)
+      const { bucket, generation } = parseStoredName(name)
+      if (this.generationOf(bucket) === generation + 1) this.#leftBehind.add(name)
+    }
   }
 
   get digest(): string {
@@ -85,7 +93,21 @@ export class BucketCatalog {
     return this.#withEviction
   }
 
-  /** The number of names that have ever been deleted. */
+  /** The names of the buckets that are past their first generation. */
+  get rolledOver(): readonly string[] {
+    return [...this.#table].flatMap(([bucket, { generation }]) => (generation > 0 ? bucket : []))
+  }
+
+  /** The stored names of the generations that a creation has ended while this node held keys (repair/set-aside.ts). */
+  get leftBehind(): ReadonlySet<string> {
+    return this.#leftBehind
+  }
+
+  forgetLeftBehind(stored: string): void {
+    if (this.#leftBehind.delete(stored)) this.#storage.setCatalog(LEFT_BEHIND + stored, null)
+  }
+
+  /** The number of names that have been deleted or cleared. */
   get deletedNames(): number {
     return this.#deletedNames
   }
@@ -166,10 +188,27 @@ export class BucketCatalog {
     const merged = mergeBucketTables(before, theirs)
     const changed = [...merged].filter(([bucket, entry]) => entry !== before.get(bucket))
     if (changed.length === 0) return
+    // These marks reach the WAL before the table, which would let the keys be removed.
+    for (const [bucket, entry] of changed) this.#markLeftBehind(bucket, entry)
     this.#adopt(merged)
     this.#storage.setCatalog(CATALOG, this.#message.subarray(1))
     for (const [bucket, entry] of changed)
       for (const listener of this.#listeners) listener(bucket, before.get(bucket), entry)
+  }
+
+  #markLeftBehind(bucket: string, after: BucketEntry): void {
+    const before = this.entryOf(bucket)
+    if (after.generation === before.generation) return
+    if (before.generation > 0) this.forgetLeftBehind(storedNameOf(bucket, before.generation - 1))
+    // A clear keeps the fixed settings, and a deletion leaves none. Of two rollovers, at least one was of those kinds.
+    const isCreation =
+      after.generation === before.generation + 1 &&
+      after.revision > 0 &&
+      fixedSettingChanged(before.settings, after.settings) !== undefined
+    if (!isCreation || fixedSettingChanged(before.settings, this.#defaults()) || !this.holdsKeys(bucket)) return
+    const stored = storedNameOf(bucket, before.generation)
+    this.#leftBehind.add(stored)
+    this.#storage.setCatalog(LEFT_BEHIND + stored, Buffer.alloc(0))
   }
 
   #adopt(table: BucketTable): void {
@@ -181,7 +220,7 @@ export class BucketCatalog {
     this.#withEviction = new Map(
       evicting.map(([name, entry]) => [storedNameOf(name, entry.generation), entry.settings]),
     )
-    this.#deletedNames = [...table.values()].filter(({ generation }) => generation > 0).length
+    this.#deletedNames = [...table.values()].filter(wasDeleted).length
     this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
     // Older nodes store a withdrawn reservation as a plain entry, so compute the digest as they do. Otherwise every
     // heartbeat would start a sync.
@@ -191,6 +230,11 @@ export class BucketCatalog {
     this.#digest = hexOf(hash64(shared.toString('latin1')))
     this.#resolved.clear()
   }
+}
+
+/** A configured bucket in generation 1 does not count, because it may only have been created with a member absent. */
+export function wasDeleted({ generation, revision }: BucketEntry): boolean {
+  return generation > (revision > 0 ? 1 : 0)
 }
 
 /** Ignores the settings of feature level 2, so that a member that was rolled back still serves the bucket. */

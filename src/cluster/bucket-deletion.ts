@@ -1,20 +1,20 @@
-// Deletes or clears a bucket by raising its generation on every member (core/bucket-generation.ts). It takes two
-// exchanges of the bucket table. The first shows that all members answer, and tells this node the latest generation.
-// The second spreads the new one. No promises are needed, because a deletion conflicts with nothing: a higher
-// generation wins every merge. Each member then removes the old records in the background (repair/bucket-sweeper.ts).
+// Deletes or clears a bucket by raising its generation (core/bucket-generation.ts). An exchange of the bucket table shows
+// which members answer, and tells this node the latest entry. A rollover (`bucket-finalizer.ts`) begins the next
+// generation, and a second exchange spreads it. Each member then removes the old records (repair/bucket-sweeper.ts).
 //
-// Clearing carries the settings into the next generation, and must lose against a concurrent deletion. It therefore
-// starts from an entry that every member has confirmed as its latest, and raises the generation by one. A deletion that
-// it has not seen starts from that generation or a later one, and raises it by two. Clearing a bucket that is not
-// configured is deleting it. A deletion that reserves the mode again raises the generation by three, so that it does
-// not share one with a concurrent deletion that leaves the default mode.
+// Below feature level 3 there are no rollovers. Every member must answer, and the higher generation wins a merge. A
+// clear must lose against a concurrent deletion, so it starts from an entry that every member has confirmed as its
+// latest, and raises the generation by one. A deletion raises it by two, or by three if it reserves the mode again.
 //
-// Invariant: success is reported only once the new generation is durable on every member.
+// Invariant: success is reported only once the new generation is durable on every member or, on request, on a cover.
 
 import { GENERATION_MAX } from '../core/bucket-generation.ts'
-import type { BucketCatalog, BucketPrecondition, BucketState } from './bucket-catalog.ts'
+import type { BucketEntry } from '../core/membership/bucket-entries.ts'
+import { type BucketCatalog, type BucketPrecondition, type BucketState, wasDeleted } from './bucket-catalog.ts'
+import { type BucketFinalizer, type FinalizationRefusal, ROLLOVER_LEVEL } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketReservation } from './bucket-reservation.ts'
+import { invariant } from '../errors.ts'
 
 /** A deleted name keeps its entry in the bucket table, which members exchange whole. */
 export const DELETED_NAMES_MAX = 10_000
@@ -23,65 +23,71 @@ export const DELETED_NAMES_MAX = 10_000
 const FEATURES = {
   delete: { level: 1, feature: 'deleting a bucket' },
   clear: { level: 2, feature: 'clearing a bucket' },
+  withoutAbsent: { level: ROLLOVER_LEVEL, feature: 'leaving out absent members' },
 } as const
-/** An exchange is repeated only if the bucket changed again during the previous one. */
-const EXCHANGES_MAX = 16
 
+export interface DeletionOptions {
+  readonly precondition?: BucketPrecondition | undefined
+  /** A cover is enough. The other members drop what they hold of the bucket when they return. */
+  readonly withoutAbsent?: boolean
+}
+
+/** Nothing was deleted, unless the type is `deleted` or `unconfirmed`. */
 export type BucketDeletion =
   | { readonly type: 'deleted' }
   | { readonly type: 'precondition-failed'; readonly current: BucketState }
-  /** Nothing was deleted. */
-  | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
-  /** The deletion has begun. These members will apply it when they next sync with a member that has it. */
-  | { readonly type: 'unconfirmed'; readonly members: readonly string[] }
+  | Exclude<FinalizationRefusal, { readonly type: 'holds-keys' }>
   | { readonly type: 'upgrade-required'; readonly feature: string; readonly members: readonly string[] }
   | { readonly type: 'deletion-limit'; readonly of: 'names' | 'generations'; readonly limit: number }
 
 export interface BucketDeletionDeps {
   readonly catalog: BucketCatalog
   readonly peers: BucketPeers
+  readonly finalizer: BucketFinalizer
   readonly reservation: BucketReservation
   readonly membersBelow: (level: number) => readonly string[]
 }
 
+/** Makes one attempt. */
 export async function deleteBucket(
-  { catalog, peers, reservation, membersBelow }: BucketDeletionDeps,
+  deps: BucketDeletionDeps,
   bucket: string,
   kind: 'delete' | 'clear',
-  precondition?: BucketPrecondition,
+  { precondition, withoutAbsent = false }: DeletionOptions,
 ): Promise<BucketDeletion> {
-  for (let exchanges = 1; ; exchanges++) {
-    const [{ unreachable }, sent] = [peers, catalog.entryOf(bucket)]
-    const silent = unreachable.length > 0 ? unreachable : await peers.exchangeTables(peers.others)
-    if (silent.length > 0) return { type: 'members-unreachable', members: silent }
-    const latest = catalog.entryOf(bucket)
-    if (kind === 'delete' || latest === sent || latest.revision === 0) break
-    if (exchanges === EXCHANGES_MAX) return { type: 'members-unreachable', members: peers.others }
-  }
-  const { level, feature } = FEATURES[kind]
+  const { catalog, peers, finalizer, membersBelow } = deps
+  const [{ unreachable }, sent] = [peers, catalog.entryOf(bucket)]
+  const absent = unreachable.length > 0 && !withoutAbsent ? unreachable : await peers.exchangeTables(peers.others)
+  if (absent.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: absent }
+  const { level, feature } = FEATURES[absent.length > 0 ? 'withoutAbsent' : kind]
   const older = membersBelow(level)
   if (older.length > 0) return { type: 'upgrade-required', feature, members: older }
-  const current = catalog.stateOf(bucket)
+  const [entry, current] = [catalog.entryOf(bucket), catalog.stateOf(bucket)]
   if (precondition?.(current) === false) return { type: 'precondition-failed', current }
-  const entry = catalog.entryOf(bucket)
-  const { generation } = entry
-  const raised =
-    kind === 'clear' && current.configured
-      ? { ...entry, generation: generation + 1 }
-      : (reservation.afterDeletion(bucket, generation + 3) ??
-        catalog.unconfigured(generation + (current.configured ? 2 : 1)))
-  if (raised.generation > GENERATION_MAX) return { type: 'deletion-limit', of: 'generations', limit: GENERATION_MAX }
-  if (generation === 0 && catalog.deletedNames >= DELETED_NAMES_MAX)
+  const isRollover = membersBelow(ROLLOVER_LEVEL).length === 0
+  // Clearing a bucket that is not configured is deleting it.
+  const keepsSettings = kind === 'clear' && current.configured
+  const next = keepsSettings ? { ...entry, generation: entry.generation + 1 } : afterDeletion(deps, bucket, isRollover)
+  if (next.generation > GENERATION_MAX) return { type: 'deletion-limit', of: 'generations', limit: GENERATION_MAX }
+  if (!wasDeleted(entry) && catalog.deletedNames >= DELETED_NAMES_MAX)
     return { type: 'deletion-limit', of: 'names', limit: DELETED_NAMES_MAX }
 
-  catalog.mergeEntry(bucket, raised)
-  await catalog.synced()
-  // Repeat for members that join meanwhile: they may have fetched the table from one that lacked the deletion.
-  const told = new Set<string>()
-  for (let next = peers.others; next.length > 0; next = peers.others.filter((member) => !told.has(member))) {
-    const missed = await peers.exchangeTables(next)
-    if (missed.length > 0) return { type: 'unconfirmed', members: missed }
-    for (const member of next) told.add(member)
-  }
-  return { type: 'deleted' }
+  const skipped = isRollover && withoutAbsent ? absent : null
+  if (isRollover) {
+    const refusal = await finalizer.finalize(bucket, next, { isCreation: false, absent: skipped })
+    invariant(refusal?.type !== 'holds-keys', 'keys stand only in the way of a creation')
+    if (refusal) return refusal
+  } else if (keepsSettings && entry !== sent) return { type: 'contended', members: peers.others }
+  else catalog.mergeEntry(bucket, next)
+  const missed = await peers.spreadTable(absent)
+  const isConfirmed = skipped ? peers.isCoverWithout(entry.settings, missed) : missed.length === 0
+  return isConfirmed ? { type: 'deleted' } : { type: 'unconfirmed', members: missed }
+}
+
+function afterDeletion({ catalog, reservation }: BucketDeletionDeps, bucket: string, isRollover: boolean): BucketEntry {
+  const { generation, revision } = catalog.entryOf(bucket)
+  return (
+    reservation.afterDeletion(bucket, generation + (isRollover ? 1 : 3)) ??
+    catalog.unconfigured(generation + (isRollover || revision === 0 ? 1 : 2))
+  )
 }

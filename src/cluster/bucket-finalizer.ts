@@ -1,276 +1,182 @@
-// Finalizes the settings that cannot change again (`FIXED_SETTINGS`) by a two-phase commit among all members. First
-// every member promises that it holds no keys of the bucket and has accepted no competing proposal. Then the members
-// commit the settings, the proposer last. A reservation (`bucket-reservation.ts`) is committed in the same way.
+// Changes a bucket's entry by a two-phase commit, where a merge of concurrent changes would be wrong. First the members
+// promise to accept no competing proposal (`bucket-voter.ts`). Then they commit the entry, the proposer last.
+//
+// There are two kinds of proposal:
+// - One sets the fixed settings (`FIXED_SETTINGS`) or a reservation within the current generation. It needs every
+//   member's promise that it holds no keys of the bucket.
+// - A *rollover* ends the generation and begins the next. Whatever absent members hold stays in the old generation, so
+//   it needs the promises of only a cover (core/quorum/cover.ts). It clears or deletes a bucket, or creates one.
 //
 // Invariants:
-// - A member that has promised does not serve the bucket until it knows the outcome. It learns that from the proposer
-//   or, if the proposer is gone, from all other members, which from then on reject that attempt.
-// - A promise is for the bucket's current generation, and a deletion ends it.
+// - A member that has promised that it holds no keys does not serve the bucket until it knows the outcome.
+// - At most one rollover ends a generation, because two covers intersect and any refusal aborts.
 
-import { MalformedBytes } from '../core/bytes.ts'
 import type { BucketEntry } from '../core/membership/bucket-entries.ts'
 import type { Storage } from '../storage/storage.ts'
-import type { BucketCatalog } from './bucket-catalog.ts'
 import {
-  type Asker,
-  type BucketAttempt,
-  BEING_FINALIZED,
   CONFLICT,
   DECISION,
-  decodePromises,
-  decodeProposal,
-  encodePromises,
   encodeProposal,
   GRANTED,
+  GRANTED_WHILE_REBUILDING,
   HOLDS_KEYS,
-  NOTHING_PROPOSED,
   type OpenPromise,
   PROPOSAL,
-  QUESTION,
   RELEASE,
-  STATUS_QUERY,
   TABLE,
 } from './bucket-messages.ts'
-import type { BucketPeers } from './bucket-peers.ts'
+import type { BucketVoter, BucketVoterDeps } from './bucket-voter.ts'
+
+export const ROLLOVER_LEVEL = 3
 
 export type FinalizationRefusal =
   | { readonly type: 'holds-keys' }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
+  /** Some key has no quorum without these members, which did not answer or are rebuilding. */
+  | { readonly type: 'no-cover'; readonly members: readonly string[] }
+  /** These members did not answer the decision, so the entry may be committed. */
+  | { readonly type: 'unconfirmed'; readonly members: readonly string[] }
   /** A concurrent change won, so the caller should retry against the new settings. */
   | { readonly type: 'contended'; readonly members: readonly string[] }
 
-export interface BucketFinalizerDeps {
+export interface RolloverPlan {
+  readonly isCreation: boolean
+  /** The members that are not asked. Null if every member must promise. */
+  readonly absent: readonly string[] | null
+}
+
+export interface BucketFinalizerDeps extends BucketVoterDeps {
   readonly storage: Storage
-  readonly catalog: BucketCatalog
-  readonly peers: BucketPeers
-  readonly self: string
+  readonly voter: BucketVoter
   readonly budgetMs: number
 }
 
-const PROMISES = 'bucket-promises'
+interface Proposal {
+  readonly bucket: string
+  readonly next: BucketEntry
+  /** This node's own promise. */
+  readonly promise: OpenPromise
+  readonly asked: readonly string[]
+  readonly absent: RolloverPlan['absent']
+}
 
 const FINALIZING_BUDGET_MS = 5000
 const RELEASE_BUDGET_MS = 500
 
 export class BucketFinalizer {
   readonly #deps: BucketFinalizerDeps
-  readonly #promises: Map<string, OpenPromise>
-  /**
-   * The last abandoned attempt of each proposer's storage. Messages of that attempt and of earlier ones are rejected.
-   */
-  readonly #givenUp: Map<string, number>
   /** The buckets that this node is finalizing now. */
   readonly #finalizing = new Set<string>()
   #lastAttempt = 0
 
   constructor(deps: BucketFinalizerDeps) {
     this.#deps = deps
-    const promises = deps.storage.catalog(PROMISES)
-    const kept = promises ? decodePromises(promises) : null
-    this.#promises = kept?.open ?? new Map<string, OpenPromise>()
-    this.#givenUp = kept?.givenUp ?? new Map<string, number>()
-    // This node's own proposals that were still undecided when it stopped cannot have been committed anywhere.
-    for (const [bucket, { by, isDecided }] of this.#promises)
-      if (by === deps.self && !isDecided) this.#promises.delete(bucket)
-    // Corruption may have destroyed the release of a promise but not the committed settings.
-    for (const bucket of deps.catalog.configured.keys()) this.#promises.delete(bucket)
-    deps.catalog.onChange((bucket, before, after) => {
-      // Learning of a reservation does not release a promise, which may be for a later proposal.
-      if (after.revision > 0 || after.generation !== (before?.generation ?? 0))
-        this.#release(bucket, this.#promises.get(bucket))
-    })
-  }
-
-  /** False while this node has an open promise for the bucket. */
-  isFinalized(bucket: string): boolean {
-    return !this.#promises.has(bucket)
   }
 
   /** The member that is finalizing the bucket, as far as this node knows. */
   proposerOf(bucket: string): string | undefined {
-    return this.#finalizing.has(bucket) ? this.#deps.self : this.#promises.get(bucket)?.by
+    const { self, promises } = this.#deps
+    return this.#finalizing.has(bucket) ? self : promises.open.get(bucket)?.by
   }
 
-  /** Handles a peer's protocol message and returns the reply. Throws `MalformedBytes`. */
-  async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
-    const { catalog, self } = this.#deps
-    // The peer acts on the reply, so the state behind it must be durable first.
-    const onceDurable = async (answer: Buffer): Promise<Buffer> => {
-      await catalog.synced()
-      return answer
-    }
-    const { attempt, bucket, entry } = decodeProposal(bytes.subarray(1))
-    const proposer = { storage: attempt.storage || from.storage, attempt: attempt.attempt }
-    switch (bytes[0]) {
-      case PROPOSAL:
-        return onceDurable(Buffer.of(this.#consider({ by: from.name, ...proposer }, bucket, entry)))
-      case DECISION:
-        if (this.#isGivenUp(proposer) || this.#promiseTo(from.name, bucket)?.attempt !== proposer.attempt)
-          return Buffer.of(CONFLICT)
-        catalog.mergeEntry(bucket, entry)
-        this.#release(bucket, this.#promiseTo(from.name, bucket))
-        return onceDurable(catalog.message)
-      case STATUS_QUERY:
-        if (this.#promiseTo(self, bucket)) return Buffer.of(BEING_FINALIZED)
-        this.#giveUp(proposer)
-        return onceDurable(catalog.message)
-      case RELEASE:
-        this.#release(bucket, this.#promiseTo(from.name, bucket))
-        return Buffer.of(RELEASE)
-      case QUESTION:
-        return this.#promiseTo(self, bucket) ? Buffer.of(BEING_FINALIZED) : onceDurable(catalog.message)
-      default:
-        throw new MalformedBytes('unknown settings message')
-    }
-  }
-
-  /** Asks for the outcome of every open promise that this node is not finalizing itself. Never rejects. */
+  /** Asks for the outcome of every open promise that this node is not finalizing itself. */
   async tick(): Promise<void> {
-    const open = [...this.#promises].filter(([bucket]) => !this.#finalizing.has(bucket))
-    const asked = open.map(async ([bucket, promise]) => {
-      if (await this.#isKnown(bucket, promise)) this.#release(bucket, promise)
-    })
-    await Promise.all(asked)
-  }
-
-  /**
-   * Whether the outcome is known now. Asks the proposer; if that is gone or has a new storage, asks all other members,
-   * because any one of them may have received the decision.
-   */
-  async #isKnown(bucket: string, promise: OpenPromise): Promise<boolean> {
-    const { peers } = this.#deps
-    const { by, storage } = promise
-    if (peers.others.includes(by) && peers.reachable(by)) {
-      const answeringStorage = await this.#askForStatus(by, QUESTION, bucket, promise)
-      if (answeringStorage === null || answeringStorage === storage) return answeringStorage !== null
-    }
-    this.#giveUp(promise)
-    const witnesses = peers.others.filter((member) => member !== by)
-    const answers = await Promise.all(
-      witnesses.map((member) => this.#askForStatus(member, STATUS_QUERY, bucket, promise)),
-    )
-    return !answers.includes(null)
-  }
-
-  /** Merges the member's table and returns its storage identity; null if it did not reply with a table. */
-  async #askForStatus(member: string, type: number, bucket: string, attempt: BucketAttempt): Promise<string | null> {
-    const { peers, catalog } = this.#deps
-    if (!peers.reachable(member)) return null
-    const answer = await peers.ask(member, encodeProposal(type, attempt, bucket, NOTHING_PROPOSED))
-    if (answer?.settings[0] !== TABLE) return null
-    catalog.mergeMessage(answer.settings)
-    return answer.storage
-  }
-
-  /** Rejects the attempt from now on, even if its proposal has not arrived yet. */
-  #giveUp({ storage, attempt }: BucketAttempt): void {
-    if (storage === '' || this.#isGivenUp({ storage, attempt })) return
-    this.#givenUp.set(storage, attempt)
-    this.#keepPromises()
-  }
-
-  #isGivenUp({ storage, attempt }: BucketAttempt): boolean {
-    return attempt <= (this.#givenUp.get(storage) ?? 0)
+    const { promises, voter } = this.#deps
+    const open = [...promises.open].filter(([bucket]) => !this.#finalizing.has(bucket))
+    await Promise.all(open.map(([bucket, promise]) => voter.recover(bucket, promise)))
   }
 
   /** Runs both phases. Returns null once the entry is committed, which then holds even if this node fails. */
-  async finalize(bucket: string, next: BucketEntry): Promise<FinalizationRefusal | null> {
-    const { catalog, peers, self } = this.#deps
+  async finalize(bucket: string, next: BucketEntry, plan?: RolloverPlan): Promise<FinalizationRefusal | null> {
+    const { catalog, peers, promises } = this.#deps
+    const proposer = this.proposerOf(bucket)
+    if (proposer !== undefined) return { type: 'contended', members: [proposer] }
+    const proposal = this.#proposalOf(bucket, next, plan)
     this.#finalizing.add(bucket)
     try {
-      const refusal = await this.#propose(bucket, next)
-      if (refusal) {
-        this.#release(bucket, this.#promiseTo(self, bucket))
-        // Best effort: members that miss the release ask for the outcome themselves.
-        const release = encodeProposal(RELEASE, this.#ownAttempt, bucket, next)
-        await Promise.all(peers.others.map((member) => peers.ask(member, release, RELEASE_BUDGET_MS)))
-        return refusal
-      }
-      // A member may have committed although none acknowledged it. The promise stays open, and `tick` resolves it as if
-      // the proposer were gone.
-      if (!(await this.#decide(bucket, next))) return { type: 'members-unreachable', members: peers.others }
-      catalog.mergeEntry(bucket, next)
-      this.#release(bucket, this.#promiseTo(self, bucket))
-      return null
+      const refusal = (await this.#propose(proposal)) ?? (await this.#decide(proposal))
+      // The promise stays open, and `tick` resolves it as if the proposer were gone.
+      if (refusal?.type === 'unconfirmed') return refusal
+      if (refusal === null) catalog.mergeEntry(bucket, next)
+      promises.release(bucket, proposal.promise)
+      if (refusal === null) return null
+      // Best effort: members that miss the release ask for the outcome themselves.
+      const release = encodeProposal(RELEASE, proposal.promise, bucket, next)
+      await Promise.all(proposal.asked.map((member) => peers.ask(member, release, RELEASE_BUDGET_MS)))
+      return refusal
     } finally {
       this.#finalizing.delete(bucket)
     }
   }
 
-  /**
-   * The second phase, after every member has promised. True if at least one other member has committed, or there is
-   * none.
-   */
-  async #decide(bucket: string, next: BucketEntry): Promise<boolean> {
-    const { catalog, peers, self } = this.#deps
-    const { others } = peers
-    const promise = this.#promiseTo(self, bucket)
-    if (others.length === 0 || promise === undefined) return true
-    promise.isDecided = true
-    this.#keepPromises()
-    await catalog.synced()
-    const decision = encodeProposal(DECISION, promise, bucket, next)
-    const { promise: isTaken, resolve } = Promise.withResolvers<boolean>()
-    const answers = others.map(async (member) => {
-      if ((await peers.ask(member, decision))?.settings[0] === TABLE) resolve(true)
-    })
-    void Promise.all(answers).then(() => resolve(false))
-    return isTaken
-  }
-
-  async #propose(bucket: string, next: BucketEntry): Promise<FinalizationRefusal | null> {
-    const { peers, storage, self } = this.#deps
-    const { others, unreachable } = peers
+  #proposalOf(bucket: string, next: BucketEntry, plan: RolloverPlan | undefined): Proposal {
+    const { catalog, peers, storage, self, identity } = this.#deps
     // Every attempt writes a promise to the WAL, so the LSN keeps attempt numbers increasing across restarts.
     this.#lastAttempt = Math.max(this.#lastAttempt + 1, storage.lastLsn)
-    const attempt = this.#ownAttempt
+    const absent = plan?.absent ?? null
+    const asked = peers.others.filter((member) => !absent?.includes(member))
+    const rollover = plan && {
+      base: catalog.entryOf(bucket),
+      next,
+      membersDigest: peers.membersDigest,
+      isCreation: plan.isCreation,
+      voters: [identity, ...asked.map((member) => peers.storageOf(member))],
+    }
+    const promise = { by: self, storage: '', attempt: this.#lastAttempt, isDecided: false, rollover }
+    return { bucket, next, promise, asked, absent }
+  }
+
+  async #propose({ bucket, next, promise, asked, absent }: Proposal): Promise<FinalizationRefusal | null> {
+    const { catalog, peers, voter, self } = this.#deps
+    const { settings } = catalog.entryOf(bucket)
+    const whyTooFew = (silent: readonly string[], rebuilding: readonly string[]): FinalizationRefusal | null => {
+      if (silent.length === 0) return null
+      if (absent === null) return { type: 'members-unreachable', members: silent }
+      // A member that is rebuilding may have lost both keys and promises.
+      const members = [...silent, ...rebuilding].sort()
+      return peers.isCoverWithout(settings, members) ? null : { type: 'no-cover', members }
+    }
     // Check locally first: if this node holds keys, the change can be refused even while other members are unreachable.
-    if (this.#consider({ by: self, ...attempt }, bucket, next) !== GRANTED) return { type: 'holds-keys' }
-    if (unreachable.length > 0) return { type: 'members-unreachable', members: unreachable }
-    const proposal = encodeProposal(PROPOSAL, attempt, bucket, next)
+    const votes = new Map<string, number | undefined>([[self, voter.consider(bucket, next, promise)]])
+    if (votes.get(self) === HOLDS_KEYS) return { type: 'holds-keys' }
+    const hopeless = whyTooFew(absent ?? peers.unreachable, [])
+    if (hopeless) return hopeless
+    const message = encodeProposal(PROPOSAL, promise, bucket, next, promise.rollover)
     const budgetMs = Math.min(this.#deps.budgetMs, FINALIZING_BUDGET_MS)
-    const answers = await Promise.all(others.map((member) => peers.ask(member, proposal, budgetMs)))
-    if (answers.some((answer) => answer?.settings[0] === HOLDS_KEYS)) return { type: 'holds-keys' }
-    // These members have committed or promised a competing proposal, perhaps an identical one. The retry will see it.
-    const busy = others.filter((_, i) => answers[i] !== null && answers[i]?.settings[0] !== GRANTED)
+    await Promise.all(
+      asked.map(async (member) => votes.set(member, (await peers.ask(member, message, budgetMs))?.settings[0])),
+    )
+    const voted = (...replies: (number | undefined)[]): string[] =>
+      [self, ...asked].filter((member) => replies.includes(votes.get(member)))
+    if (voted(HOLDS_KEYS).length > 0) return { type: 'holds-keys' }
+    // The rest have committed or promised a competing proposal, perhaps an identical one. The retry will see it.
+    const willing = voted(GRANTED, GRANTED_WHILE_REBUILDING, undefined)
+    const busy = [...votes.keys()].filter((member) => !willing.includes(member))
     if (busy.length > 0) return { type: 'contended', members: busy }
-    const silent = others.filter((_, i) => answers[i] === null)
-    return silent.length > 0 ? { type: 'members-unreachable', members: silent } : null
+    return whyTooFew([...(absent ?? []), ...voted(undefined)], voted(GRANTED_WHILE_REBUILDING))
   }
 
-  get #ownAttempt(): BucketAttempt {
-    return { storage: '', attempt: this.#lastAttempt }
-  }
-
-  #consider(proposer: BucketAttempt & { readonly by: string }, bucket: string, proposed: BucketEntry): number {
-    const { catalog } = this.#deps
-    // The proposal may arrive before the deletion that preceded it. Apply that now, or it would release the promise.
-    if (proposed.generation > catalog.generationOf(bucket))
-      catalog.mergeEntry(bucket, catalog.unconfigured(proposed.generation))
-    const { generation, revision, reservation = 0 } = catalog.entryOf(bucket)
-    if (generation > proposed.generation || revision > 0 || reservation >= (proposed.reservation ?? Infinity))
-      return CONFLICT
-    const promise = this.#promises.get(bucket)
-    if ((promise && promise.by !== proposer.by) || this.#isGivenUp(proposer)) return BEING_FINALIZED
-    if (catalog.holdsKeys(bucket)) return HOLDS_KEYS
-    this.#promises.set(bucket, { ...proposer, isDecided: false })
-    this.#keepPromises()
-    return GRANTED
-  }
-
-  #promiseTo(member: string, bucket: string): OpenPromise | undefined {
-    const promise = this.#promises.get(bucket)
-    return promise?.by === member ? promise : undefined
-  }
-
-  /** Compares by identity, because the same member may have obtained a newer promise in the meantime. */
-  #release(bucket: string, promise: OpenPromise | undefined): void {
-    if (promise === undefined || this.#promises.get(bucket) !== promise) return
-    this.#promises.delete(bucket)
-    this.#keepPromises()
-  }
-
-  #keepPromises(): void {
-    this.#deps.storage.setCatalog(PROMISES, encodePromises({ open: this.#promises, givenUp: this.#givenUp }))
+  /** The second phase. Returns null once another member has committed, or if no other was asked. */
+  async #decide({ bucket, next, promise, asked }: Proposal): Promise<FinalizationRefusal | null> {
+    const { catalog, peers, promises } = this.#deps
+    const contended = { type: 'contended', members: asked } as const
+    if (promises.open.get(bucket) !== promise) return contended
+    if (promise.rollover && promise.rollover.membersDigest !== peers.membersDigest) return contended
+    if (asked.length === 0) return null
+    promise.isDecided = true
+    promises.keep(bucket, promise)
+    await catalog.synced()
+    const decision = encodeProposal(DECISION, promise, bucket, next)
+    const { promise: outcome, resolve } = Promise.withResolvers<FinalizationRefusal | null>()
+    const silent = asked.map(async (member) => {
+      const reply = (await peers.ask(member, decision))?.settings[0]
+      if (reply === TABLE) resolve(null)
+      return reply === CONFLICT ? [] : [member]
+    })
+    void Promise.all(silent).then((lists) => {
+      const members = lists.flat()
+      resolve(members.length > 0 ? { type: 'unconfirmed', members } : contended)
+    })
+    return outcome
   }
 }

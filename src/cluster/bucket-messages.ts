@@ -24,19 +24,38 @@ export const BEING_FINALIZED = 6
  * committed.
  */
 export const QUESTION = 7
-/** Every member has promised, so the receiver is to commit the proposal. The reply is the table or `CONFLICT`. */
+/** Enough members have promised, so the receiver is to commit the proposal. The reply is the table or `CONFLICT`. */
 export const DECISION = 8
 /**
  * Like `QUESTION`, but sent to the other members when the proposer is gone. The receiver rejects all later messages of
  * that attempt.
  */
 export const STATUS_QUERY = 9
+/** Grants a rollover, but does not count towards its cover. */
+export const GRANTED_WHILE_REBUILDING = 10
+
+/** What a proposal carries if it ends a generation and begins the next. Feature level 3. */
+export interface Rollover {
+  /** The last entry of the generation that ends. */
+  readonly base: BucketEntry
+  readonly next: BucketEntry
+  readonly membersDigest: string
+  readonly isCreation: boolean
+  /** The storage identities of the proposer and of the members that it asks. */
+  readonly voters: readonly string[]
+}
 
 /** A promise to the member that is finalizing a bucket. */
 export interface OpenPromise extends BucketAttempt {
   readonly by: string
-  /** Set on the proposer's own promise once it may have sent the decision to another member. */
+  /** Set once the proposer may have sent the decision, and on another member once it has accepted that of a rollover. */
   isDecided: boolean
+  readonly rollover: Rollover | undefined
+}
+
+/** Whether the member has promised that it holds no keys. */
+export function pausesBucket({ rollover }: OpenPromise): boolean {
+  return rollover?.isCreation ?? true
 }
 
 export interface Asker {
@@ -57,12 +76,14 @@ export function encodeProposal(
   { storage, attempt }: BucketAttempt,
   bucket: string,
   entry: BucketEntry,
+  rollover?: Rollover,
 ): Buffer {
   const writer = new ByteWriter()
   writer.u8(type)
   writer.text(storage)
   writer.varint(attempt)
-  writer.bytes(encodeBucketTable(new Map([[bucket, entry]])))
+  writeEntry(writer, bucket, entry)
+  if (rollover) writeRollover(writer, rollover)
   return writer.finish()
 }
 
@@ -70,32 +91,57 @@ export interface BucketProposal {
   readonly attempt: BucketAttempt
   readonly bucket: string
   readonly entry: BucketEntry
+  readonly rollover: Rollover | undefined
 }
 
 /** Throws `MalformedBytes`. */
 export function decodeProposal(bytes: Uint8Array): BucketProposal {
   const reader = new ByteReader(bytes)
   const attempt = { storage: reader.text(), attempt: reader.varint() }
-  const [proposed] = decodeBucketTable(reader.bytes())
+  const [bucket, entry] = readEntry(reader)
+  const rollover = reader.remaining > 0 ? readRollover(reader) : undefined
   reader.end()
-  if (!proposed) throw new MalformedBytes('an empty proposal')
-  return { attempt, bucket: proposed[0], entry: proposed[1] }
+  return { attempt, bucket, entry, rollover }
+}
+
+function writeEntry(writer: ByteWriter, bucket: string, entry: BucketEntry): void {
+  writer.bytes(encodeBucketTable(new Map([[bucket, entry]])))
+}
+
+function readEntry(reader: ByteReader): readonly [bucket: string, entry: BucketEntry] {
+  const [named] = decodeBucketTable(reader.bytes())
+  if (!named) throw new MalformedBytes('an empty proposal')
+  return named
+}
+
+function writeRollover(writer: ByteWriter, { base, next, membersDigest, isCreation, voters }: Rollover): void {
+  for (const entry of [base, next]) writeEntry(writer, '', entry)
+  writer.text(membersDigest)
+  writer.u8(isCreation ? 1 : 0)
+  writer.list(voters, (voter) => writer.text(voter))
+}
+
+function readRollover(reader: ByteReader): Rollover {
+  const [[, base], [, next]] = [readEntry(reader), readEntry(reader)]
+  const [membersDigest, isCreation] = [reader.text(), reader.u8() === 1]
+  return { base, next, membersDigest, isCreation, voters: Array.from({ length: reader.count(1) }, () => reader.text()) }
 }
 
 export const NOTHING_PROPOSED: BucketEntry = { settings: DEFAULT_BUCKET, generation: 0, revision: 0 }
 
-export interface BucketPromises {
+export interface StoredPromises {
   readonly open: Map<string, OpenPromise>
   readonly givenUp: Map<string, number>
 }
 
-export function encodePromises({ open, givenUp }: BucketPromises): Buffer {
+export function encodePromises({ open, givenUp }: StoredPromises): Buffer {
   const writer = new ByteWriter()
   writer.varint(open.size)
-  for (const [bucket, { by, storage, attempt, isDecided }] of open) {
+  for (const [bucket, { by, storage, attempt, isDecided, rollover }] of open) {
     for (const text of [bucket, by, storage]) writer.text(text)
     writer.varint(attempt)
     writer.u8(isDecided ? 1 : 0)
+    if (rollover) writeRollover(writer, rollover)
   }
   writer.varint(givenUp.size)
   for (const [storage, attempt] of givenUp) {
@@ -106,12 +152,13 @@ export function encodePromises({ open, givenUp }: BucketPromises): Buffer {
 }
 
 /** Throws `MalformedBytes`. */
-export function decodePromises(bytes: Uint8Array): BucketPromises {
+export function decodePromises(bytes: Uint8Array, areRollovers: boolean): StoredPromises {
   const reader = new ByteReader(bytes)
   const open = new Map<string, OpenPromise>()
   for (let left = reader.count(5); left > 0; left--) {
     const [bucket, by, storage] = [reader.text(), reader.text(), reader.text()]
-    open.set(bucket, { by, storage, attempt: reader.varint(), isDecided: reader.u8() === 1 })
+    const [attempt, isDecided] = [reader.varint(), reader.u8() === 1]
+    open.set(bucket, { by, storage, attempt, isDecided, rollover: areRollovers ? readRollover(reader) : undefined })
   }
   const givenUp = new Map<string, number>()
   for (let left = reader.count(2); left > 0; left--) givenUp.set(reader.text(), reader.varint())

@@ -1,5 +1,8 @@
 // Sends the messages of `bucket-messages.ts` to the other members. A failed or refused request yields null.
 
+import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { isCoverWithout } from '../core/quorum/cover.ts'
 import { reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
@@ -8,6 +11,7 @@ import type { Asker } from './bucket-messages.ts'
 export interface BucketPeersDeps {
   readonly peers: Peers
   readonly members: () => readonly string[]
+  readonly clusterView: () => ClusterView | null
   readonly self: string
   readonly budgetMs: number
 }
@@ -32,6 +36,19 @@ export class BucketPeers {
 
   get unreachable(): readonly string[] {
     return this.others.filter((member) => !this.reachable(member))
+  }
+
+  get membersDigest(): string {
+    return this.#deps.clusterView()?.membersDigest ?? ''
+  }
+
+  storageOf(member: string): string {
+    return this.#deps.clusterView()?.storageOf(member) ?? ''
+  }
+
+  isCoverWithout(settings: BucketSettings, absent: readonly string[]): boolean {
+    const ring = this.#deps.clusterView()?.ring
+    return ring !== undefined && isCoverWithout(ring, settings, absent)
   }
 
   reachable(member: string): boolean {
@@ -59,5 +76,18 @@ export class BucketPeers {
       }),
     )
     return members.filter((_, i) => !answered[i])
+  }
+
+  /** Makes the table durable here and on the members that are not `absent`. Returns all members that may lack it. */
+  async spreadTable(absent: readonly string[]): Promise<readonly string[]> {
+    await this.#catalog.synced()
+    const [told, missed] = [new Set(absent), [...absent]]
+    const untold = (): string[] => this.others.filter((member) => !told.has(member))
+    // Repeat for members that join meanwhile: they may have fetched the table from one that lacked the change.
+    for (let next = untold(); next.length > 0; next = untold()) {
+      missed.push(...(await this.exchangeTables(next)))
+      for (const member of next) told.add(member)
+    }
+    return missed
   }
 }

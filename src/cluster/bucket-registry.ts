@@ -4,15 +4,15 @@
 //
 // Invariant: two nodes serve a key together only if they agree on the generation and the settings of its bucket.
 
-import { storedNameOf } from '../core/bucket-generation.ts'
+import { GENERATION_MAX, storedNameOf } from '../core/bucket-generation.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { hash64 } from '../core/hash64.ts'
-import { editsAfter } from '../core/membership/bucket-entries.ts'
+import { type BucketEntry, editsAfter } from '../core/membership/bucket-entries.ts'
 import {
   type BucketSettings,
   cacheSettingIn,
   changesNothing,
-  FIXED_SETTINGS,
+  fixedSettingChanged,
   FREE_SETTINGS,
   whyContradictory,
 } from '../core/membership/bucket-settings.ts'
@@ -20,11 +20,13 @@ import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BucketCatalog, type BucketPrecondition, type BucketState } from './bucket-catalog.ts'
-import { type BucketDeletion, deleteBucket } from './bucket-deletion.ts'
-import { BucketFinalizer, type FinalizationRefusal } from './bucket-finalizer.ts'
+import { type BucketDeletion, deleteBucket, type DeletionOptions } from './bucket-deletion.ts'
+import { BucketFinalizer, type FinalizationRefusal, ROLLOVER_LEVEL } from './bucket-finalizer.ts'
 import { type Asker, TABLE } from './bucket-messages.ts'
 import { BucketPeers, type BucketPeersDeps } from './bucket-peers.ts'
+import { BucketPromises } from './bucket-promises.ts'
 import { BucketReservation, type BucketReservationDeps } from './bucket-reservation.ts'
+import { BucketVoter, type BucketVoterDeps } from './bucket-voter.ts'
 import type { Intents } from './intents.ts'
 
 export type BucketChange =
@@ -33,12 +35,13 @@ export type BucketChange =
   | { readonly type: 'bucket-fixed'; readonly property: string }
   /** The changes contradict those of a concurrent request. */
   | { readonly type: 'contradictory'; readonly detail: string }
-  | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
-
-type Contended = Extract<FinalizationRefusal, { type: 'contended' }>
+  | Exclude<FinalizationRefusal, { readonly type: 'holds-keys' }>
 
 export interface BucketRegistryDeps
-  extends BucketPeersDeps, Pick<BucketReservationDeps, 'reservedMode' | 'advertisedLevel'> {
+  extends
+    BucketPeersDeps,
+    Pick<BucketReservationDeps, 'reservedMode' | 'advertisedLevel'>,
+    Pick<BucketVoterDeps, 'identity' | 'isRebuilding'> {
   readonly storage: Storage
   readonly clock: Clock
   readonly intents: Intents
@@ -49,22 +52,28 @@ export interface BucketRegistryDeps
 
 /** From this feature level on, concurrent changes merge by setting. */
 const EDITS_LEVEL = 3
-const ATTEMPTS_MAX = 8
+const ATTEMPTS_MAX = 16
 const PAUSE_MS_MAX = 400
 
 export class BucketRegistry extends BucketCatalog {
   readonly reservation: BucketReservation
+  readonly promises: BucketPromises
   readonly #deps: BucketRegistryDeps
   readonly #peers: BucketPeers
+  readonly #voter: BucketVoter
   readonly #finalizer: BucketFinalizer
+  /** By bucket, the end of the last attempt at a deletion or clear that is running or waiting here. */
+  readonly #deleting = new Map<string, Promise<unknown>>()
 
   constructor(deps: BucketRegistryDeps) {
     super(deps.storage, deps.defaults)
     this.#deps = deps
     this.#peers = new BucketPeers(deps, this)
-    this.#finalizer = new BucketFinalizer({ ...deps, catalog: this, peers: this.#peers })
-    const parts = { catalog: this, peers: this.#peers, finalizer: this.#finalizer }
-    this.reservation = new BucketReservation({ ...deps, ...parts })
+    this.promises = new BucketPromises(deps.storage, this, deps.self)
+    const parts = { ...deps, catalog: this, peers: this.#peers, promises: this.promises }
+    this.#voter = new BucketVoter(parts)
+    this.#finalizer = new BucketFinalizer({ ...parts, voter: this.#voter })
+    this.reservation = new BucketReservation({ ...parts, finalizer: this.#finalizer })
   }
 
   /** The distinct replication factors of all buckets, the default included. */
@@ -74,7 +83,7 @@ export class BucketRegistry extends BucketCatalog {
   }
 
   get hasDeletions(): boolean {
-    return this.deletedNames > 0
+    return this.rolledOver.length > 0
   }
 
   /** Something in the bucket table that a node of feature level 0 would misread; undefined if there is nothing. */
@@ -93,12 +102,12 @@ export class BucketRegistry extends BucketCatalog {
     return this.isFinalized(resolved.bucket) ? resolved : { ...resolved, version: NOT_FINALIZED }
   }
 
-  /** False while this node has an open promise for the bucket. */
+  /** False while this node has promised that it holds no keys of the bucket. */
   isFinalized(bucket: string): boolean {
-    return this.#finalizer.isFinalized(bucket)
+    return !this.promises.pauses(bucket)
   }
 
-  /** The listener runs when this node learns of a bucket's deletion or clearing, which may not be durable yet. */
+  /** The listener runs when this node learns that a bucket's generation has ended, which may not be durable yet. */
   onDeleted(listener: (bucket: string) => void): void {
     this.onChange((bucket, before, after) => {
       if (after.generation > (before?.generation ?? 0)) listener(bucket)
@@ -111,7 +120,7 @@ export class BucketRegistry extends BucketCatalog {
 
   /** Handles a peer's table or protocol message and returns the reply. Throws `MalformedBytes`. */
   async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
-    if (bytes[0] !== TABLE) return this.#finalizer.answer(from, bytes)
+    if (bytes[0] !== TABLE) return this.#voter.answer(from, bytes)
     this.mergeMessage(bytes)
     const table = this.message
     // The peer acts on the reply, so the table must be durable first.
@@ -129,32 +138,34 @@ export class BucketRegistry extends BucketCatalog {
       await this.#backOff(attempt)
   }
 
-  delete(bucket: string, kind: 'delete' | 'clear', precondition?: BucketPrecondition): Promise<BucketDeletion> {
-    const { membersBelow } = this.#deps
-    const deps = { catalog: this, peers: this.#peers, reservation: this.reservation, membersBelow }
-    return deleteBucket(deps, bucket, kind, precondition)
+  delete(bucket: string, kind: 'delete' | 'clear', options: DeletionOptions): Promise<BucketDeletion> {
+    const parts = { catalog: this, peers: this.#peers, finalizer: this.#finalizer, reservation: this.reservation }
+    const attempt = (): Promise<BucketDeletion> => deleteBucket({ ...this.#deps, ...parts }, bucket, kind, options)
+    return this.#whileContended(() => {
+      // Requests through this node take turns, or they would all retry at the same moments.
+      const turn = this.#deleting.get(bucket)?.then(attempt, attempt) ?? attempt()
+      this.#deleting.set(bucket, turn)
+      return turn.finally(() => this.#deleting.get(bucket) === turn && this.#deleting.delete(bucket))
+    })
   }
 
-  /**
-   * Changes a bucket's settings. Members that change the same bucket concurrently back off and retry, each after a
-   * different pause.
-   */
-  async change(
-    bucket: string,
-    changes: Partial<BucketSettings>,
-    precondition?: BucketPrecondition,
-  ): Promise<BucketChange> {
-    for (let attempt = 1; ; attempt++) {
+  change(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketChange> {
+    return this.#whileContended(async (isRetry) => {
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
-      const isFree = FIXED_SETTINGS.every((name) => !(name in changes) || changes[name] === current.settings[name])
-      const outcome =
-        precondition && isFree && !changesNothing(current, changes)
-          ? await this.#changeAlone(bucket, changes, precondition)
-          : await this.#change(bucket, changes, attempt > 1)
-      if (outcome.type !== 'contended') return outcome
-      if (attempt === ATTEMPTS_MAX) return { type: 'members-unreachable', members: outcome.members }
+      const isFree = !fixedSettingChanged(current.settings, { ...current.settings, ...changes })
+      return precondition && isFree && !changesNothing(current, changes)
+        ? this.#changeAlone(bucket, changes, precondition)
+        : this.#change(bucket, changes, isRetry)
+    })
+  }
+
+  /** Members that change the same bucket concurrently back off and retry, each after a different pause. */
+  async #whileContended<T extends BucketChange | BucketDeletion>(run: (isRetry: boolean) => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      const outcome = await run(attempt > 1)
+      if (outcome.type !== 'contended' || attempt === ATTEMPTS_MAX) return outcome
       await this.#backOff(attempt)
     }
   }
@@ -164,7 +175,7 @@ export class BucketRegistry extends BucketCatalog {
     bucket: string,
     changes: Partial<BucketSettings>,
     precondition: BucketPrecondition,
-  ): Promise<BucketChange | Contended> {
+  ): Promise<BucketChange> {
     const subject = `configure ${bucket}`
     const { others, withdraw } = await this.#deps.intents.announce([subject])
     try {
@@ -182,22 +193,29 @@ export class BucketRegistry extends BucketCatalog {
     return sleep(clock, 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
   }
 
-  async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange | Contended> {
+  async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange> {
     const { settings: before, generation, revision } = this.entryOf(bucket)
     const settings: BucketSettings = { ...before, ...changes }
     const next = { settings, generation, revision: revision + 1 }
-    const fixed = FIXED_SETTINGS.find((property) => settings[property] !== before[property])
+    const fixed = fixedSettingChanged(before, settings)
     if (fixed !== undefined && revision > 0) return { type: 'bucket-fixed', property: fixed }
     // The caller has checked the changes only against the settings from before the concurrent change.
     const detail = isRetry ? whyContradictory(settings) : null
     if (detail !== null) return { type: 'contradictory', detail }
     const proposer = this.#finalizer.proposerOf(bucket)
-    if (proposer !== undefined) return { type: 'contended', members: [proposer] }
+    if (proposer !== undefined) {
+      const isDone = this.isFinalized(bucket) && changesNothing(this.stateOf(bucket), changes)
+      return isDone ? { type: 'ok', settings } : { type: 'contended', members: [proposer] }
+    }
     const isDeleted = (): boolean => this.generationOf(bucket) !== generation
     if (fixed !== undefined) {
       const refusal = await this.#finalizer.finalize(bucket, next)
-      if (refusal && !isDeleted())
-        return refusal.type === 'holds-keys' ? { type: 'bucket-fixed', property: fixed } : refusal
+      if (refusal && !isDeleted()) {
+        const last = refusal.type === 'members-unreachable' ? await this.#createWithout(refusal, bucket, next) : refusal
+        return last?.type === 'holds-keys'
+          ? { type: 'bucket-fixed', property: fixed }
+          : (last ?? { type: 'ok', settings })
+      }
     } else {
       // Claim a reserved mode first, so that this change outranks the claim by a first write on another member.
       this.reservation.claim(storedNameOf(bucket, generation))
@@ -214,5 +232,24 @@ export class BucketRegistry extends BucketCatalog {
     // Of two concurrent changes of a setting one wins, and a deletion wins over any. The loser is retried on top of it.
     const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
     return isLost || isDeleted() ? { type: 'contended', members: others } : { type: 'ok', settings: after }
+  }
+
+  /** Creates the bucket in a new generation, because the absent members may hold keys of the current one. */
+  async #createWithout(
+    silent: Extract<FinalizationRefusal, { readonly type: 'members-unreachable' }>,
+    bucket: string,
+    next: BucketEntry,
+  ): Promise<FinalizationRefusal | null> {
+    const peers = this.#peers
+    if (this.#deps.membersBelow(ROLLOVER_LEVEL).length > 0 || next.generation === GENERATION_MAX) return silent
+    const present = peers.others.filter((member) => !silent.members.includes(member))
+    const absent = [...silent.members, ...(await peers.exchangeTables(present))]
+    const base = this.entryOf(bucket)
+    if (base.revision > 0 || base.generation !== next.generation) return { type: 'contended', members: present }
+    const created = { ...next, generation: base.generation + 1 }
+    const refusal = await this.#finalizer.finalize(bucket, created, { isCreation: true, absent })
+    if (refusal) return refusal
+    const missed = await peers.spreadTable(absent)
+    return peers.isCoverWithout(base.settings, missed) ? null : { type: 'unconfirmed', members: missed }
   }
 }

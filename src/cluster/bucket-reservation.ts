@@ -1,11 +1,10 @@
-// Reserves the mode of a bucket that nobody has configured, such as that of Redis database 0. Fixing a mode needs every
-// member, so a bucket that is created by its first write cannot be used if a member is down then. Creating it in
-// advance would take the choice of its settings from the operator.
+// Reserves the mode of a bucket that nobody has configured, such as that of Redis database 0. Otherwise a first write
+// over HTTP would give it the default mode. Creating it in advance would take the choice of its settings from the
+// operator.
 //
 // A reservation is committed by all members, like fixed settings, but leaves the bucket unconfigured. Afterwards any
 // one member can configure it with the reserved mode, and does so before it starts a write. Other fixed settings still
-// need every member's promise, so either that member refuses them, or it has promised and the write waits for the
-// outcome.
+// need the promises of a cover, so one of the write's replicas either refuses them, or has promised and refuses the write.
 //
 // Nodes below feature level 2 drop a reservation and serve the bucket with the default mode, so it is withdrawn when
 // one of them appears.
@@ -17,6 +16,7 @@ import { type BucketEntry, isReserved } from '../core/membership/bucket-entries.
 import type { BucketCatalog } from './bucket-catalog.ts'
 import type { BucketFinalizer } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
+import type { BucketPromises } from './bucket-promises.ts'
 
 const FEATURE_LEVEL = 2
 
@@ -30,6 +30,7 @@ export interface BucketReservationDeps {
   readonly catalog: BucketCatalog
   readonly peers: BucketPeers
   readonly finalizer: BucketFinalizer
+  readonly promises: BucketPromises
   /** The mode that this node tries to reserve. It honours other members' reservations even if this is undefined. */
   readonly reservedMode: ReservedMode | undefined
   readonly membersBelow: (level: number) => readonly string[]
@@ -55,7 +56,6 @@ export class BucketReservation {
     const { generation, revision } = entry
     if (revision > 0 || isReserved(entry) || generation === this.#generationInUse) return false
     if (peers.unreachable.length > 0 || membersBelow(FEATURE_LEVEL).length > 0) return false
-    if (finalizer.proposerOf(bucket) !== undefined) return true
     const refusal = await finalizer.finalize(bucket, reserving(entry, reservedMode))
     if (refusal?.type === 'holds-keys') this.#generationInUse = generation
     if (refusal === null) await peers.exchangeTables(peers.others)
@@ -69,13 +69,13 @@ export class BucketReservation {
     return reserving(catalog.unconfigured(generation), reservedMode)
   }
 
-  /** Configures the bucket of a stored name if its mode is reserved and this node has no open promise for it. */
+  /** Configures the bucket of a stored name if its mode is reserved and the bucket is not paused. */
   claim(stored: string): void {
-    const { catalog, finalizer } = this.#deps
+    const { catalog, promises } = this.#deps
     if (catalog.reserved.size === 0) return
     const { bucket, generation } = parseStoredName(stored)
     const entry = catalog.reserved.get(bucket)
-    if (entry?.generation === generation && finalizer.isFinalized(bucket))
+    if (entry?.generation === generation && !promises.pauses(bucket))
       catalog.mergeEntry(bucket, { settings: entry.settings, generation, revision: 1 })
   }
 

@@ -4,6 +4,8 @@
 // storage of a member and is replaced, never merged, so a rollback lowers it.
 
 import type { MemberTable } from '../core/membership/member-table.ts'
+import { reportIfBug } from '../errors.ts'
+import type { Peers } from '../link/peers.ts'
 import type { HelloFrame } from '../protocol/messages.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
 
@@ -43,6 +45,7 @@ interface Advertised {
 
 /** Followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
 const CATALOG_PREFIX = 'feature-level/'
+const HEARSAY_LEVEL = 3
 
 export class FeatureLevels {
   readonly #deps: FeatureLevelsDeps
@@ -56,7 +59,7 @@ export class FeatureLevels {
     }
   }
 
-  /** The level that the member last advertised, reachable or not; 0 if its current storage has never been linked. */
+  /** The level that the member last advertised, reachable or not; 0 if that of its current storage is unknown. */
   of(member: string): number {
     const { self, ownLevel, table } = this.#deps
     if (member === self) return ownLevel
@@ -83,6 +86,34 @@ export class FeatureLevels {
   observe({ name, storage, featureLevel }: HelloFrame): void {
     this.#advertised.set(name, { storage, level: featureLevel ?? 0 })
     this.persist()
+  }
+
+  /** Answers a `level` request. */
+  ofStorage(storage: string): number | null {
+    return this.#advertised.values().find((advertised) => advertised.storage === storage)?.level ?? null
+  }
+
+  /**
+   * Asks the others about each member that this node has never been linked to. Otherwise a node that joins while a
+   * member is down would use no feature until that member returns.
+   */
+  async askAboutUnheard(peers: Peers, budgetMs: number): Promise<void> {
+    const others = this.#deps.table()?.members.filter(({ name }) => name !== this.#deps.self) ?? []
+    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.of(name) >= HEARSAY_LEVEL)
+    const asked = others.map(async ({ name, storage }) => {
+      const isUnheard = (): boolean => !peers.reachable(name) && this.ofStorage(storage) === null
+      if (!isUnheard()) return
+      const answers = await Promise.all(
+        witnesses.map((witness) =>
+          peers.request(witness.name, { type: 'level', storage }, { budgetMs }).catch(reportIfBug),
+        ),
+      )
+      const levels = answers.flatMap((answer) => (answer?.reply.type === 'level' ? (answer.reply.level ?? []) : []))
+      if (levels.length === 0 || !isUnheard()) return
+      this.#advertised.set(name, { storage, level: Math.min(...levels) })
+      this.persist()
+    })
+    await Promise.all(asked)
   }
 
   /** Brings the catalog in line with the member table; call it whenever the table changes. */

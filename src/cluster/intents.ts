@@ -12,7 +12,7 @@ import type { BucketPeersDeps } from './bucket-peers.ts'
 export const INTENTS_LEVEL = 3
 const KEPT_MS = 30_000
 
-export interface IntentsDeps extends BucketPeersDeps {
+export interface IntentsDeps extends Omit<BucketPeersDeps, 'clusterView'> {
   readonly clock: Clock
   readonly levelOf: (member: string) => number
 }

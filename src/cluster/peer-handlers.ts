@@ -37,5 +37,6 @@ export function registerClusterHandlers(
     bootstrapping: isRebuilding(),
     resyncing: isResyncing() && featureLevels.of(from.name) >= PROBE_RESYNC_LEVEL,
   }))
+  requests.register('level', (_from, { storage }) => ({ type: 'level', level: featureLevels.ofStorage(storage) }))
   requests.register('intent', (from, request) => ({ type: 'intent', others: intents.answer(from.name, request) }))
 }

@@ -272,6 +272,16 @@ export function problemOfChanges(failure: ChangesFailure, bucket: string): Probl
   }
 }
 
+/** Each is followed by names of members. */
+const AWAITED = {
+  'members-unreachable': 'these members must acknowledge first',
+  'no-cover':
+    'this needs a quorum for every key of the bucket, so bring back or remove the members that are unreachable or rebuilding',
+  contended:
+    'another change of this bucket has not finished; try again, and if that fails, bring back or remove every unreachable member; the change involves',
+  unconfirmed: 'the bucket may have been created; repeat the request, which these members have not confirmed',
+} as const
+
 export function problemOfBucket(
   outcome: Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>,
 ): Problem {
@@ -285,9 +295,12 @@ export function problemOfBucket(
     case 'contradictory':
       return { code: 'bad-body', detail: outcome.detail }
     case 'members-unreachable':
+    case 'no-cover':
+    case 'contended':
+    case 'unconfirmed':
       return {
         code: 'members-unreachable',
-        detail: `these members must acknowledge first: ${outcome.members.join(', ')}`,
+        detail: `${AWAITED[outcome.type]}: ${outcome.members.join(', ')}`,
         fields: { members: outcome.members },
         headers: RETRY,
       }
@@ -306,14 +319,17 @@ export function problemOfBucketDeletion(
     case 'members-unreachable':
       return {
         code: 'members-unreachable',
-        detail: `${what} a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted`,
+        detail: `${what} a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted. To go ahead without them, add ?withoutAbsent=true (--without-absent on the command line)`,
         fields: { members: outcome.members, outcome: 'not-applied' },
         headers: RETRY,
       }
+    case 'no-cover':
+    case 'contended':
+      return { ...problemOfBucket(outcome), fields: { members: outcome.members, outcome: 'not-applied' } }
     case 'unconfirmed':
       return {
         code: 'members-unreachable',
-        detail: `${what} the bucket has begun, but these members have not confirmed it and may serve the old keys until they are reachable again: ${outcome.members.join(', ')}`,
+        detail: `${what} the bucket may have taken effect, but these members have not confirmed it and may serve the old keys until they are reachable again: ${outcome.members.join(', ')}`,
         fields: { members: outcome.members, outcome: 'unknown' },
       }
     case 'deletion-limit':
@@ -322,7 +338,7 @@ export function problemOfBucketDeletion(
         detail:
           outcome.of === 'names'
             ? `a cluster remembers at most ${outcome.limit} deleted or cleared bucket names; those names can still be used, deleted and cleared again`
-            : `one bucket name has at most ${outcome.limit} generations, of which deleting it takes up to three and clearing it one; use another name`,
+            : `one bucket name has at most ${outcome.limit} generations, and each deletion or clear takes at least one; use another name`,
         fields: { limit: outcome.limit },
       }
     default:

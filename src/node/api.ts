@@ -5,7 +5,7 @@ import type { Sealer } from '../core/causality/context-token.ts'
 import type { Change } from '../core/membership/changes.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { BucketPrecondition, BucketState } from '../cluster/bucket-catalog.ts'
-import type { BucketDeletion } from '../cluster/bucket-deletion.ts'
+import type { BucketDeletion, DeletionOptions } from '../cluster/bucket-deletion.ts'
 import type { Coordinator } from '../coordinator/calls.ts'
 import type { UpgradeRequired } from '../coordinator/operations.ts'
 import type { ScriptRequest } from '../protocol/messages.ts'
@@ -123,16 +123,16 @@ export interface NodeApi {
   /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
   listAllBuckets(salvage?: boolean): Promise<AllBuckets>
   getBucket(bucket: string): BucketState
-  /** 0 at first, and higher after every clear or deletion of the bucket. */
+  /** 0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent. */
   generationOf(bucket: string): number
   /** Predicts the effect of membership changes, and starts them if `isMade`. */
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
   putBucket(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketOutcome>
-  /** Deletes a bucket's keys and settings on all members, provided that its state satisfies `precondition`. */
-  deleteBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome>
+  /** Deletes a bucket's keys and settings. */
+  deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
   /** Like `deleteBucket`, but keeps the settings. */
-  clearBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome>
+  clearBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
   /**
    * A number at or above every revision that the reachable members know. With `raiseTo`, all keys that are created later get
    * higher revisions than that, which needs every member.

@@ -24,13 +24,13 @@ export interface AtomicPlane {
   readonly router: Router
   readonly sweeper: Sweeper
   readonly floors: GenerationFloors
-  /**
-   * Learns the revision floor of an atomic bucket's current generation now, because that needs all members and one may
-   * be down later.
-   */
+  /** Learns the revision floor of a bucket's current generation now, because more members may be down later. */
   readonly learnFloor: (bucket: string) => Promise<void>
+  /** Does the same for a few of the buckets whose floor this node lacks. */
+  readonly learnMissingFloors: (signal: AbortSignal) => Promise<void>
 }
 
+const FLOORS_PER_PASS = 32
 const FLOOR_BUDGET_MS = 1000
 
 export function buildAtomicPlane(
@@ -50,8 +50,13 @@ export function buildAtomicPlane(
     replicas,
     others: () => clusterViewCache.table?.names.filter((name) => name !== clusterView().self) ?? [],
     levelOf,
+    clusterView,
+    isRebuilding: () => bootstrap.isOfStorage,
     budgetMs: FLOOR_BUDGET_MS,
   })
+  buckets.promises.onRollover((bucket, ended) => floors.noteRollover(bucket, ended))
+  const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
+  let floorsTried = 0
   let run: number | undefined
   const deps = {
     ...shared,
@@ -83,9 +88,11 @@ export function buildAtomicPlane(
     if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
     return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))
   })
-  requests.registerGuarded('floor', (_from, request) => {
+  requests.registerGuarded('floor', (from, request) => {
     const { bucket, generation } = parseStoredName(request.bucket ?? '')
-    return buckets.generationOf(bucket) < generation ? requests.refuse('stale-settings') : floors.answer(request)
+    return buckets.generationOf(bucket) < generation
+      ? requests.refuse('stale-settings')
+      : floors.answer(from.name, request)
   })
 
   return {
@@ -94,9 +101,11 @@ export function buildAtomicPlane(
     router,
     sweeper: new Sweeper(deps, proposer),
     floors,
-    learnFloor: async (bucket) => {
-      if (buckets.stateOf(bucket).settings.conflict === 'atomic')
-        await floors.learn(storedNameOf(bucket, buckets.generationOf(bucket)))
+    learnFloor: async (bucket) => void (await floors.learn(currentNameOf(bucket))),
+    learnMissingFloors: async (signal) => {
+      const missing = buckets.rolledOver.map(currentNameOf).filter((stored) => !floors.isKnown(stored))
+      for (let left = Math.min(missing.length, FLOORS_PER_PASS); left > 0 && !signal.aborted; left--)
+        await floors.learn(missing[floorsTried++ % missing.length] as string)
     },
   }
 }

@@ -6,8 +6,7 @@
 
 import { bucketNameOf, parseStoredName } from '../core/bucket-generation.ts'
 import { compareText } from '../core/membership/identity.ts'
-import { effectiveQuorum } from '../core/quorum/level.ts'
-import { partitionId } from '../core/ring/partition.ts'
+import { readersOverlapWrites } from '../core/quorum/cover.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { BucketsReply } from '../protocol/messages.ts'
 import type { AllBuckets } from './api.ts'
@@ -45,14 +44,10 @@ export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, 
   const replies = await Promise.all(members.map(ask))
 
   const missing = members.filter((_, i) => replies[i]?.bootstrapping !== false)
-  const { n, w } = bucketDefaults(membership)
-  let partial = false
-  for (let partition = 0; missing.length > 0 && partition < ring.partitions; partition++) {
-    const { readers } = ring.quorumsOf(partitionId(partition, n))
-    if (salvage) partial ||= readers.every((member) => missing.includes(member))
-    else if (readers.filter((member) => missing.includes(member)).length >= effectiveQuorum(w, readers.length))
-      return { type: 'members-unreachable', members: missing }
-  }
+  const defaults = bucketDefaults(membership)
+  if (!salvage && !readersOverlapWrites(ring, defaults, missing))
+    return { type: 'members-unreachable', members: missing }
+  const partial = !readersOverlapWrites(ring, { ...defaults, w: 'all' }, missing)
 
   const stored = replies.flatMap((reply) => reply?.names ?? [])
   const held = new Set(stored.filter((name) => isUnconfigured(buckets, name)).map(bucketNameOf))

@@ -23,6 +23,7 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import { PeerLinks } from '../link/links.ts'
 import { frameBounds } from '../link/settings.ts'
 import { PeerRequests } from '../protocol/peer-requests.ts'
+import { SetAside } from '../repair/set-aside.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { type SharedHosts, watchSharedHosts } from './shared-hosts.ts'
@@ -34,6 +35,7 @@ export interface ControlPlane extends ClusterParts {
   readonly membershipChanges: MembershipChanges
   /** Later layers register their handlers here. */
   readonly requests: PeerRequests
+  readonly setAside: SetAside
   /** Also logs a warning that is new. */
   readonly sharedHosts: () => SharedHosts
 }
@@ -121,6 +123,9 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     clock,
     members,
     self,
+    identity,
+    clusterView: clusterViewCache.current,
+    isRebuilding: () => bootstrap.isOfStorage,
     defaults,
     intents,
     budgetMs,
@@ -161,7 +166,9 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
   })
-  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket was deleted or cleared'))
+  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket has begun a new generation'))
+  const setAside = new SetAside({ storage, clock, buckets })
+  setAside.onSaved(({ text, ...fields }) => logger.warn(fields, `this node ${text}`))
   reachability.onNews(() => gossip.spreadRumors())
   registerClusterHandlers(requests, built, {
     isRebuilding: () => bootstrap.isOfStorage,
@@ -184,5 +191,5 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
       membership.table && membership.ring && [membership.ring, membership.table.members, buckets.replicationFactors],
     (warning) => logger.warn({}, warning),
   )
-  return { ...built, membershipChanges, requests, sharedHosts }
+  return { ...built, membershipChanges, requests, sharedHosts, setAside }
 }

@@ -56,6 +56,7 @@ export function sendHint(deps: HintWriteDeps, hint: Hint, budgetMs: number): Pro
   const { clusterView, clock, buckets, replicas } = deps
   const { partition, bucket, key, keyState, mergedAway } = hint
   const { settings, version, isDeleted } = clusterView().settingsOf(bucket)
+  if (buckets.leftBehind.has(bucket)) return Promise.resolve(false)
   if (isDeleted) return Promise.resolve(true)
   const isConfigured = version !== NOT_FINALIZED && buckets.configured.has(bucketNameOf(bucket))
   // A bucket's N can be set only while it has no keys. A hint under another N holds nothing acknowledged, and no

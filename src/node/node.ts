@@ -4,6 +4,7 @@
 
 import { FLOOR_LEVEL } from '../atomic/generation-floors.ts'
 import type { BucketPrecondition } from '../cluster/bucket-catalog.ts'
+import type { DeletionOptions } from '../cluster/bucket-deletion.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
 import {
   type BucketSettings,
@@ -175,27 +176,27 @@ export class QuorateNode implements NodeApi {
     const members = isKnown ? [] : featureLevels.membersBelow(newest === undefined ? 1 : 2)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     const outcome = await buckets.change(bucket, changes, precondition)
-    if (outcome.type === 'ok') await atomic.learnFloor(bucket)
+    if (outcome.type === 'ok' && outcome.settings.conflict === 'atomic') await atomic.learnFloor(bucket)
     return outcome
   }
 
-  deleteBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome> {
-    return this.#dropKeys(bucket, 'delete', precondition)
+  deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome> {
+    return this.#dropKeys(bucket, 'delete', options)
   }
 
-  clearBucket(bucket: string, precondition?: BucketPrecondition): Promise<DeleteBucketOutcome> {
-    return this.#dropKeys(bucket, 'clear', precondition)
+  clearBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome> {
+    return this.#dropKeys(bucket, 'clear', options)
   }
 
   async #dropKeys(
     bucket: string,
     kind: 'delete' | 'clear',
-    precondition?: BucketPrecondition,
+    options: DeletionOptions = {},
   ): Promise<DeleteBucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, atomic } = this.#opened()
-    const outcome = await buckets.delete(bucket, kind, precondition)
+    const outcome = await buckets.delete(bucket, kind, options)
     if (outcome.type === 'deleted') await atomic.learnFloor(bucket)
     return outcome
   }

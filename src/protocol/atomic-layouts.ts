@@ -36,6 +36,7 @@ import {
   optional,
   textOf,
   tuple,
+  OPTIONAL_FLAG,
 } from './layout.ts'
 
 /** A ballot, a revision, a counter or a time. The limit leaves room to increment it within the safe integers. */
@@ -88,7 +89,7 @@ export const ACCEPT: Layouts<AcceptRequest, AcceptReply> = {
 
 export const FLOOR: Layouts<FloorRequest, FloorReply> = {
   request: { bucket: nullable(ADDRESS.bucket), floor: nullable(WHOLE) },
-  reply: { highest: WHOLE, isKnown: BOOLEAN },
+  reply: { highest: WHOLE, isKnown: BOOLEAN, isRebuilding: OPTIONAL_FLAG },
 }
 
 /** A duration or a point in time, small enough that the sum of two is a safe integer. */

@@ -98,4 +98,6 @@ export interface FloorReply {
   readonly highest: Ballot
   /** Whether `highest` includes the generation's floor. */
   readonly isKnown: boolean
+  /** Whether the replying node may have lost higher ballots with a disk. It tells only members of feature level 3. */
+  readonly isRebuilding: boolean
 }

@@ -222,6 +222,7 @@ const MESSAGES: Table = {
   },
   placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
   intent: { code: 14, request: { id: INTEGER, subjects: listOf(LABEL) }, reply: { others: listOf(LABEL) } },
+  level: { code: 43, request: { storage: LABEL }, reply: { level: nullable(INTEGER) } },
   buckets: { code: 44, request: {}, reply: { names: listOf(BUCKET), bootstrapping: BOOLEAN } },
   uses: { code: 50, request: { bucket: BUCKET, uses: BINARY }, reply: {} },
   lease: {

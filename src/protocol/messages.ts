@@ -155,6 +155,12 @@ export interface ProbeRequest {
   readonly member: string
 }
 
+/** Asks for the feature level that a storage last advertised to the receiver. Feature level 3. */
+export interface LevelRequest {
+  readonly type: 'level'
+  readonly storage: string
+}
+
 /** Announces what one of the sender's requests is about to change (cluster/intents.ts). Feature level 3. */
 export interface IntentRequest {
   readonly type: 'intent'
@@ -232,6 +238,7 @@ export type Request =
   | ProgressRequest
   | PlacementsRequest
   | IntentRequest
+  | LevelRequest
   | ProbeRequest
   | UsesRequest
   | StallsRequest
@@ -329,6 +336,11 @@ export interface ProbeReply {
   readonly resyncing: boolean
 }
 
+export interface LevelReply {
+  readonly type: 'level'
+  readonly level: number | null
+}
+
 export interface IntentReply {
   readonly type: 'intent'
   /** The subjects of all other announcements that the receiver holds. */
@@ -416,6 +428,7 @@ export type Reply =
   | ProgressReply
   | PlacementsReply
   | IntentReply
+  | LevelReply
   | ProbeReply
   | UsesReply
   | StallsReply

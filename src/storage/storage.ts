@@ -113,7 +113,8 @@ export class Storage {
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #listeners: ((error: Error) => void)[] = []
-  /** These three are null for an in-memory storage. */
+  /** These four are null for an in-memory storage. */
+  directory: Disk | null = null
   values: ValueStore | null = null
   #wal: WriteAheadLog | null = null
   #checkpoints: Checkpoints | null = null
@@ -254,6 +255,7 @@ export class Storage {
   }
 
   #openValues(directory: MeteredDisk, disk: DiskBudget, wal: WriteAheadLog, limits: ValueLimits): void {
+    this.directory = directory
     const { clock, random, logger, bytesMax } = this.#options
     const [state, memory] = [this.#state, this.#memory]
     const hintBytes = (): number =>

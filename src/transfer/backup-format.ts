@@ -16,7 +16,7 @@ import { gunzip } from './input/decoding.ts'
 import { BrokenInput, TOO_LARGE } from './input/item.ts'
 import { readJson } from './input/json-reader.ts'
 import { hasKey, ItemError, toRecord } from './input/to-record.ts'
-import type { KeyRecord } from './record.ts'
+import type { KeyRecord } from '../key-record.ts'
 
 const VERSION = 1
 

@@ -14,7 +14,7 @@ import { keyHash } from '../core/ring/key-hash.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { concernsKey, type Found, KeyStore, readInGroups, valuesIn } from './key-store.ts'
-import { type KeyRecord, sizeOf } from './record.ts'
+import { type KeyRecord, sizeOf } from '../key-record.ts'
 
 export interface ReaderOptions {
   readonly bucket: string

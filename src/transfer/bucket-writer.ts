@@ -18,7 +18,7 @@ import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { areEqual, changesOf, exportedTypeOf, plainValueOf, whyNotOfType } from './data-types.ts'
 import { concernsKey, type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
-import { type KeyRecord, mayNotFitHeaders, sizeOf, type Value } from './record.ts'
+import { type KeyRecord, mayNotFitHeaders, sizeOf, type Value } from '../key-record.ts'
 import { planWrite, type Policy } from './write-plan.ts'
 
 export interface WriterOptions {

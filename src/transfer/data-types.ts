@@ -8,7 +8,7 @@ import { parseKeepingDigits } from '../command/json-object.ts'
 import { isInt64 } from '../core/atomic/steps.ts'
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../core/data-types/collection.ts'
 import { GROWTH_MAX } from '../service/limits.ts'
-import type { Value } from './record.ts'
+import type { Value } from '../key-record.ts'
 
 export type DataType = 'counter' | 'set' | 'map'
 

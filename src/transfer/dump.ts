@@ -12,7 +12,7 @@ import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '.
 import { type Connection, ReplacedError } from './connection.ts'
 import type { Environment } from './environment.ts'
 import { openOutput, type Output } from './output.ts'
-import { lineOf } from './record.ts'
+import { lineOf } from '../key-record.ts'
 import { revisionFloorOf } from './revisions.ts'
 import { Stopwatch } from './summary.ts'
 

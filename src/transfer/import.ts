@@ -16,7 +16,7 @@ import { BrokenInput } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
 import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
-import type { KeyRecord } from './record.ts'
+import type { KeyRecord } from '../key-record.ts'
 import { Stopwatch, Tally } from './summary.ts'
 
 export interface ImportOptions extends Pick<WriterOptions, 'concurrency' | 'w'>, Omit<InputOptions, 'name' | 'rule'> {

@@ -23,7 +23,7 @@ import type { Warn } from './environment.ts'
 import { valuesIn } from './key-store.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
 import { generationOf, type MirrorTarget } from './mirror-target.ts'
-import type { KeyRecord } from './record.ts'
+import type { KeyRecord } from '../key-record.ts'
 
 export interface Side {
   readonly connection: Connection

@@ -16,7 +16,7 @@ import { type Bucket, configuredBuckets, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 import { concernsKey, type Deletion, KeyStore, readInGroups } from './key-store.ts'
-import type { KeyRecord } from './record.ts'
+import type { KeyRecord } from '../key-record.ts'
 
 /** Gives a bucket that is not configured the source's settings, and refuses one of another mode. */
 export async function prepareTarget(connection: Connection, { name, settings }: Bucket, warn: Warn): Promise<Bucket> {

@@ -1,9 +1,10 @@
-// The two-phase commit of a bucket's fixed settings: it needs every member's promise, and an abandoned proposal blocks
+// The two-phase commit of a bucket's fixed settings: it needs the promises of a cover, and an abandoned proposal blocks
 // no member.
 
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { NOT_FINALIZED } from '../../src/core/membership/cluster-view.ts'
+import { Ring } from '../../src/core/ring/ring.ts'
 import { BucketRegistry } from '../../src/cluster/bucket-registry.ts'
 import { Intents } from '../../src/cluster/intents.ts'
 import { QuorateError } from '../../src/errors.ts'
@@ -57,6 +58,13 @@ function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketR
     members: () => NAMES,
     self: primary.name,
     defaults: () => DEFAULT_BUCKET,
+    identity: primary.storageId,
+    clusterView: () => ({
+      ring: Ring.ofInitialLayout(NAMES, 8),
+      membersDigest: '',
+      storageOf: (name) => members[NAMES.indexOf(name)]!.primary.storageId,
+    }),
+    isRebuilding: () => false,
     intents,
     budgetMs: 5000,
     membersBelow: () => [],
@@ -91,10 +99,10 @@ test('a change of a fixed setting is refused if a member holds keys, and all mem
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
-test('a change of a fixed setting is refused if a member is unreachable, and the others resume serving at once', async () => {
+test('a change of a fixed setting is refused without a quorum, and the node resumes serving at once', async () => {
   const members = await registries()
-  members[2]!.reachable = false
-  expect(await members[0]!.registry.change('b', { n: 2 })).toEqual({ type: 'members-unreachable', members: ['z'] })
+  members[0]!.reachable = false
+  expect(await members[0]!.registry.change('b', { n: 2 })).toEqual({ type: 'no-cover', members: ['y', 'z'] })
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
@@ -135,7 +143,7 @@ test('if the proposer crashes before its decision reaches any member, the others
     storage.synced = () => Promise.resolve()
     return Promise.resolve()
   }
-  expect(await finalizer.registry.change('b', { n: 2 })).toMatchObject({ type: 'members-unreachable' })
+  expect(await finalizer.registry.change('b', { n: 2 })).toMatchObject({ type: 'unconfirmed' })
   for (const member of others) restart(member, members)
   expect(versionsOf(others)).toEqual([NOT_FINALIZED, NOT_FINALIZED])
   for (const member of others) await member.registry.tick()
@@ -180,8 +188,9 @@ test('a decision that arrives after all members have abandoned the attempt is re
     for (const member of others) await member.registry.tick()
     finalizer.reachable = true
   }
-  expect(await finalizer.registry.change('b', { n: 2 })).toMatchObject({ type: 'members-unreachable' })
-  await finalizer.registry.tick()
+  let attempts = 0
+  const outcome = await finalizer.registry.change('b', { n: 2 }, () => ++attempts === 1)
+  expect(outcome).toMatchObject({ type: 'precondition-failed' })
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { strictPrimariesNeeded } from '../../src/core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../src/core/quorum/level.ts'
 import { readLevelsOf } from '../../src/transfer/buckets.ts'
-import type { Value } from '../../src/transfer/record.ts'
+import type { Value } from '../../src/key-record.ts'
 import { planWrite, type Policy } from '../../src/transfer/write-plan.ts'
 
 /** Each letter is a value. An upper-case one has another expiry. */

@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest'
 import { type InputOptions, readRecords } from '../../src/transfer/input/read-records.ts'
 import { SeenKeys } from '../../src/transfer/input/seen-keys.ts'
 import { ruleOfFields, ruleOfTemplate } from '../../src/transfer/input/to-record.ts'
-import { type KeyRecord, lineOf } from '../../src/transfer/record.ts'
+import { type KeyRecord, lineOf } from '../../src/key-record.ts'
 
 interface Read {
   /** `key=value` of each record. */

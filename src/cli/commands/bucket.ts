@@ -30,6 +30,7 @@ interface BucketFlags {
   readonly all?: boolean
   readonly delete?: boolean
   readonly clear?: boolean
+  readonly withoutAbsent?: boolean
   readonly yes?: boolean
 }
 
@@ -41,9 +42,10 @@ export function register(command: Command, io: CommandIo): void {
     .option('--all', 'also list the unconfigured buckets that hold keys')
     .option('--delete', 'delete the bucket with all its keys and settings')
     .option('--clear', 'drop all keys of the bucket and keep its settings')
+    .option('--without-absent', 'delete or clear although members are unreachable, if every key has a quorum')
     .option('-y, --yes', 'do not ask before deleting or clearing')
     .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
-      const { preset, all = false, yes = false } = flags
+      const { preset, all = false } = flags
       if (all && bucket !== undefined) throw new UsageError('--all lists buckets and takes no bucket name')
       if (preset !== undefined && bucket === undefined)
         throw new UsageError(`--preset needs a bucket, as in "quorate bucket pages --preset ${preset}"`)
@@ -56,8 +58,9 @@ export function register(command: Command, io: CommandIo): void {
         const kind = flags.clear ? 'clear' : 'delete'
         if (!bucket || pairs.length > 0)
           throw new UsageError(`--${kind} takes one bucket and no properties: "quorate bucket <bucket> --${kind}"`)
-        return withNode(nodeFlags(command), io, (node) => dropKeys(node, io, bucket, kind, yes))
+        return withNode(nodeFlags(command), io, (node) => dropKeys(node, io, bucket, kind, flags))
       }
+      if (flags.withoutAbsent) throw new UsageError('--without-absent goes only with --delete or --clear')
       const changes = parseChanges(pairs, io)
       await withNode(nodeFlags(command), io, async (node) => {
         if (bucket === undefined) return listBuckets(node, io, all)
@@ -78,7 +81,7 @@ async function dropKeys(
   io: CommandIo,
   bucket: string,
   kind: 'delete' | 'clear',
-  yes: boolean,
+  { yes, withoutAbsent }: BucketFlags,
 ): Promise<void> {
   const path = bucketPath(bucket)
   const [what, done] =
@@ -88,7 +91,10 @@ async function dropKeys(
   const question = `Delete ${what}? This cannot be undone.`
   if (!yes && isInteractive(io) && !(await confirm(io, question)))
     throw new CommandError(`the bucket ${quote(bucket)} was not ${done}`)
-  const answer = await (kind === 'delete' ? node.ask('DELETE', path) : node.ask('POST', `${path}/clear`))
+  const query = withoutAbsent ? '?withoutAbsent=true' : ''
+  const answer = await (kind === 'delete'
+    ? node.ask('DELETE', path + query)
+    : node.ask('POST', `${path}/clear${query}`))
   if (answer.status !== 204) throw failure(answer, node.isJson)
   if (node.isJson) await printJson(io, { bucket, [done]: true })
   else printStatus(io, `${done} the bucket ${quote(bucket)}`)

@@ -22,7 +22,7 @@ import { sortedByName } from './identity.ts'
 
 export interface BucketEntry {
   readonly settings: BucketSettings
-  /** Rises when the bucket is deleted or cleared (core/bucket-generation.ts). */
+  /** Rises when the bucket is deleted, cleared, or created with a member absent (core/bucket-generation.ts). */
   readonly generation: number
   /** The number of changes since the last deletion. A bucket with revision 0 is not configured. */
   readonly revision: number

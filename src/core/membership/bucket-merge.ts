@@ -8,7 +8,7 @@
 // generation, then the higher revision, then the later reservation, and then the greater encoding.
 
 import { atLevel1, type BucketEntry, type BucketTable, encodeEntry, rankOf, settingsJson } from './bucket-entries.ts'
-import { cacheSettingIn, FIXED_SETTINGS, FREE_SETTINGS, level2SettingIn } from './bucket-settings.ts'
+import { cacheSettingIn, fixedSettingChanged, FREE_SETTINGS, level2SettingIn } from './bucket-settings.ts'
 
 /** Returns `a` itself if `b` adds nothing to it. */
 function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
@@ -23,7 +23,7 @@ function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
 /** Null unless both entries descend from the same revision. */
 function mergeBySetting(a: BucketEntry, b: BucketEntry): BucketEntry | null {
   if (!a.edits || a.edits.base !== b.edits?.base || a.generation !== b.generation) return null
-  if (FIXED_SETTINGS.some((name) => a.settings[name] !== b.settings[name])) return null
+  if (fixedSettingChanged(a.settings, b.settings)) return null
   const [settings, edits] = [{ ...a.settings }, { ...a.edits }]
   for (const name of FREE_SETTINGS) {
     const changedInAAt = a.edits[name] ?? 0

@@ -110,6 +110,11 @@ export const FREE_SETTINGS = [
 
 export type FreeSetting = (typeof FREE_SETTINGS)[number]
 
+/** The first fixed setting in which the two differ, if there is one. */
+export function fixedSettingChanged(a: BucketSettings, b: BucketSettings): keyof BucketSettings | undefined {
+  return FIXED_SETTINGS.find((name) => a[name] !== b[name])
+}
+
 /** The first cache setting that differs from its default, if there is one. */
 export function cacheSettingIn(settings: Partial<CacheSettings>): keyof CacheSettings | undefined {
   return CACHE_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_CACHE[name])

@@ -9,7 +9,7 @@ import {
   type BucketSettings,
   changesNothing,
   externalSettings,
-  FIXED_SETTINGS,
+  fixedSettingChanged,
   type Level,
   PRESETS,
   whyContradictory,
@@ -44,6 +44,11 @@ const CONDITIONS = Type.Object({
 const DROPPING = {
   permission: 'admin',
   params: BucketPath,
+  querystring: Type.Object({
+    withoutAbsent: optional(
+      text('`true` goes ahead while every key has a quorum. Absent members drop what they hold when they return.'),
+    ),
+  }),
   headers: CONDITIONS,
   problems: [
     'bad-key',
@@ -57,6 +62,10 @@ const DROPPING = {
 
 interface BucketRoute {
   Params: { readonly bucket: string }
+}
+
+interface DroppingRoute extends BucketRoute {
+  Querystring: { readonly withoutAbsent?: string }
 }
 
 export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
@@ -147,34 +156,39 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
   })
   const dropKeys =
     (what: 'deleting' | 'clearing') =>
-    async (request: FastifyRequest<BucketRoute>, reply: FastifyReply): Promise<FastifyReply> => {
+    async (request: FastifyRequest<DroppingRoute>, reply: FastifyReply): Promise<FastifyReply> => {
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
       const precondition = readPrecondition(request.headers)
-      const check = precondition && ((state: BucketState) => holds(precondition, state))
-      const outcome = await (what === 'deleting' ? node.deleteBucket(bucket, check) : node.clearBucket(bucket, check))
+      const options = {
+        precondition: precondition && ((state: BucketState) => holds(precondition, state)),
+        withoutAbsent: readFlag('withoutAbsent', request.query.withoutAbsent, 'bad-query') === true,
+      }
+      const outcome = await (what === 'deleting'
+        ? node.deleteBucket(bucket, options)
+        : node.clearBucket(bucket, options))
       if (outcome.type === 'precondition-failed')
         return sendProblem(reply, preconditionFailed(request, outcome.current))
       return outcome.type === 'deleted'
         ? reply.code(204).header('cache-control', 'no-store').send()
         : sendProblem(reply, problemOfBucketDeletion(outcome, what))
     }
-  route<BucketRoute>('DELETE', '/v1/buckets/:bucket', {
+  route<DroppingRoute>('DELETE', '/v1/buckets/:bucket', {
     ...DROPPING,
-    answer: { description: 'Every member has deleted the bucket, or it did not exist.', type: 'null' },
+    answer: { description: 'The bucket is deleted, or it did not exist.', type: 'null' },
     summary: 'Deletes a bucket',
     operationId: 'deleteBucket',
     description:
-      'Drops the bucket’s keys and settings. Every member must be reachable. The name can be used again at once, with any settings, and contexts from before the deletion count as empty. After the first deletion, the cluster cannot be rolled back to a version without this route.',
+      'Drops the bucket’s keys and settings. Every member must be reachable, unless `withoutAbsent` is set. The name can be used again at once, with any settings, and contexts from before the deletion count as empty. After the first deletion, the cluster cannot be rolled back to a version without this route.',
     handler: dropKeys('deleting'),
   })
-  route<BucketRoute>('POST', '/v1/buckets/:bucket/clear', {
+  route<DroppingRoute>('POST', '/v1/buckets/:bucket/clear', {
     ...DROPPING,
-    answer: { description: 'Every member has dropped the bucket’s keys.', type: 'null' },
+    answer: { description: 'The bucket’s keys are dropped.', type: 'null' },
     summary: 'Drops all keys of a bucket',
     operationId: 'clearBucket',
     description:
-      'Drops the bucket’s keys and keeps its settings. Every member must be reachable. Contexts from before count as empty. It never undoes a concurrent deletion.',
+      'Drops the bucket’s keys and keeps its settings. Every member must be reachable, unless `withoutAbsent` is set. Contexts from before count as empty. It never undoes a concurrent deletion.',
     handler: dropKeys('clearing'),
   })
 }
@@ -233,7 +247,7 @@ function requireConsistent({ settings, configured }: BucketState, changes: Parti
   requireLevel('r', next.r, next.n)
   requireLevel('w', next.w, next.n)
   // Let the node refuse a change to a fixed setting, because that error is more useful than a contradiction.
-  if (configured && FIXED_SETTINGS.some((name) => next[name] !== settings[name])) return
+  if (configured && fixedSettingChanged(settings, next)) return
   const contradiction = whyContradictory(next)
   if (contradiction !== null) throw new Refusal('bad-body', contradiction)
 }

@@ -2,7 +2,7 @@
 
 import { jsonObject, parseJson } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
-import type { KeyRecord } from '../record.ts'
+import type { KeyRecord } from '../../key-record.ts'
 import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
 import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'

@@ -75,7 +75,7 @@ test('a clear that a member has not confirmed takes no write until that member h
   await writeAhead(scenario)
   const { buckets } = last.node!.components!
   const cleared = nodeOf(last).clearBucket(BUCKET)
-  await scenario.until(() => buckets.generationOf(BUCKET) > 0)
+  await scenario.until(() => buckets.promises.open.get(BUCKET)?.isDecided === true)
   await scenario.cutOff(r0, r1)
   expect(await cluster.time.runToCompletion(cleared)).toMatchObject({ type: 'unconfirmed' })
   const revision = await revisionOf(scenario, r0)

@@ -1,7 +1,6 @@
 // A key with its values, and the line of JSON that stands for it in exports and backups.
 
 import { isUtf8 } from 'node:buffer'
-import { textOfHeader } from '../command/header-text.ts'
 
 /** The content type, encoding and metadata values are header values: each character is one byte. */
 export interface Value {
@@ -19,7 +18,7 @@ export interface KeyRecord {
   readonly values: readonly Value[]
 }
 
-/** `input/to-record.ts` reads it back. */
+/** `transfer/input/to-record.ts` reads it back. */
 export function lineOf({ key, values }: KeyRecord): string {
   const fields = values.map(fieldsOf)
   return `${JSON.stringify(fields.length === 1 ? { key, ...fields[0] } : { key, siblings: fields })}\n`
@@ -46,7 +45,9 @@ function textOrBase64(bytes: Buffer): { readonly text: string } | { readonly bas
 }
 
 function headerJson(value: string): string | { readonly base64: string } {
-  return textOfHeader(value) ?? { base64: Buffer.from(value, 'latin1').toString('base64') }
+  if (!/[\x80-\uffff]/.test(value)) return value
+  const bytes = Buffer.from(value, 'latin1')
+  return isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') }
 }
 
 export function sizeOf({ key, values }: KeyRecord): number {

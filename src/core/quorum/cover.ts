@@ -1,0 +1,39 @@
+// A *cover* of a bucket is a set of members that has a majority of every partition's primary replicas and overlaps
+// every write quorum, among both the old and the new replicas during a membership change. Two covers always intersect,
+// and the members outside a cover cannot complete a strict operation. A majority of the members has neither property.
+
+import type { BucketSettings, Level } from '../membership/bucket-settings.ts'
+import { partitionId } from '../ring/partition.ts'
+import type { Primaries, Ring } from '../ring/ring.ts'
+import { effectiveQuorum } from './level.ts'
+
+export function isCoverWithout(ring: Ring, { n, w, conflict }: BucketSettings, absent: readonly string[]): boolean {
+  if (!hasMajorities(ring, n, absent)) return false
+  return conflict === 'atomic' || replicaSets(ring, n).every((set) => overlaps(set, w, absent))
+}
+
+/** Whether the members other than `absent` have a majority of every partition. */
+export function hasMajorities(ring: Ring, n: number, absent: readonly string[]): boolean {
+  return replicaSets(ring, n).every((set) => 2 * countIn(set, absent) < set.length)
+}
+
+/** Less than a cover, but enough to see every acknowledged write that went to primary replicas. */
+export function readersOverlapWrites(ring: Ring, { n, w }: BucketSettings, absent: readonly string[]): boolean {
+  return partitionsOf(ring, n).every(({ readers }) => overlaps(readers, w, absent))
+}
+
+function overlaps(replicas: readonly string[], w: Level, absent: readonly string[]): boolean {
+  return countIn(replicas, absent) < effectiveQuorum(w, replicas.length)
+}
+
+function countIn(replicas: readonly string[], members: readonly string[]): number {
+  return replicas.filter((replica) => members.includes(replica)).length
+}
+
+function replicaSets(ring: Ring, n: number): (readonly string[])[] {
+  return partitionsOf(ring, n).flatMap(({ readers, others }) => (others ? [readers, others] : [readers]))
+}
+
+function partitionsOf(ring: Ring, n: number): Primaries[] {
+  return Array.from({ length: ring.partitions }, (_, partition) => ring.quorumsOf(partitionId(partition, n)))
+}
