@@ -12,7 +12,7 @@ const FUNCTIONS = fileURLToPath(new URL('../../scripts/deploy/swarm/quorate.sh',
 const OUT_OF_SEQUENCE = 'Error response from daemon: rpc error: code = Unknown desc = update out of sequence'
 
 const MEMBERS = ['a.1', 'a.1.p10', 'a.1.p2', 'a.10', 'a.10.p2', 'ax1']
-const CLUSTER = JSON.stringify({ name: 'b', members: MEMBERS.map((name) => ({ name })) }, null, 2)
+const CLUSTER = JSON.stringify({ name: 'b', members: MEMBERS.map((name) => ({ name, clientUrl: name })) }, null, 2)
 
 /** The first $FAILURES changes fail with $ERROR. An update of the service $ROLLS_BACK keeps its old image. */
 const FAKE_DOCKER = String.raw`
@@ -28,6 +28,7 @@ const FAKE_DOCKER = String.raw`
     case "$*" in
       run*'cluster --json') echo "$CLUSTER" ;;
       run*' cluster '[lr]*) sed 's/.* cluster //' <<<"$*" >>changes ;;
+      run*readyz*) if [[ -e fetch.js ]]; then "$NODE" -r ./fetch.js -e "$last"; fi ;;
       run*) ;;
       'secret inspect'*) [[ -e $last ]] ;;
       'secret create'*) cat >"$3" ;;
@@ -69,6 +70,28 @@ test.each([
   expect(targets).toEqual(['a', 'a', 'a', 'b', 'c'].map((zone) => `quorate-${zone}${suffix}`))
   for (const change of changes) expect(change).toContain(' --with-registry-auth ')
 })
+
+test.each(['upgrade', 'redeploy'])(
+  '%s waits for a member that is not ready before it takes the next zone',
+  (command) => {
+    const FETCH = `globalThis.fetch = async (url) => Response.json({ detail: 'resyncing' }, {
+    status: url === 'a.10/readyz?quorum=true&complete=true' && !fs.existsSync('asked') ? 503 : 200,
+  })
+  process.on('exit', (code) => ['asked', 'changes'].forEach((file) => fs.appendFileSync(file, code ? 'unready\\n' : 'ready\\n')))`
+    const settings = { FETCH, NODE: process.execPath, QUORATE_ZONES: 'a b' }
+    expect(run(`echo "$FETCH" >fetch.js; ${command}`, settings)).toMatchObject({
+      status: 0,
+      stderr: 'Waiting for a.10: resyncing\n',
+      targets: [
+        expect.stringContaining('quorate-a'),
+        'unready',
+        'ready',
+        expect.stringContaining('quorate-b'),
+        'ready',
+      ],
+    })
+  },
+)
 
 test('retry gives up after ten attempts with the error and status of docker', () => {
   const { status, stderr, changes } = run('retry docker node update host-1', { FAILURES: '99' })

@@ -69,12 +69,34 @@ deploy() {
     retry docker stack deploy --with-registry-auth -c "$QUORATE_STACK_FILE" "$@" "quorate-$zone"
 }
 
-# settled ZONE: waits until Swarm has updated the zone and every node has its data. Fails if Swarm paused the update or rolled it back.
+# settled ZONE: waits until Swarm has updated the zone and every node is `ready`. Fails if Swarm paused the update or rolled it back.
 settled() {
   local state
   state=$(_quorate_final_state "${1:?name a zone}") || return
   [[ $state == completed ]] || _quorate_report_failure "$1" "$state" || return
-  quorate cluster --wait
+  ready
+}
+
+# ready: waits until no data is moving and every member passes its readiness checks, so that the next node may be stopped.
+# Releases before 0.4.0 ignore the checks, and report a rebuild only to `cluster --wait`.
+ready() {
+  local cluster code
+  while :; do
+    quorate cluster --wait && cluster=$(quorate cluster --json </dev/null) || return
+    code=0
+    # The probe sends no token, so it accepts any certificate.
+    docker run --rm -i --init --network quorate -e NODE_TLS_REJECT_UNAUTHORIZED=0 --entrypoint node "$QUORATE_IMAGE" --no-warnings -e '
+      JSON.parse(fs.readFileSync(0)).members.forEach(async ({ name, clientAddress, clientUrl = `http://${clientAddress}` }) => {
+        const reason = await fetch(`${clientUrl}/readyz?quorum=true&complete=true`, { signal: AbortSignal.timeout(5000) })
+          .then(async (answer) => (answer.ok ? null : (await answer.json()).detail))
+          .catch(() => "it does not answer")
+        if (reason === null) return
+        console.error(`Waiting for ${name}: ${reason}`)
+        process.exitCode = 75
+      })' <<<"$cluster" || code=$?
+    [[ $code -eq 75 ]] || return "$code"
+    sleep 5
+  done
 }
 
 # redeploy [OPTION…]: applies the stack file and the exported settings to one zone after another, and stops at the first failure.
@@ -96,7 +118,7 @@ upgrade() {
     state=$(_quorate_final_state "$zone") || return
     # A finished rollback is fine if it led to the target, as it does when the operator returns all zones to the previous image.
     { [[ $state == *completed ]] && _quorate_has_image "$zone" "$target"; } || _quorate_report_failure "$zone" "$state" || return
-    quorate cluster --wait || return
+    ready || return
   done
 }
 

@@ -2,7 +2,9 @@
 
 import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
+import { type Static, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
+import { optional, text } from '../../schemas/parts.ts'
 import { HealthJson, ReadyJson, WhoamiJson } from '../../schemas/status.ts'
 import type { AccessControl } from '../../service/access-control.ts'
 import type { Metrics } from '../../telemetry/metrics.ts'
@@ -10,7 +12,13 @@ import { jsonDoc } from '../docs.ts'
 import { notReady } from '../failures.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { sendProblem } from '../problems.ts'
+import { readFlag } from '../request-headers.ts'
 import { FreeJson } from '../schemas.ts'
+
+const ReadyQuery = Type.Object({
+  quorum: optional(text('`true` also fails while this node reaches no majority of replicas for most partitions.')),
+  complete: optional(text('`true` also fails while this node rebuilds or resyncs from the members that it reaches.')),
+})
 
 export function processRoutes(app: FastifyInstance, node: NodeApi, access: AccessControl, metrics: Metrics): void {
   const route = jsonRoutes(app, 'process')
@@ -40,18 +48,24 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, access: Acces
       clusterFingerprint: fingerprintOf(node.clusterId),
     }),
   })
-  route('GET', '/readyz', {
+  route<{ Querystring: Static<typeof ReadyQuery> }>('GET', '/readyz', {
     permission: 'open',
     operationId: 'readiness',
     summary: 'Readiness probe',
+    querystring: ReadyQuery,
     answer: jsonDoc(
       'The node has joined the cluster and serves requests. Otherwise the response is a 503 with the reason.',
       ReadyJson,
     ),
-    handler: (_request, reply) => {
-      const readiness = node.readiness()
-      if (!readiness.ready) return sendProblem(reply, notReady(readiness.reason))
-      return { status: 'ready', node: node.name }
+    handler: async ({ query }, reply) => {
+      const reason = await node.whyNotReady({
+        quorum: readFlag('quorum', query.quorum, 'bad-query'),
+        complete: readFlag('complete', query.complete, 'bad-query'),
+      })
+      const warnings = node.readiness().ready ? node.waits() : []
+      if (reason === null) return { status: 'ready', node: node.name, ...(warnings.length > 0 && { warnings }) }
+      const detail = warnings.length > 0 ? `${reason}. ${warnings.join(' ')}` : reason
+      return sendProblem(reply, { ...notReady(reason), detail })
     },
   })
   route('GET', '/metrics', {
