@@ -29,6 +29,8 @@ x-node: &node
 x-settings: &settings # tasks.quorate resolves to all nodes, and is looked up repeatedly.
   QUORATE_JOIN: tasks.quorate
   QUORATE_RESP_PORT: 7482
+  # Not published, because the Sentinel names addresses inside the network. Remove it for an image before 0.4.0.
+  QUORATE_SENTINEL_PORT: 26379
   QUORATE_SECRET: ${QUORATE_SECRET:-}
   QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-1GiB}
 

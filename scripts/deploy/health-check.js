@@ -41,7 +41,7 @@ const isAuto = /auto/i.test(process.env['QUORATE_PROCESSES'] ?? '')
 const processes = isAuto ? availableParallelism() : (numberIn('QUORATE_PROCESSES') ?? 1)
 const own = Array.from({ length: processes > 1 ? processes : 0 }, (_, index) => {
   const port = shared + 2 * (index + 1)
-  return port === numberIn('QUORATE_RESP_PORT') ? port + 1 : port
+  return ['QUORATE_RESP_PORT', 'QUORATE_SENTINEL_PORT'].map(numberIn).includes(port) ? port + 1 : port
 })
 const answers = await Promise.all([shared, ...own].map((port) => ask(port)))
 process.exit(answers.includes('recovered') && !answers.includes('unhealthy') ? 0 : 1)

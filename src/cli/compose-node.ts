@@ -15,8 +15,8 @@ import { SocketTransport } from '../io/socket-transport.ts'
 import { endOfTurn, SystemClock } from '../io/system-clock.ts'
 import { QuorateNode } from '../node/node.ts'
 import { DEFAULT_LIMITS, DEFAULT_REPAIR_OPTIONS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
+import { Sentinels } from '../node/sentinels.ts'
 import { RedisPrograms } from '../resp/programs.ts'
-import type { RespServer } from '../resp/server.ts'
 import { Admission } from '../service/admission.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { openTelemetryTracer } from '../telemetry/open-telemetry.ts'
@@ -27,7 +27,7 @@ import { nodeAddresses } from './node-addresses.ts'
 import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import type { SharedPorts } from './processes/member-process.ts'
 import { openLog } from './readable-log.ts'
-import { connectionBudgets, listenForRedis, reservedModeOf } from './redis-port.ts'
+import { connectionBudgets, listenForRedis, type RedisPorts, reservedModeOf } from './redis-port.ts'
 import {
   reportPermissions,
   warnOfDescriptorShortage,
@@ -91,7 +91,9 @@ export async function composeNode(
   const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)
   if (disk !== null) reportPermissions(logger, disk.permissions)
   let security: NodeSecurity | undefined
-  let resp = null as RespServer | null
+  let redis = null as RedisPorts | null
+  const closeRedis = (withinMs: number): Promise<unknown> =>
+    Promise.all([redis?.data.close(withinMs), redis?.sentinel?.close(withinMs)])
   try {
     security = await loadSecurity(settings, logger)
     const { access, certificate } = security
@@ -103,7 +105,7 @@ export async function composeNode(
       (request) => node.askAboutScript(request),
       () => random.next(),
     )
-    const node: QuorateNode = new QuorateNode({
+    const options: NodeOptions = {
       ...nodeSettings(settings, budget.openValueFilesMax),
       version,
       peerAddress: peers.listening,
@@ -111,6 +113,7 @@ export async function composeNode(
       clientAddress: clients.advertised,
       reservedMode: reservedModeOf(settings),
       programs,
+      onSentinel: (member, announcement) => sentinels?.receive(member, announcement),
       clientTls: certificate !== null,
       clock: new SystemClock(),
       transport: new SocketTransport(budget.peerConnectionsMax, {
@@ -131,21 +134,23 @@ export async function composeNode(
       },
       collectGarbage,
       repairOptions: DEFAULT_REPAIR_OPTIONS,
-    })
+    }
+    const node: QuorateNode = new QuorateNode(options)
+    const sentinels = settings.sentinelPort === null ? null : new Sentinels(node.lifecycle, options)
     // The HTTP server starts before the node has joined, so that liveness probes succeed while readiness probes still
     // fail.
-    const { host, port } = clients
+    const { host, port, advertisedHost } = clients
     const limits = { valueBytesMax: settings.valueBytesMax, connectionsMax: budget.clientConnectionsMax }
     // Beyond loopback any name is allowed until the operator lists some, and the advertised host must not start such a
     // list.
     const isRestricted = clients.isLoopback || settings.allowedHosts.length > 0
-    const allowedHosts = isRestricted ? [clients.advertisedHost, ...settings.allowedHosts] : []
+    const allowedHosts = isRestricted ? [advertisedHost, ...settings.allowedHosts] : []
     const tls = certificate && { certificate, allowsPlainHttp: settings.allowPlainHttp }
     const admission = new Admission(NODE_EVENT_LOOP)
     const respLimits = { ...limits, connectionsMax: respConnectionsMax }
     const openRedis = async (): Promise<void> => {
-      const deps = { node, logger, limits: respLimits, access, admission, traffic, programs }
-      resp = await listenForRedis(settings, deps, tls, shared !== null)
+      const deps = { node, logger, limits: respLimits, access, admission, traffic, programs, sentinels, advertisedHost }
+      redis = await listenForRedis(settings, deps, tls, shared !== null)
     }
     if (shared === null) await openRedis()
     const http = await explainingListen(
@@ -158,7 +163,7 @@ export async function composeNode(
     }
     let closed: Promise<unknown> | null = null
     const closeServers = (withinMs: number): Promise<unknown> =>
-      (closed ??= Promise.all([http.close(withinMs), resp?.close(withinMs)]))
+      (closed ??= Promise.all([http.close(withinMs), closeRedis(withinMs)]))
     return {
       clientUrl: http.address,
       async start() {
@@ -170,7 +175,8 @@ export async function composeNode(
         // If they all leave, the port stays open for liveness probes.
         node.lifecycle.onLeavingSiblings(() => {
           http.unshare()
-          void resp?.finish(0)
+          void redis?.data.finish(0)
+          void redis?.sentinel?.finish(0)
         })
       },
       async drain(deadlineMs, why) {
@@ -178,7 +184,11 @@ export async function composeNode(
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)
         const requestsEndAt = performance.now() + deadlineMs - closingMs
         node.lifecycle.finish()
-        const finished = await Promise.all([http.finish(deadlineMs - closingMs), resp?.finish(deadlineMs - closingMs)])
+        // The Sentinel port stays open meanwhile, and names another member.
+        const finished = await Promise.all([
+          http.finish(deadlineMs - closingMs),
+          redis?.data.finish(deadlineMs - closingMs),
+        ])
         // Writes may still be running after their clients have left. This call completes the rounds that run out of
         // time, so that each request gets a response.
         await node.lifecycle.drain(Math.max(0, requestsEndAt - performance.now()))
@@ -200,7 +210,7 @@ export async function composeNode(
     }
   } catch (error) {
     security?.stop()
-    await resp?.close(0)
+    await closeRedis(0)
     await disk?.close()
     throw error
   }

@@ -1,4 +1,4 @@
-// Opens the Redis port on the addresses of the HTTP port, and with its TLS.
+// Opens the Redis and Sentinel ports on the addresses of the HTTP port, and with its TLS.
 
 import type { Settings } from '../config/settings.ts'
 import { QuorateError } from '../errors.ts'
@@ -8,25 +8,36 @@ import { terminateTls, type TlsOptions } from '../http/tls-termination.ts'
 import { type DescriptorBudget, descriptorBudget, type Descriptors } from '../io/descriptor-budget.ts'
 import { explainingListen } from '../io/listen-address.ts'
 import type { NodeOptions } from '../node/options.ts'
+import type { Sentinels } from '../node/sentinels.ts'
 import { bucketsOf } from '../resp/databases.ts'
-import { RESP_LIMITS } from '../resp/limits.ts'
+import { RESP_LIMITS, SENTINEL_BUFFERED_BYTES_MAX } from '../resp/limits.ts'
 import { createRespServer, SURPLUS_CONNECTIONS_MAX, type RespServer, type RespServerOptions } from '../resp/server.ts'
 import { checkNames } from '../service/checks.ts'
 import { HEAP_SHARE_BYTES } from '../telemetry/heap-share.ts'
 import type { Logger } from '../telemetry/log.ts'
-import type { TrafficMeter } from '../telemetry/traffic.ts'
+import { RedisCounters, type TrafficMeter } from '../telemetry/traffic.ts'
 
-type Deps = Pick<RespServerOptions, 'node' | 'limits' | 'access' | 'admission' | 'programs'> & {
+type Deps = Pick<RespServerOptions, 'node' | 'access' | 'admission' | 'programs'> & {
   readonly logger: Logger
   readonly traffic: TrafficMeter
+  /** `connectionsMax` is for both ports together. */
+  readonly limits: { readonly valueBytesMax: number; readonly connectionsMax: number }
+  readonly advertisedHost: string
+  readonly sentinels: Sentinels | null
 }
 
-/** Divides the descriptors for clients. The Redis port gets what HTTP does not need, and at least a quarter. */
+export interface RedisPorts {
+  readonly data: RespServer
+  readonly sentinel: RespServer | null
+}
+
+/** Divides the descriptors for clients. The Redis ports get what HTTP does not need, and at least a quarter. */
 export function connectionBudgets(
   descriptors: Descriptors,
-  { respPort }: Settings,
+  { respPort, sentinelPort }: Settings,
 ): { budget: DescriptorBudget; respConnectionsMax: number } {
-  const [wanted, extra] = respPort === null ? [0, 0] : [RESP_LIMITS.connectionsMax, SURPLUS_CONNECTIONS_MAX]
+  const ports = [respPort, sentinelPort].filter((port) => port !== null).length
+  const [wanted, extra] = [ports * RESP_LIMITS.connectionsMax, ports * SURPLUS_CONNECTIONS_MAX]
   const both = descriptorBudget(descriptors, HTTP_LIMITS.connectionsMax + wanted, CONNECTION_DESCRIPTORS_EXTRA + extra)
   const total = both.clientConnectionsMax
   const respConnectionsMax = Math.min(wanted, Math.max(total - HTTP_LIMITS.connectionsMax, Math.floor(total / 4)))
@@ -39,15 +50,15 @@ export function reservedModeOf({ respPort, respDatabases, respCache }: Settings)
   return { bucket: bucketsOf(respDatabases).get(0) as string, conflict: 'atomic' }
 }
 
-/** Null if the port is off. Rejects with `config` if it cannot be bound, or a database has an invalid bucket name. */
+/** Null if they are off. Rejects with `config` if one cannot be bound, or a database has an invalid bucket name. */
 export async function listenForRedis(
   settings: Settings,
-  deps: Deps,
+  { sentinels, advertisedHost, ...deps }: Deps,
   tls: TlsOptions | null,
   reusePort: boolean,
-): Promise<RespServer | null> {
-  const { host, respPort: port, respDatabases: databases } = settings
-  if (port === null) return null
+): Promise<RedisPorts | null> {
+  const { host, respPort, sentinelPort, respDatabases: databases } = settings
+  if (respPort === null) return null
   for (const entry of databases) {
     const rejection = checkNames(entry.slice(entry.indexOf('=') + 1))
     if (rejection !== null)
@@ -57,25 +68,41 @@ export async function listenForRedis(
   const { latency } = counters
   deps.traffic.include('redis', latency)
   const { first, others } = await resolveListenAddresses(host)
-  const server = await explainingListen(
-    { host, port, hostFlag: '--host', portFlag: '--resp-port' },
-    createRespServer({
-      ...deps,
-      limits: { heapBytesMax: HEAP_SHARE_BYTES, ...deps.limits },
-      hosts: [first, ...others],
-      port,
-      reusePort,
-      databases,
-      onServed: (isFailed, ms) => latency.observe(isFailed ? 500 : 200, ms),
-      counters,
-      createsCaches: settings.respCache,
-      isMultiLoose: settings.respLooseMulti,
-      tls: tls && {
-        terminate: (listener) => terminateTls(listener, tls, HTTP_LIMITS.headersTimeoutMs),
-        allowsPlainText: tls.allowsPlainHttp,
-      },
-    }),
-  )
-  deps.logger.info({ host, port: server.port }, 'listening for Redis clients')
-  return server
+  const common = {
+    ...deps,
+    hosts: [first, ...others],
+    reusePort,
+    databases,
+    createsCaches: settings.respCache,
+    isMultiLoose: settings.respLooseMulti,
+    tls: tls && {
+      terminate: (listener) => terminateTls(listener, tls, HTTP_LIMITS.headersTimeoutMs),
+      allowsPlainText: tls.allowsPlainHttp,
+    },
+  } satisfies Partial<RespServerOptions>
+  const listen = (portFlag: string, options: RespServerOptions): Promise<RespServer> =>
+    explainingListen({ host, port: options.port, hostFlag: '--host', portFlag }, createRespServer(options))
+  const total = deps.limits.connectionsMax
+  const connectionsMax = sentinels ? Math.min(RESP_LIMITS.connectionsMax, Math.floor((total * 2) / 3)) : total
+  const limits = { ...deps.limits, heapBytesMax: HEAP_SHARE_BYTES, connectionsMax }
+  const data = await listen('--resp-port', {
+    ...{ ...common, port: respPort, limits, counters },
+    onServed: (isFailed, ms) => latency.observe(isFailed ? 500 : 200, ms),
+  })
+  deps.logger.info({ host, port: data.port }, 'listening for Redis clients')
+  if (sentinels === null || sentinelPort === null) return { data, sentinel: null }
+  const sentinel = await listen('--sentinel-port', {
+    ...{ ...common, port: sentinelPort, sentinels, counters: new RedisCounters() },
+    limits: { ...limits, connectionsMax: total - connectionsMax, bufferedBytesMax: SENTINEL_BUFFERED_BYTES_MAX },
+  }).catch(async (error: unknown) => {
+    await data.close(0)
+    throw error
+  })
+  deps.logger.info({ host, port: sentinel.port }, 'listening as a Redis Sentinel')
+  sentinels.open({ host: advertisedHost, respPort: data.port, sentinelPort: sentinel.port }, () => {
+    const connections = data.disconnect() + sentinel.disconnect()
+    if (connections > 0)
+      deps.logger.info({ connections }, 'closing Redis connections, because this node is not ready or has no quorum')
+  })
+  return { data, sentinel }
 }

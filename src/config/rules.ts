@@ -15,11 +15,23 @@ export function rulesBroken(settings: Settings): Violation[] {
     'peerPort',
     `port and peerPort are both ${port}: clients and nodes need a port each`,
   )
-  const { respPort } = settings
+  const { respPort, sentinelPort } = settings
   rule(
     !respPort || (respPort !== port && (respPort !== peerPort || settings.host !== settings.peerHost)),
     'respPort',
     `respPort is ${respPort}, which is also ${respPort === port ? 'port' : 'peerPort'}: Redis clients need a port of their own`,
+  )
+  rule(
+    sentinelPort === null || respPort !== null,
+    'sentinelPort',
+    'sentinelPort is set, but respPort is not; the Sentinel sends clients to the Redis port, so set --resp-port too',
+  )
+  const others = { port, respPort, ...(settings.host === settings.peerHost && { peerPort }) }
+  const [same] = Object.entries(others).find(([, other]) => other === sentinelPort) ?? []
+  rule(
+    !sentinelPort || same === undefined,
+    'sentinelPort',
+    `sentinelPort is ${sentinelPort}, which is also ${same}: the Sentinel needs a port of its own`,
   )
   const databases = settings.respDatabases.map((entry) => Number.parseInt(entry, 10))
   const repeated = databases.find((database, index) => databases.indexOf(database) < index)

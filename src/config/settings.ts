@@ -28,8 +28,12 @@ const GIB = 1024 * MIB
 const VALUE_BYTES_LIMIT = 16 * MIB
 
 function port(description: string, value: number): Type.TInteger {
-  const expected = 'a port from 0 to 65535, where 0 picks a free one'
-  return Type.Integer({ kind: 'integer', minimum: 0, maximum: 65_535, default: value, description, expected })
+  return Type.Integer({ kind: 'integer', ...PORTS, default: value, description, expected: PORT_RULE })
+}
+
+function optionalPort(description: string): Type.TUnion<[Type.TInteger, Type.TNull]> {
+  const options = { kind: 'integer', default: null, description, expected: PORT_RULE }
+  return Type.Union([Type.Integer(PORTS), Type.Null()], options)
 }
 
 function bytes(description: string, value: number, minimum: number, maximum: number): Type.TInteger {
@@ -77,6 +81,8 @@ export const PROCESSES_MAX = 64
 
 const NAME = `^[A-Za-z0-9][A-Za-z0-9._-]{0,${NAME_LENGTH_MAX - 1}}$`
 const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", a letter or digit first'
+const PORTS = { minimum: 0, maximum: 65_535 }
+const PORT_RULE = 'a port from 0 to 65535, where 0 picks a free one'
 const ADDRESS_RULE = 'an address such as host, host:port, ::1 or [::1]:port'
 
 export const SettingsSchema = Type.Object({
@@ -96,12 +102,8 @@ export const SettingsSchema = Type.Object({
     description: 'further host names that browsers may use for this node; *.example.com covers subdomains',
     expected: 'a list of at most 100 host names, such as db.example.com, *.example.com or *',
   }),
-  respPort: Type.Union([Type.Integer({ minimum: 0, maximum: 65_535 }), Type.Null()], {
-    kind: 'integer',
-    default: null,
-    description: 'port to listen on for Redis clients (default: off)',
-    expected: 'a port from 0 to 65535, where 0 picks a free one',
-  }),
+  respPort: optionalPort('port to listen on for Redis clients (default: off)'),
+  sentinelPort: optionalPort('port to answer on as a Redis Sentinel, so that Redis clients fail over (default: off)'),
   respDatabases: Type.Array(Type.String({ pattern: '^(0|[1-9][0-9]{0,3})=.+$' }), {
     kind: 'list',
     default: [],

@@ -52,6 +52,11 @@ export const LUA_JSON_ITEMS_MAX = 250_000
 export const SCRIPTS_MAX = 10_000
 export const SCRIPTS_BYTES_MAX: number = 32 * MIB
 
+/** On the Sentinel port: one connection's subscriptions, the name of each, and what all connections together buffer. */
+export const SUBSCRIPTIONS_MAX = 64
+export const CHANNEL_BYTES_MAX = 64
+export const SENTINEL_BUFFERED_BYTES_MAX: number = 16 * MIB
+
 export interface RespLimits {
   readonly valueBytesMax: number
   readonly connectionsMax: number

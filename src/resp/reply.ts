@@ -21,6 +21,8 @@ export type Reply =
   /** Text for people, which RESP3 marks as such. */
   | { readonly verbatim: string }
   | { readonly map: readonly (readonly [Reply, Reply])[] }
+  /** Several messages that answer one command, as after SUBSCRIBE. */
+  | { readonly pushes: readonly (readonly Reply[])[] }
   | typeof NULL_ARRAY
   /** Never sent: the key that a script needs (`commands/scripts.ts`). */
   | { readonly wanted: Buffer }
@@ -80,6 +82,11 @@ function encodeAny(reply: Reply, protocol: Protocol): Buffer {
       const entries = item.map
       text += protocol === 3 ? `%${entries.length}\r\n` : `*${2 * entries.length}\r\n`
       for (const entry of entries) for (const element of entry) add(element)
+    } else if ('pushes' in item) {
+      for (const push of item.pushes) {
+        text += `${protocol === 3 ? '>' : '*'}${push.length}\r\n`
+        for (const element of push) add(element)
+      }
     }
   }
   add(reply)

@@ -6,6 +6,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { QuorateError } from '../errors.ts'
 import type { NodeApi } from '../node/api.ts'
+import type { Sentinels } from '../node/sentinels.ts'
 import type { AccessControl } from '../service/access-control.ts'
 import type { Admission } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
@@ -13,6 +14,8 @@ import { SERVICE_LIMITS } from '../service/limits.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { RedisCounters } from '../telemetry/traffic.ts'
 import type { Shared } from './commands/command.ts'
+import { sentinelCommands } from './commands/sentinel.ts'
+import { COMMANDS } from './commands/table.ts'
 import { Connection, type ConnectionHooks, LINGER_MS } from './connection.ts'
 import { Databases } from './databases.ts'
 import { UnknownOutcome } from './failures.ts'
@@ -37,6 +40,8 @@ export interface RespServerOptions {
   readonly createsCaches: boolean
   readonly programs: RedisPrograms
   readonly counters: RedisCounters
+  /** If given, this is a Sentinel port, which serves no data. */
+  readonly sentinels?: Sentinels
   readonly limits?: Partial<RespLimits>
   readonly onServed?: ConnectionHooks['onServed']
   /** Null without TLS. `terminate` puts TLS in front of a server, and returns a function that closes its sockets. */
@@ -45,6 +50,8 @@ export interface RespServerOptions {
 
 export interface RespServer {
   readonly port: number
+  /** Closes each connection once its commands are answered, and returns their number. New ones are still accepted. */
+  disconnect(): number
   /**
    * Stops listening, and closes each connection once its commands are answered. Resolves with false if some are not
    * after `withinMs`.
@@ -61,7 +68,7 @@ const KEEP_ALIVE_MS = 300_000
 const LOG_INTERVAL_MS = 60_000
 
 export async function createRespServer(options: RespServerOptions): Promise<RespServer> {
-  const { node, logger, admission, tls, counters } = options
+  const { node, logger, admission, tls, counters, sentinels } = options
   const limits: RespLimits = { ...RESP_LIMITS, valueBytesMax: SERVICE_LIMITS.valueBytesMax, ...options.limits }
   const service = new KvService(
     node,
@@ -79,6 +86,8 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     port: options.port,
     programs: options.programs,
     counters,
+    mode: sentinels ? 'sentinel' : 'standalone',
+    commands: sentinels ? sentinelCommands(sentinels) : COMMANDS,
   } satisfies Shared
 
   const loggedAt = new Map<string, number>()
@@ -159,10 +168,14 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     listeners.push({ server, cut })
   }
 
+  const disconnect = (): number => {
+    for (const connection of connections) connection.finish()
+    return connections.size
+  }
   const finish = async (withinMs: number): Promise<boolean> => {
     if (!isDraining) for (const { server } of listeners) server.close()
     isDraining = true
-    for (const connection of connections) connection.finish()
+    disconnect()
     const outcome = Promise.withResolvers<boolean>()
     const timer = setTimeout(() => outcome.resolve(false), withinMs)
     void Promise.all([...connections].map(({ finished }) => finished)).then(() => outcome.resolve(true))
@@ -170,6 +183,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
   }
   return {
     port: shared.port,
+    disconnect,
     finish,
     close: async (withinMs) => {
       await finish(withinMs)

@@ -8,7 +8,7 @@ import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/argumen
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
 import { scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
-import { COMMANDS, UNSUPPORTED } from './commands/table.ts'
+import { UNSUPPORTED } from './commands/table.ts'
 import { exclusiveJob, type Job, jobOf } from './execution.ts'
 import { NO_AUTH } from './failures.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from './limits.ts'
@@ -44,7 +44,7 @@ export class Session {
 
   /** Whether a command may bypass `accept` if it is plain (`plain-commands.ts`). */
   get takesPlain(): boolean {
-    return this.#transaction === null && this.isAuthenticated
+    return this.#transaction === null && this.#shared.mode === 'standalone' && this.isAuthenticated
   }
 
   get heldBytes(): number {
@@ -64,7 +64,7 @@ export class Session {
     const { words, bytes } = parsed
     const wordCount = words.length
     const name = wordOf(words[0])
-    const command = COMMANDS.get(name)
+    const command = this.#shared.commands.get(name)
     if (command === undefined)
       return UNSUPPORTED.has(name) ? this.#refuseSupport(unknownCommand(words)) : this.#refuse(unknownCommand(words))
     this.#shared.counters.countCommand(name)

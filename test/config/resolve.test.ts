@@ -72,11 +72,12 @@ describe('precedence', () => {
         !['siblingBytesMax', 'valueBytesMax', 'heartbeatMs', 'expect', 'data', 'tlsCert', 'tlsKey'].includes(name),
     )) {
       const [flag, env] = samples[setting.name] ?? samples[setting.kind] ?? ['', '']
-      const first = effective({ flags: { [setting.name]: flag } }).settings[setting.name]
-      const both = effective({ flags: { [setting.name]: flag }, env: { [setting.env]: env } })
+      const needed = { QUORATE_RESP_PORT: '7482' }
+      const first = effective({ env: needed, flags: { [setting.name]: flag } }).settings[setting.name]
+      const both = effective({ flags: { [setting.name]: flag }, env: { ...needed, [setting.env]: env } })
       expect([setting.name, both.settings[setting.name]]).toEqual([setting.name, first])
       expect(both.provenance[setting.name].source).toBe('flag')
-      expect(effective({ env: { [setting.env]: env } }).provenance[setting.name].source).toBe('env')
+      expect(effective({ env: { ...needed, [setting.env]: env } }).provenance[setting.name].source).toBe('env')
     }
   })
 
@@ -203,6 +204,10 @@ describe('violations', () => {
     expect(complaints({ flags: { heartbeatMs: '1500' } })).toEqual([expect.stringContaining('two heartbeats')])
     expect(complaints({ flags: { valueBytesMax: '8MiB' } })).toEqual([expect.stringContaining('siblingBytesMax')])
     expect(complaints({ flags: { expect: '3' } })).toEqual([expect.stringContaining('join is empty')])
+    expect(complaints({ flags: { sentinelPort: '1' } })).toEqual([expect.stringContaining('set --resp-port')])
+    expect(complaints({ flags: { sentinelPort: '1', respPort: '1' } })).toEqual([
+      expect.stringContaining('also respPort'),
+    ])
   })
 
   it('say what is wrong with the config file itself', () => {

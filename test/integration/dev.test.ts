@@ -8,6 +8,8 @@ import { join, resolve } from 'node:path'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freeBasePort } from '../../scripts/harness/ports.ts'
 import { until } from '../../scripts/harness/waiting.ts'
+import { listenIfFree } from '../../src/cli/free-ports.ts'
+import { RawClient } from '../resp/raw-client.ts'
 import { runCli } from '../cli/fake-node.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
@@ -99,7 +101,11 @@ describe('quorate dev', { timeout: 180_000 }, () => {
   it('starts a cluster of five nodes, stops them all on exit, and keeps their data across a restart', async () => {
     const basePort = await freeBasePort(5)
     const data = newFolder()
+    await using _taken = await listenIfFree('127.0.0.1', basePort + 19)
     const first = await dev(5, basePort, '--data', data)
+    expect(first.stdout()).toContain(`Redis clients: ${[9, 29, 39, 49].map((above) => basePort + above).join(', ')}\n`)
+    using sentinel = await RawClient.connect(basePort + 9)
+    expect(await sentinel.send('ROLE')).toContain('$sentinel')
     expect(first.nodes.map(({ name, url }) => [name, url])).toEqual(
       [0, 1, 2, 3, 4].map((index) => [`node-${index}`, `http://127.0.0.1:${basePort + 10 * index}`]),
     )

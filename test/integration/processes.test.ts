@@ -74,7 +74,7 @@ test('two processes share the ports and the budgets, are restarted, and stop on 
   const budgets = { 'memory-bytes-max': '1GiB', 'disk-bytes-max': '2GiB', 'hint-bytes-max': '8MiB', weight: 3 }
   // An increment cannot be repeated, so a member that stalls must stay reachable.
   const flags = { ...SMALL, ...budgets, 'heartbeat-ms': 1000, 'failure-timeout-ms': 6000 }
-  const node = new StartedNode({ ...flags, processes: 2, data: scratchDirectory(), 'resp-port': 0 })
+  const node = new StartedNode({ ...flags, processes: 2, data: scratchDirectory(), 'resp-port': 0, 'sentinel-port': 0 })
   const url = await node.ready()
   const { members, warnings } = await settled(url, ['n', 'n.p2'])
   expect(node.stdout).toBe(`ready n ${url} pid=${node.child.pid}\n`)
@@ -94,6 +94,13 @@ test('two processes share the ports and the budgets, are restarted, and stop on 
   expect(answering).toEqual(new Set(['n', 'n.p2']))
   const redisPorts = logOf(node).flatMap(({ msg, port }) => (msg === 'listening for Redis clients' ? [port] : []))
   expect(redisPorts).toEqual([redisPorts[0], redisPorts[0]])
+  const sentinelPorts = logOf(node).flatMap(({ msg, port }) => (msg === 'listening as a Redis Sentinel' ? [port] : []))
+  expect(sentinelPorts).toEqual([sentinelPorts[0], sentinelPorts[0]])
+  using sentinel = await RawClient.connect(sentinelPorts[0]!)
+  expect(await sentinel.pipeline('SENTINEL get-master-addr-by-name a', 'SENTINEL sentinels a')).toEqual([
+    ['*2', '$127.0.0.1', `$${redisPorts[0]}`],
+    ['*0'],
+  ])
   for (let count = 1; count <= 10; count++) {
     using redis = await RawClient.connect(redisPorts[0]!)
     expect(String(await redis.send('INCR', 'count'))).toBe(`:${count}`)

@@ -32,9 +32,10 @@ services:
       QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
       # If this is empty, the node takes 75% of the limit below or of a smaller host's RAM, up to 4 GiB.
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-}
-      # A name without a value is passed on only if it is exported. Release 0.2.0 does not know these, and refuses them even when empty.
+      # A name without a value is passed on only if it is exported. Earlier releases do not know these, and refuse them even when empty.
       QUORATE_RESP_CACHE:
       QUORATE_FEED_EPOCH:
+      QUORATE_SENTINEL_PORT:
       # The members on each host. They share the volume, the client ports and the memory budget.
       QUORATE_PROCESSES:
     secrets: [quorate, auth, tls-cert, tls-key]

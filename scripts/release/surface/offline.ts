@@ -41,6 +41,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   dev: true,
   allowedHosts: 'a.invalid,b.invalid',
   respPort: '1236',
+  sentinelPort: '1237',
   respDatabases: '0=cache,20=locks',
   respLooseMulti: true,
   respCache: true,

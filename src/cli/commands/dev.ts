@@ -34,6 +34,7 @@ interface DevFlags {
 }
 
 const PORT_STEP = 10
+const SENTINEL_OFFSET = 9
 const PORT_MAX = 65_535
 /** How the user invokes the CLI, which differs between a clone and an installed package. */
 const COMMAND = extname(import.meta.filename) === '.ts' ? 'npm run -s quorate --' : 'quorate'
@@ -48,7 +49,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--nodes <count>', 'how many nodes', integer(1, 64), 5)
     .option(
       '--base-port <port>',
-      'client port of node 0; node i uses this port + 10·i, the next port for peers, and the one after that for Redis clients',
+      'client port of node 0; node i uses this port + 10·i, and above that +1 for peers, +2 for Redis clients and +9 as a Redis Sentinel',
       integer(1, PORT_MAX),
       7480,
     )
@@ -68,7 +69,7 @@ export function register(command: Command, io: CommandIo): void {
       warnOfLittleMemory(flags.nodes, io)
       const folder = flags.memory ? mkdtempSync(join(tmpdir(), 'quorate-dev-')) : resolve(flags.data ?? './.quorate')
       try {
-        await runCluster(plans(folder, flags, [...securityOptions(flags), ...startOptions]), io, flags)
+        await runCluster(await plans(folder, flags, [...securityOptions(flags), ...startOptions], io), io, flags)
       } finally {
         if (flags.memory) rmSync(folder, { recursive: true, force: true })
       }
@@ -119,9 +120,23 @@ interface DevPlan extends ChildNodePlan {
   readonly port: number
 }
 
-function plans(folder: string, flags: DevFlags, startOptions: readonly string[]): DevPlan[] {
+/** The Sentinel ports that can be opened. Further processes need the ports up to the next node's for themselves. */
+async function sentinelPorts(ports: number[], startOptions: readonly string[], io: CommandIo): Promise<number[]> {
+  if (Number(settingOf(startOptions, '--processes', io.env['QUORATE_PROCESSES']) ?? 1) !== 1) return []
+  const wanted = ports.map((port) => port + SENTINEL_OFFSET).filter((port) => port <= PORT_MAX)
+  const taken = await portsInUse(HOST, wanted)
+  return wanted.filter((port) => !taken.includes(port))
+}
+
+async function plans(
+  folder: string,
+  flags: DevFlags,
+  startOptions: readonly string[],
+  io: CommandIo,
+): Promise<DevPlan[]> {
   mkdirSync(folder, { recursive: true, mode: 0o700 })
   const ports = Array.from({ length: flags.nodes }, (_, index) => flags.basePort + PORT_STEP * index)
+  const sentinels = await sentinelPorts(ports, startOptions, io)
   const peerHost = peerHostOf(startOptions)
   const isMemoryLimited = defaultMemoryBudget({ ...machineMemory(), nodes: flags.nodes }).reason !== null
   const sharing = isMemoryLimited ? ['--memory-shared-by', String(flags.nodes)] : []
@@ -137,6 +152,7 @@ function plans(folder: string, flags: DevFlags, startOptions: readonly string[])
       ...addresses,
       '--resp-port',
       String(port + 2),
+      ...(sentinels.includes(port + SENTINEL_OFFSET) ? ['--sentinel-port', String(port + SENTINEL_OFFSET)] : []),
       ...storage,
       ...cluster,
       '--dev',
@@ -243,6 +259,7 @@ function tryNext(
   const certificate = settingOf(last?.plan.args ?? [], '--tls-cert', env['QUORATE_TLS_CERT'])
   const curl = `curl${certificate === null ? '' : ` --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
   const redis = `redis-cli${certificate === null ? '' : ` --tls --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -a "$QUORATE_TOKEN"'}`
+  const sentinels = nodes.flatMap(({ plan }) => Number(settingOf(plan.args, '--sentinel-port', undefined)) || [])
   const killing =
     nodes.length > 2
       ? `  kill -9 ${last?.pid}   # kills ${last?.plan.name}; reads and writes still work\n`
@@ -254,6 +271,7 @@ function tryNext(
     `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
     `  ${redis} -p ${basePort + 2} incr visits   # the Redis protocol\n` +
     `${killing}\nConsole:       ${origin(0)}/console\nAPI reference: ${origin(0)}/docs\n` +
+    (sentinels.length > 0 ? `Sentinel ports for Redis clients: ${sentinels.join(', ')}\n` : '') +
     `Ctrl-C stops the cluster.\n`
   )
 }

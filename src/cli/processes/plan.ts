@@ -91,9 +91,11 @@ export async function planHost(node: Settings, count: number): Promise<HostPlan>
     throw refuse(`${budget} leaves each less than ${formatBytes(SHARE_BYTES_MIN[budget])}. Raise it`)
   }
   const { clients, peers } = await nodeAddresses(node)
-  const redis = { ...clients, port: node.respPort ?? 0, portFlag: '--resp-port' }
-  const respPort = node.respPort === null ? null : await explainingListen(redis, choosePort(redis))
-  const taken = new Set([clients.port, peers.port, respPort])
+  const shared = async (port: number | null, portFlag: string): Promise<number | null> =>
+    port === null ? null : explainingListen({ ...clients, port, portFlag }, choosePort({ ...clients, port }))
+  const respPort = await shared(node.respPort, '--resp-port')
+  const sentinelPort = await shared(node.sentinelPort, '--sentinel-port')
+  const taken = new Set([clients.port, peers.port, respPort, sentinelPort])
   const portAbove = async (base: typeof clients, isFree: boolean, number: number): Promise<number> => {
     let port = isFree ? await choosePort({ ...base, port: 0 }) : base.port + 2 * number
     while (taken.has(port)) port++
@@ -110,7 +112,7 @@ export async function planHost(node: Settings, count: number): Promise<HostPlan>
     const peerAddress = formatAddress(peers.advertisedHost, advertisedPort + peerPort - peers.port)
     const settings: Settings = {
       ...node,
-      ...{ processes: count, name: processName(node.name, number), port, peerPort, respPort },
+      ...{ processes: count, name: processName(node.name, number), port, peerPort, respPort, sentinelPort },
       advertise: node.advertise === null ? null : peerAddress,
       data: node.data === null ? null : directoryOf(node.data, number),
       // Only first processes form a cluster, so that --expect counts hosts. The others join it.

@@ -56,8 +56,9 @@ export async function supervise(
 async function requireFreePorts({ host, peerHost }: Settings, { sharedPort, members }: HostPlan): Promise<void> {
   const clients = { host, hostFlag: '--host', portFlag: '--port' }
   await requireFreePort({ ...clients, port: sharedPort })
-  const respPort = members[0]?.settings.respPort ?? null
+  const { respPort = null, sentinelPort = null } = members[0]?.settings ?? {}
   if (respPort !== null) await requireFreePort({ ...clients, port: respPort, portFlag: '--resp-port' })
+  if (sentinelPort !== null) await requireFreePort({ ...clients, port: sentinelPort, portFlag: '--sentinel-port' })
   for (const { name, port, peerPort } of members.map(({ settings }) => settings)) {
     const derived = (flag: string): string => `${flag}, from which this port of ${name} is derived`
     await requireFreePort({ ...clients, port, portFlag: derived('--port') })

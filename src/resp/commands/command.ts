@@ -20,7 +20,7 @@ export interface Context {
   readonly limits: Pick<RespLimits, 'valueBytesMax'>
 }
 
-/** State shared by all connections of a node. */
+/** State shared by all connections to a port. */
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
@@ -33,6 +33,8 @@ export interface Shared extends Context {
   readonly limits: RespLimits
   readonly isMultiLoose: boolean
   readonly port: number
+  readonly mode: 'standalone' | 'sentinel'
+  readonly commands: ReadonlyMap<string, Command>
 }
 
 /** The state of a connection that commands can change. */
@@ -42,6 +44,8 @@ export interface ClientState {
   database: number
   protocol: Protocol
   name: Buffer | null
+  /** Only on the Sentinel port. */
+  subscriptions?: { readonly channels: Set<string>; readonly patterns: Set<string> }
 }
 
 /** The environment in which a command runs. */

@@ -61,7 +61,7 @@ function hello(words: Words, client: ClientState, shared: Shared): Reply {
   client.name = name
   client.protocol = version === 3n ? 3 : 2
   const { protocol: proto, id } = client
-  const fields = { server: 'redis', version: REDIS_VERSION, proto, id, mode: 'standalone', role: 'master', modules: [] }
+  const fields = { server: 'redis', version: REDIS_VERSION, proto, id, mode: shared.mode, role: 'master', modules: [] }
   return { map: Object.entries(fields) }
 }
 

@@ -8,6 +8,7 @@ import type { ClientState, LocalCommand, Shared } from './command.ts'
 import { REDIS_VERSION, subcommandOf } from './server.ts'
 
 type Fields = Readonly<Record<string, string | number>>
+type Sections = Readonly<Record<string, (client: ClientState, shared: Shared) => Fields>>
 
 /** The part of `/v1/stats` that is shown here. */
 interface Stats {
@@ -42,15 +43,19 @@ function keyspaceOf({ target }: ClientState, { databases, service, node }: Share
   return Object.fromEntries(lines)
 }
 
-const SECTIONS: Readonly<Record<string, (client: ClientState, shared: Shared) => Fields>> = {
-  Server: (_client, { node, port }) => ({
+export function serverSection(_client: ClientState, { node, port, mode }: Shared): Fields {
+  return {
     redis_version: REDIS_VERSION,
-    redis_mode: 'standalone',
+    redis_mode: mode,
     quorate_version: node.version,
     quorate_node: node.name,
     tcp_port: port,
     uptime_in_seconds: Math.floor(process.uptime()),
-  }),
+  }
+}
+
+const SECTIONS: Sections = {
+  Server: serverSection,
   Clients: (_client, { counters, limits }) => ({
     connected_clients: counters.connections,
     maxclients: limits.connectionsMax,
@@ -76,10 +81,14 @@ const SECTIONS: Readonly<Record<string, (client: ClientState, shared: Shared) =>
   Keyspace: keyspaceOf,
 }
 
-function info([, ...names]: Words, client: ClientState, shared: Shared): Reply {
+export function infoOver(sections: Sections): LocalCommand {
+  return { kind: 'local', arity: -1, run: (...asked) => info(sections, ...asked) }
+}
+
+function info(sections: Sections, [, ...names]: Words, client: ClientState, shared: Shared): Reply {
   const wanted = new Set(names.map((name) => wordOf(name)))
   const isAll = wanted.size === 0 || ['all', 'default', 'everything'].some((name) => wanted.has(name))
-  const texts = Object.entries(SECTIONS)
+  const texts = Object.entries(sections)
     .filter(([title]) => isAll || wanted.has(title.toLowerCase()))
     .map(([title, fieldsOf]) => {
       const lines = Object.entries(fieldsOf(client, shared)).map(([name, value]) => `${name}:${value}\r\n`)
@@ -108,6 +117,6 @@ function config(words: Words, client: ClientState, shared: Shared): Reply {
 }
 
 export const INFO_COMMANDS: Readonly<Record<string, LocalCommand>> = {
-  info: { kind: 'local', arity: -1, run: info },
+  info: infoOver(SECTIONS),
   config: { kind: 'local', arity: -2, run: config },
 }
