@@ -239,7 +239,7 @@ function memoryOfProcess(): { resident: number; buffers: number; heap: number } 
 
 /** Maps the settings to the node's options, except for its own addresses and its I/O dependencies. */
 function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettings {
-  const { name, join, zone, weight, partitions, dev } = settings
+  const { name, join, zone, weight, partitions, dev, removeAfter, hostsMin } = settings
   const { siblingsMax, siblingBytesMax, hintBytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin } = settings
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, antiEntropyIntervalMs } = settings
   const bytesMax = settings.memoryBytesMax
@@ -250,6 +250,7 @@ function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettin
     expect: settings.expect ?? (join.length === 0 ? 1 : null),
     clusterName: settings.cluster,
     feedEpoch: settings.feedEpoch,
+    ...(removeAfter !== null && hostsMin !== null && { autoRemoval: { afterMs: removeAfter, hostsMin } }),
     secrets: secretsOf(settings),
     limits: {
       ...DEFAULT_LIMITS,
@@ -272,6 +273,7 @@ type NodeSettings = Pick<
   | 'dev'
   | 'clusterName'
   | 'feedEpoch'
+  | 'autoRemoval'
   | 'secrets'
   | 'limits'
   | 'timings'

@@ -75,5 +75,10 @@ export function rulesBroken(settings: Settings): Violation[] {
     'secretRollout',
     `secretRollout is ${settings.secretRollout}, which needs --secret and --peer-encryption preferred`,
   )
+  rule(
+    settings.removeAfter === null || settings.hostsMin !== null,
+    'hostsMin',
+    'removeAfter is set, but hostsMin is not; --remove-after needs --hosts-min, the fewest hosts that a removal may leave',
+  )
   return broken
 }

@@ -250,6 +250,19 @@ export const SettingsSchema = Type.Object({
       'a new number expires all cursors of change feeds, as is needed after restoring snapshots; the same on all nodes',
     expected: 'a whole number from 0',
   }),
+  removeAfter: Type.Union([Type.Integer({ minimum: 1000, maximum: 30 * 86_400_000 }), Type.Null()], {
+    kind: 'duration',
+    default: null,
+    description:
+      'remove a host that no member has reached for this long, such as 30m; needs --hosts-min (default: off)',
+    expected: 'a duration from 1s to 30d, such as 30m; a number without a unit is in milliseconds',
+  }),
+  hostsMin: Type.Union([Type.Integer({ minimum: 1, maximum: 1000 }), Type.Null()], {
+    kind: 'integer',
+    default: null,
+    description: 'fewest hosts that --remove-after may leave, joining ones included',
+    expected: 'a number of hosts, 1 to 1000',
+  }),
   drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
   logLevel: choice(`lowest level that is logged: ${LOG_LEVELS.join(', ')}`, LOG_LEVELS, 'info'),
   logFormat: choice(

@@ -72,7 +72,7 @@ describe('precedence', () => {
         !['siblingBytesMax', 'valueBytesMax', 'heartbeatMs', 'expect', 'data', 'tlsCert', 'tlsKey'].includes(name),
     )) {
       const [flag, env] = samples[setting.name] ?? samples[setting.kind] ?? ['', '']
-      const needed = { QUORATE_RESP_PORT: '7482' }
+      const needed = { QUORATE_RESP_PORT: '7482', QUORATE_HOSTS_MIN: '3' }
       const first = effective({ env: needed, flags: { [setting.name]: flag } }).settings[setting.name]
       const both = effective({ flags: { [setting.name]: flag }, env: { ...needed, [setting.env]: env } })
       expect([setting.name, both.settings[setting.name]]).toEqual([setting.name, first])
@@ -204,6 +204,7 @@ describe('violations', () => {
     expect(complaints({ flags: { heartbeatMs: '1500' } })).toEqual([expect.stringContaining('two heartbeats')])
     expect(complaints({ flags: { valueBytesMax: '8MiB' } })).toEqual([expect.stringContaining('siblingBytesMax')])
     expect(complaints({ flags: { expect: '3' } })).toEqual([expect.stringContaining('join is empty')])
+    expect(complaints({ flags: { removeAfter: '30m' } })).toEqual([expect.stringContaining('needs --hosts-min')])
     expect(complaints({ flags: { sentinelPort: '1' } })).toEqual([expect.stringContaining('set --resp-port')])
     expect(complaints({ flags: { sentinelPort: '1', respPort: '1' } })).toEqual([
       expect.stringContaining('also respPort'),

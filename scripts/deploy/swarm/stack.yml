@@ -36,6 +36,8 @@ services:
       QUORATE_RESP_CACHE:
       QUORATE_FEED_EPOCH:
       QUORATE_SENTINEL_PORT:
+      QUORATE_REMOVE_AFTER:
+      QUORATE_HOSTS_MIN:
       # The members on each host. They share the volume, the client ports and the memory budget.
       QUORATE_PROCESSES:
     secrets: [quorate, auth, tls-cert, tls-key]
