@@ -20,7 +20,7 @@ function failSyncs(): Disposable {
 test('only the smaller side of a partition has no quorum', async () => {
   const s = await Scenario.begin({ partitions: 64 })
   await s.cutOff(s.r0, s.r1)
-  const lost = expect.stringContaining('no majority')
+  const lost: unknown = expect.stringContaining('no majority')
   expect(await reasons(s, 'quorum', s.r0, s.r1, s.r2, s.f, s.last)).toEqual([lost, lost, null, null, null])
   expect(await reasons(s, 'complete', s.r0)).toEqual([null])
   await s.reunite()
