@@ -13,6 +13,7 @@ import { describeError } from './describe.ts'
 import { effectsIn } from './effects.ts'
 import { Ending } from './ending.ts'
 import { FaultInjector } from './faults/injector.ts'
+import { REMOVE_AFTER_MS } from './faults/member-faults.ts'
 import { Followers } from './followers/followers.ts'
 import { planOf } from './full-plan.ts'
 import { History } from './history.ts'
@@ -142,6 +143,7 @@ class SeedRun {
       secrets: plan.secrets,
       repairOptions: plan.repairOptions,
       timings: plan.timings,
+      ...(plan.faults.includes('remove') && { autoRemoval: { afterMs: REMOVE_AFTER_MS.idle, hostsMin: 3 } }),
       limits: {
         hintBytesMax: plan.hintBytesMax,
         bytesMax: plan.bytesMax,

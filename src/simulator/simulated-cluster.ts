@@ -120,12 +120,15 @@ export class SimulatedCluster {
   readonly onServing: ((host: Host, node: QuorateNode) => void)[] = []
   /** The limits for future starts. The operator may change them. */
   limits: Partial<NodeLimits>
+  /** Shared by all nodes, so that a fault can shorten the period without restarting them. */
+  readonly autoRemoval: { afterMs: number; readonly hostsMin: number } | undefined
   readonly #options: SimulatedClusterOptions
   /** By how much all wall clocks have been stepped together. */
   #clockStepMs = 0
 
   constructor(options: SimulatedClusterOptions) {
     this.#options = options
+    this.autoRemoval = options.autoRemoval && { ...options.autoRemoval }
     this.limits = options.limits ?? {}
     this.random = new SeededRandom(options.seed)
     this.time = new VirtualTime()
@@ -236,7 +239,7 @@ export class SimulatedCluster {
       peerAddress: `${host.name}:${PEER_PORT}`,
       advertisedPeerAddress: `${host.name}:${PEER_PORT}`,
       clientAddress: `${host.name}:7480`,
-      ...(this.#options.autoRemoval && { autoRemoval: this.#options.autoRemoval }),
+      ...(this.autoRemoval && { autoRemoval: this.autoRemoval }),
       ...host.attributes,
       dev: false,
       programs: new SimulatedPrograms(process.clock, this.random.fork(`programs ${label}`)),

@@ -28,6 +28,8 @@ const STEP_POLL_MS = 1
 const STEP_POLLS_MAX = 5000
 const KEYS_TRIED = 300
 const KEY_MS = 30
+/** The period of automatic removal is short only while a host is gone for good, because other faults expect theirs back. */
+export const REMOVE_AFTER_MS = { idle: 86_400_000, short: 1000 } as const
 
 type HotKey = NonNullable<Load['hot']>
 
@@ -125,9 +127,23 @@ export class MemberFaultKinds {
     cluster.destroy(host)
     await this.#whileMoving(async () => {
       await operator.backAfter(host, 0)
+      if (random.chance(0.5)) await this.#awaitAutoRemoval(name)
       await this.#insistOn(change)
       if (cluster.hosts.length - this.#leaving.size < plan.nodes) cluster.start(cluster.add())
     })
+  }
+
+  /** Starts a new host if one is needed, and gives the cluster some time to remove the dead member by itself. */
+  async #awaitAutoRemoval(name: string): Promise<void> {
+    const { cluster, plan, trace } = this.#context.world
+    const isAwaited = (): boolean => this.#isMember(name) && !this.#leaving.has(name)
+    if (!cluster.autoRemoval || !isAwaited()) return
+    if (cluster.hosts.length - this.#leaving.size < plan.nodes) cluster.start(cluster.add())
+    cluster.autoRemoval.afterMs = REMOVE_AFTER_MS.short
+    for (let waitedMs = 0; waitedMs < REJOIN_MS_MAX && isAwaited(); waitedMs += POLL_MS)
+      await wait(this.#context.time, POLL_MS)
+    cluster.autoRemoval.afterMs = REMOVE_AFTER_MS.idle
+    trace(`${name} was ${isAwaited() ? 'not ' : ''}removed automatically`)
   }
 
   /** Asks any node for the plan of a change. The answer is no if that node stops first. */
