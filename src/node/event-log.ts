@@ -6,7 +6,7 @@
 // large the cluster is.
 
 import type { BucketEntry } from '../core/membership/bucket-entries.ts'
-import { FREE_SETTINGS } from '../core/membership/bucket-settings.ts'
+import { fixedSettingChanged, FREE_SETTINGS } from '../core/membership/bucket-settings.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { ClusterEvent, ClusterStatus, Vitals } from '../schemas/status.ts'
 import type { Components } from './components.ts'
@@ -42,6 +42,7 @@ export class EventLog {
     parts.links.onChange((name, isReachable) => this.#noteLink(name, isReachable))
     parts.membershipChanges.subscribe(() => this.#noteMembers())
     parts.removalNotices.onNews((host, text) => this.#add('membership', host, text))
+    parts.setAside.onSaved(({ text }) => this.#add('bucket', self, `${self} ${text}.`))
     parts.buckets.onChange((bucket, before, after) => {
       const change = bucketChange(before, after)
       if (change !== null) this.#add('bucket', null, `The bucket "${bucket}" ${change}.`)
@@ -135,9 +136,11 @@ function alertsOf(name: string, vitals: Vitals, earlier: Vitals['traffic'] = vit
 /** Null if only a reservation changed. */
 function bucketChange(before: BucketEntry | undefined, after: BucketEntry): string | null {
   const { settings, generation, revision } = after
-  if (generation > (before?.generation ?? 0)) return revision > 0 ? 'was cleared' : 'was deleted'
-  if (revision === 0) return null
-  if (!before?.revision) return `was configured with n=${settings.n} and conflict=${settings.conflict}`
+  const hasEnded = generation > (before?.generation ?? 0)
+  if (revision === 0) return hasEnded ? 'was deleted' : null
+  if (!before?.revision || fixedSettingChanged(before.settings, settings))
+    return `was configured with n=${settings.n} and conflict=${settings.conflict}`
+  if (hasEnded) return 'was cleared'
   const changes = FREE_SETTINGS.filter((name) => settings[name] !== before.settings[name]).map(
     (name) => `${name} from ${before.settings[name]} to ${settings[name]}`,
   )

@@ -127,6 +127,7 @@ export class NodeLifecycle implements LifecycleState {
     while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
     for (; components.lostCluster.reason !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
     this.#throwIfStopped()
+    await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
     components.buckets.reservation.withdrawBroken()
     // Reserving the mode needs all members. Do it before reporting ready, so that the cluster can lose a member right
     // afterwards.
@@ -148,9 +149,9 @@ export class NodeLifecycle implements LifecycleState {
     })
     this.background.every('buckets', timings.failureTimeoutMs, async (signal) => {
       await components.buckets.tick()
+      await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
       await this.#reserveMode(components)
-      for (const [bucket, { generation }] of components.buckets.configured)
-        if (generation > 0 && !signal.aborted) await components.atomic.learnFloor(bucket)
+      await components.atomic.learnMissingFloors(signal)
     })
     if (this.#options.autoRemoval) {
       const removal = new AutoRemoval(components, this.#options, this.#options.autoRemoval)

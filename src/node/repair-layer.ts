@@ -52,6 +52,7 @@ export function buildRepairLayer(
     indexes,
     reported: new ReportedClocks(),
     floors: below.floors,
+    setAside: below.setAside,
   }
 
   const rebuildTracker = new RebuildTracker({

@@ -28,6 +28,8 @@ export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEnt
   const stalls = (storage.values?.stalled ?? [])
     .slice(0, BUCKETS_MAX)
     .map(({ bucket, to, lacks }) => stall(lacks, `to move the values of ${bucketNameOf(bucket)} to ${to}`))
+  for (const bucket of parts.setAside.stalled.slice(0, BUCKETS_MAX))
+    stalls.push(stall('disk', `to set aside the writes that the creation of ${bucket} left behind`))
   const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
   if (antiEntropy.lacksSpace) {
     const work = !bootstrap.isActive ? 'repair' : ring.pending ? 'the membership change' : 'its rebuild'

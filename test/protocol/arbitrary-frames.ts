@@ -283,6 +283,7 @@ export const request: Arbitrary<Request> = fc.oneof(
     etags: orNull(fc.array(hash)),
   }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
+  fc.record({ type: fc.constant('level' as const), storage: label }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
   fc.record({
@@ -371,7 +372,8 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('tree' as const), digests: fc.array(label, { maxLength: 20 }) }),
   fc.record({ type: fc.constant('handoff' as const), bytesGranted: amount }),
   fc.record({ type: fc.constant('script' as const), source: orNull(binary) }),
-  fc.record({ type: fc.constant('floor' as const), highest: whole, isKnown: fc.boolean() }),
+  fc.record({ type: fc.constant('floor' as const), highest: whole, isKnown: fc.boolean(), isRebuilding: fc.boolean() }),
+  fc.record({ type: fc.constant('level' as const), level: orNull(uint) }),
   fc.record({
     type: fc.constant('probe' as const),
     storage: orNull(label),
