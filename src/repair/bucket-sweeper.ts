@@ -5,22 +5,38 @@
 // them has swept, in whatever order they do it.
 
 import { EVERY_HASH } from '../core/ring/key-hash.ts'
+import { sleep } from '../ports/clock.ts'
 import { SIFTED } from '../storage/memtable.ts'
+import type { SetAside } from './set-aside.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { PAUSE_RATIO, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
 
 /** Removals wait for the disk when this many are not durable yet, so that they cannot fill the WAL's queue. */
 const UNSYNCED_MAX = 4096
+const RETRY_MS = 5000
+
+export interface BucketSweeperDeps extends SyncServiceDeps {
+  readonly setAside: SetAside
+}
 
 export class BucketSweeper {
-  readonly #deps: SyncServiceDeps
+  readonly #deps: BucketSweeperDeps
 
-  constructor(deps: SyncServiceDeps) {
+  constructor(deps: BucketSweeperDeps) {
     this.#deps = deps
   }
 
   /** Removes all records and hints of the buckets that were deleted before the call. */
   async pass(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await this.#deps.setAside.pass(signal)
+      await this.#removeAll(signal)
+      if (this.#deps.setAside.stalled.length === 0) return
+      await sleep(this.#deps.clock, RETRY_MS, signal)
+    }
+  }
+
+  async #removeAll(signal: AbortSignal): Promise<void> {
     const { storage, clock } = this.#deps
     const turns = new TimeSlicer(clock)
     // Cap the pauses: clients may be waiting for the memory.
@@ -57,6 +73,6 @@ export class BucketSweeper {
   }
 
   #isDeleted(bucket: string): boolean {
-    return this.#deps.clusterView()?.settingsOf(bucket).isDeleted === true
+    return this.#deps.clusterView()?.settingsOf(bucket).isDeleted === true && !this.#deps.setAside.pending.has(bucket)
   }
 }

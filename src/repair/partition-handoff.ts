@@ -10,11 +10,13 @@ import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import { loggedBytesOf } from '../replica/write-limits.ts'
 import type { Hint } from '../storage/hint-store.ts'
 import type { Storage } from '../storage/storage.ts'
+import type { SetAside } from './set-aside.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { PAUSE_RATIO, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
 
 export interface PartitionHandoffDeps extends SyncServiceDeps {
   readonly bootstrap: BootstrapState
+  readonly setAside: SetAside
 }
 
 const HINT_BYTES = 1 << 20
@@ -46,10 +48,16 @@ export class PartitionHandoff {
     // Cap the pauses: the drop consists of many small steps, and other partitions may be waiting for the memory.
     const throttle = new RepairThrottle(this.#deps, { shareMax: PAUSE_RATIO })
     for (const partition of strays) {
+      if (this.#holdsUnsaved(partition)) continue
       if (isStray(partition)) await this.#drop(partition, turns, throttle, signal)
       if (signal.aborted) return
       this.left--
     }
+  }
+
+  #holdsUnsaved(partition: PartitionId): boolean {
+    const { setAside, storage } = this.#deps
+    return setAside.pending.values().some((bucket) => storage.memtable.hashesOf(partition, bucket).length > 0)
   }
 
   /** Redirects all hints for a target that is no longer a member, or is being removed. */

@@ -1,6 +1,6 @@
 // Feature levels through a rolling upgrade, a rollback, restarts and changes of members.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { FEATURE_LEVEL } from '../../../src/cluster/feature-levels.ts'
 import { type BucketSettings, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import type { BucketOutcome } from '../../../src/node/api.ts'
@@ -78,7 +78,7 @@ test.each([0, FEATURE_LEVEL])('an unreachable member keeps level %i, also across
   expect(levels(r0)).toMatchObject({ cluster: level, [r1.name]: level })
 })
 
-test('a member counts as level 0 until a node has had contact with its current disk', async () => {
+test('a member counts as level 0 until a node has heard of its current disk, from it or from another member', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1, r2 } = scenario
   await scenario.kill(r0, r1)
@@ -88,9 +88,12 @@ test('a member counts as level 0 until a node has had contact with its current d
     () => r2.node?.components?.membership.table?.storageOf(r1.name) === r1.node?.components?.identity,
   )
   await scenario.kill(r1)
+  const silent = vi.spyOn(r2.node!.components!.featureLevels, 'ofStorage').mockReturnValue(null)
   await scenario.restart(r0)
   expect(levels(r0)).toMatchObject({ cluster: 0, [r1.name]: 0 })
   expect(levels(r2)).toMatchObject({ cluster: FEATURE_LEVEL })
+  silent.mockRestore()
+  await scenario.until(() => levels(r0).cluster === FEATURE_LEVEL)
 })
 
 test('an older node lowers the level while it is a member, and a member that left is forgotten', async () => {
