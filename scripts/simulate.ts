@@ -24,6 +24,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --seed N       run one seed and print the hash over all its events
   --atomic       run the short workload of atomic buckets instead, and check that it is linearizable
   --data-types   run the short workload of counters, sets and maps instead, and check it against the clients' ledger
+  --buckets      run the short workload that creates, clears and deletes buckets with members absent instead
   --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
   --followers    of any workload's seeds, run only those with ordered listings, watchers and feed consumers, about a third
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
@@ -49,7 +50,8 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --point NAME    replay one crash point, by the name that a failure prints
 `
 
-const MANY = ['atomic', 'data-types', 'verify', 'jobs', 'stop-first', 'stop-at', 'json']
+const SHORT_WORKLOADS = ['atomic', 'data-types', 'buckets'] as const
+const MANY = [...SHORT_WORKLOADS, 'verify', 'jobs', 'stop-first', 'stop-at', 'json']
 
 /**
  * The modes in order of precedence, each with the options that it accepts. Other options are refused instead of being
@@ -60,8 +62,8 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   merge: ['seed', 'seeds'],
   shrink: ['seed', 'html', 'guarantee', 'tries'],
   html: ['seed'],
-  trace: ['seed', 'trace-all', 'atomic', 'data-types'],
-  'trace-all': ['seed', 'atomic', 'data-types'],
+  trace: ['seed', 'trace-all', ...SHORT_WORKLOADS],
+  'trace-all': ['seed', ...SHORT_WORKLOADS],
   seed: MANY,
   hours: ['from', 'on-disk', 'followers', ...MANY],
   seeds: ['on-disk', 'followers', ...MANY],
@@ -89,6 +91,7 @@ async function main(): Promise<number> {
         from: { type: 'string' },
         atomic: { type: 'boolean' },
         'data-types': { type: 'boolean' },
+        buckets: { type: 'boolean' },
         'on-disk': { type: 'boolean' },
         followers: { type: 'boolean' },
         shrink: { type: 'boolean' },
@@ -201,6 +204,6 @@ function seedsOf(text: string): { from: number; count: number } {
   return { from, count }
 }
 
-function workloadOf(flags: { readonly atomic?: boolean; readonly 'data-types'?: boolean }): Workload {
-  return flags.atomic === true ? 'atomic' : flags['data-types'] === true ? 'data-types' : 'ordinary'
+function workloadOf(flags: Partial<Record<Workload, boolean>>): Workload {
+  return SHORT_WORKLOADS.find((name) => flags[name]) ?? 'ordinary'
 }

@@ -2,6 +2,7 @@
 // change.
 
 import { ATOMIC_MUTANTS } from './atomic.ts'
+import { BUCKET_MUTANTS } from './buckets.ts'
 import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
 import { VALUE_MUTANTS } from './values.ts'
 import { WATCH_MUTANTS } from './watch.ts'
@@ -638,6 +639,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('bucket-deletion'),
     edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
   },
+  ...BUCKET_MUTANTS,
   ...ATOMIC_MUTANTS,
   ...VALUE_MUTANTS,
   ...WATCH_MUTANTS,

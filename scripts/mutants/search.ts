@@ -2,6 +2,7 @@
 // without the mutant. A mutant that fails to load, ends its worker or hangs is not caught.
 
 import { atomicPlanOf } from '../../src/simulator/atomic/plan.ts'
+import { bucketPlanOf } from '../../src/simulator/buckets/plan.ts'
 import { dataTypePlanOf } from '../../src/simulator/data-types/plan.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
 import type { Workload } from '../../src/simulator/workloads.ts'
@@ -9,7 +10,9 @@ import { seedPool, type SeedTask } from '../seed-worker.ts'
 import { type Mutant, mutantEnvironment } from './mutant.ts'
 
 const SEED_MS_MAX = 300_000
-const PLANS = { ordinary: planOf, atomic: atomicPlanOf, 'data-types': dataTypePlanOf }
+const PLANS = { ordinary: planOf, atomic: atomicPlanOf, 'data-types': dataTypePlanOf, buckets: bucketPlanOf }
+/** The guarantees that are checked by workloads of their own. */
+const WORKLOADS: Readonly<Record<string, Workload>> = { G19: 'atomic', G20: 'data-types', G24: 'buckets' }
 
 export interface SearchOptions {
   /** The seeds to try, in this order. */
@@ -43,8 +46,7 @@ export class Search {
     this.#mutant = mutant
     this.#options = options
     this.#broken = mutant.guarantee.split(', ')
-    // G19 and G20 are checked by workloads of their own.
-    this.#workload = this.#broken.includes('G19') ? 'atomic' : this.#broken.includes('G20') ? 'data-types' : 'ordinary'
+    this.#workload = this.#broken.map((one) => WORKLOADS[one]).find(Boolean) ?? 'ordinary'
     const { needs = () => true } = mutant
     this.#seeds = options.seeds
       .values()

@@ -1,15 +1,17 @@
 // The workloads that a seed can run, by the name of the option that selects them.
 
 import { runAtomicSeed } from './atomic/run.ts'
+import { runBucketSeed } from './buckets/run.ts'
 import { runDataTypeSeed } from './data-types/run.ts'
 import { type RunOptions, runSeed, type SeedResult } from './run.ts'
 
-export type Workload = 'ordinary' | 'atomic' | 'data-types'
+export type Workload = 'ordinary' | 'atomic' | 'data-types' | 'buckets'
 
 export const WORKLOADS: Readonly<Record<Workload, (seed: number, options?: RunOptions) => Promise<SeedResult>>> = {
   ordinary: runSeed,
   atomic: runAtomicSeed,
   'data-types': runDataTypeSeed,
+  buckets: runBucketSeed,
 }
 
 export function flagsOf(workload: Workload): readonly string[] {

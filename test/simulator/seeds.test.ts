@@ -38,6 +38,12 @@ test('seeds of counters, sets and maps match the ledger', LIMIT, async () => {
     expect(verdicts['G20 ledger: judged']).toBeGreaterThan(0)
 })
 
+test('buckets are created, cleared and deleted with members absent', LIMIT, async () => {
+  const kinds = (await passing('buckets', 12, 1)).flatMap(({ operations }) => Object.keys(operations))
+  for (const kind of ['putBucket ok', 'clearBucket deleted', 'deleteBucket deleted'])
+    expect(kinds).toContain(`${kind} with members absent`)
+})
+
 test('atomic seeds are linearizable', LIMIT, async () => {
   const kinds = (await passing('atomic', 24, 20)).flatMap(({ operations }) => Object.keys(operations))
   expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))

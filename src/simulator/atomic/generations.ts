@@ -58,7 +58,10 @@ export class Generations {
     const random = this.#random
     const { operations } = this.#world
     const kind = random.pick(['deleteBucket', 'clearBucket'] as const)
-    const [outcome] = await Promise.all([this.#ask((_front, node) => node[kind](BUCKET)), this.#write()])
+    const [outcome] = await Promise.all([
+      this.#ask((_front, node) => node[kind](BUCKET, { withoutAbsent: true })),
+      this.#write(),
+    ])
     tally(operations, `atomic ${kind} ${outcome?.type ?? 'broken'}`)
     const n = random.pick(sizes)
     await this.#ask((_front, node) =>

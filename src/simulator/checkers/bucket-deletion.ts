@@ -8,7 +8,7 @@
 // - A context from before an acknowledged deletion makes no read fail and supersedes no value.
 // - A clear keeps the settings, and does not bring back those that a concurrent deletion has dropped.
 
-import { bucketNameOf, parseStoredName } from '../../core/bucket-generation.ts'
+import { parseStoredName } from '../../core/bucket-generation.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
@@ -20,9 +20,9 @@ import { lossOf } from './excuses.ts'
 
 export const RECYCLED = 'recycled'
 
-/** Whether the stored name is that of a generation of `RECYCLED`, which the other checkers leave out. */
+/** Whether the stored name is that of a bucket whose generations come and go, which the other checkers leave out. */
 export function isRecycled(stored: string): boolean {
-  return bucketNameOf(stored) === RECYCLED
+  return stored.startsWith(RECYCLED)
 }
 
 interface Write {

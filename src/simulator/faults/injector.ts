@@ -50,12 +50,13 @@ const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
   readonly deletions: DeletionFaultKind
+  readonly network: NetworkFaultKinds
   readonly #context: FaultContext
   readonly #faults: Readonly<Record<FaultKind, Fault>>
 
   constructor(world: World, stability: Stability) {
     this.#context = new FaultContext(world, stability)
-    const network = new NetworkFaultKinds(this.#context)
+    const network = (this.network = new NetworkFaultKinds(this.#context))
     this.deletions = new DeletionFaultKind(this.#context, network)
     this.#faults = faultsWith(this.#context, network, this.deletions)
     // If a host crashes again before it serves, that counts as the same outage.
