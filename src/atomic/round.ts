@@ -6,6 +6,7 @@
 import type { DotAllocator } from '../coordinator/dot-allocator.ts'
 import { quorumCall } from '../coordinator/quorum-call.ts'
 import { failWith, type Loss, orLoss } from '../coordinator/replica-answers.ts'
+import { slowLast } from '../coordinator/read-targets.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import {
   type Ballot,
@@ -94,21 +95,24 @@ export class PaxosRound {
 
   /** Returns the chosen proposal, or null if the acceptors that answer do not agree on one. It changes nothing. */
   async read(asksAll: boolean = false): Promise<Held | null> {
-    const { clock, hedgeMs, canAsk, acceptor } = this.#deps
+    const { clock, hedgeMs, canAsk, acceptor, replicas } = this.#deps
     const { primaries, acceptors } = this
     const isAcceptor = acceptors.includes(this.#self)
     const own = isAcceptor ? acceptor.held(this.address) : NOTHING_HELD
-    const others = acceptors.filter((member) => member !== this.#self && canAsk(member))
+    const others = slowLast(acceptors, replicas.slow).filter((member) => member !== this.#self && canAsk(member))
     const inReach = isAcceptor ? [this.#self, ...others] : others
     const needed = primaries.others === null && own.isVote ? majorityOf(acceptors.length) : inReach.length
+    const first = asksAll ? inReach : inReach.slice(0, needed)
     const request = this.#prepareRequest('read', NO_BALLOT, own)
     const asked: string[] = (this.#asked = [])
     let chosen: Held | null = null
     this.#answers = await quorumCall<Answer>({
       clock,
       hedgeMs,
-      first: asksAll ? inReach : inReach.slice(0, needed),
-      reserve: asksAll ? [] : inReach.slice(needed),
+      first,
+      reserve: acceptors.filter((member) => !first.includes(member)),
+      isSlow: (member) => replicas.slow.has(member),
+      asksAgain: isAway,
       ask: (member, done) => {
         asked.push(member)
         this.#ask(member, request, done)
@@ -158,7 +162,7 @@ export class PaxosRound {
 
   /** Returns what the acceptors that promised hold, or null if they are too few: `propose` needs a quorum, and `sweep` all. */
   async prepare(purpose: 'propose' | 'sweep', ballot: Ballot, own: Held): Promise<readonly Held[] | null> {
-    const { clock, hedgeMs } = this.#deps
+    const { clock, hedgeMs, replicas } = this.#deps
     const request = this.#prepareRequest(purpose, ballot, own)
     const first = this.acceptors
     const isEnough = (answers: ReadonlyMap<string, Answer>): boolean => {
@@ -172,6 +176,8 @@ export class PaxosRound {
       first,
       ask: (member, done) => this.#ask(member, request, done),
       judge: (answers) => (isEnough(answers) ? 'enough' : doubtOf(answers)),
+      isSlow: (member) => replicas.slow.has(member),
+      asksAgain: isAway,
     }))
     return isEnough(answers) ? [...reportsIn(answers, own).values()] : null
   }
@@ -181,7 +187,7 @@ export class PaxosRound {
    * Two other votes choose it without waiting for the local fsync.
    */
   async accept(offer: Offer): Promise<Fate> {
-    const { clock, hedgeMs, dotAllocator, inProgress } = this.#deps
+    const { clock, hedgeMs, dotAllocator, inProgress, replicas } = this.#deps
     const { acceptors, address } = this
     const dot = dotAllocator.next(address.partition)
     // The fields are copied one by one, because object spread would cost more than the rest of this method.
@@ -209,11 +215,16 @@ export class PaxosRound {
     const isChosen = (answers: ReadonlyMap<string, Answer>): boolean =>
       isQuorum(this.primaries, (member) => isGranted(answers.get(member)))
     this.#addsData = offer.addsData
-    const ask: Ask = this.isFull ? this.#askingFullFirst() : (member, sent, done) => this.#ask(member, sent, done)
+    const { isFull } = this
+    const ask: Ask = isFull ? this.#askingFullFirst() : (member, sent, done) => this.#ask(member, sent, done)
     let othersLeft = acceptors.length - 1
+    let unasked = othersLeft
+    let wasLost = false
     let takeOwn: ((answer: Answer) => void) | null = null
     const askInPair = (member: string, done: (answer: Answer) => void): void => {
       if (member === this.#self) return void (takeOwn = done)
+      // An acceptor that is asked again has been counted off once.
+      if (unasked-- <= 0) othersLeft++
       ask(member, request, (answer) => {
         const take = isGranted(answer) || --othersLeft === 0 ? takeOwn : null
         if (take !== null) {
@@ -232,12 +243,18 @@ export class PaxosRound {
       first: [this.#self, ...acceptors.filter((member) => member !== this.#self)],
       ask: offer.after === null ? (member, done) => ask(member, request, done) : askInPair,
       judge: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
+      isSlow: (member) => (member === this.#self ? takeOwn !== null : replicas.slow.has(member)),
+      asksAgain: (answer, member) => {
+        // An acceptor whose reply was lost may have voted, whatever it answers next.
+        wasLost ||= answer.type === 'failed'
+        return !isFull && member !== this.#self && isAway(answer)
+      },
     }))
     takeOwn = null
     end()
     if (isChosen(answers)) return 'chosen'
     if (![...answers.values()].some(isGranted)) dotAllocator.abandon(address.partition, dot)
-    return acceptors.some((member) => mayHold(answers.get(member))) ? 'unknown' : 'refused'
+    return wasLost || acceptors.some((member) => mayHold(answers.get(member))) ? 'unknown' : 'refused'
   }
 
   /** Whether the last proposal cannot reach a quorum because too many acceptors are full. */
@@ -343,6 +360,11 @@ const NOT_ASKED: Loss = { type: 'unreachable' }
 
 function isGranted(answer: Answer | undefined): boolean {
   return answer !== undefined && 'isGranted' in answer && answer.isGranted
+}
+
+/** Whether the acceptor was out of reach or starting, so that it may be back before a silent one answers. */
+function isAway(answer: Answer): boolean {
+  return answer.type === 'refused' ? answer.reason === 'not-serving' : !('isGranted' in answer)
 }
 
 function mayHold(answer: Answer | undefined): boolean {

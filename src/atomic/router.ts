@@ -1,6 +1,6 @@
 // Routes a command to the node that executes it. A read first asks the acceptors directly. A primary replica proposes a
 // write of an uncontended key itself. Everything else goes to the first reachable primary replica in the key's preference
-// list, so that a contended key has one proposer.
+// list, so that a contended key has one proposer. Members that have declared themselves slow come last, on every node.
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
 // token. In that case it carries its age, and a proposer refuses it if the result of the other attempt may have been
@@ -8,6 +8,7 @@
 
 import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
 import type { Loss } from '../coordinator/replica-answers.ts'
+import { slowLast } from '../coordinator/read-targets.ts'
 import { contentBytesOf } from '../coordinator/batch-requests.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
@@ -75,6 +76,7 @@ export class Router {
   #mayPropose({ name, primaries, self, settings }: Route): boolean {
     const { acceptor, replicas, run, clock } = this.#deps
     if (settings.eviction || !primaries.includes(self) || !replicas.full.isEmpty) return false
+    if (replicas.declaredSlow.has(self)) return false
     const { register } = acceptor.held(name)
     if (register === null) return true
     const { writers, results } = decodeRegister(register)
@@ -89,7 +91,7 @@ export class Router {
     command: Command,
     heldSince: () => number | null,
   ): Promise<CommandReply> {
-    const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs } = this.#deps
+    const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs, replicas } = this.#deps
     const isRead = isReadOnly(command)
     const startedAt = clock.monotonic()
     let view = clusterView()
@@ -110,7 +112,8 @@ export class Router {
       startPass: () => {
         view = clusterView()
         round = new PaxosRound(this.#deps, view, name, deadlineAt, trace)
-        return this.#inOrder(round.acceptors)
+        // In a cache, only the proposer's queue keeps a key's commands apart, so a slow proposer keeps its keys.
+        return this.#inOrder(settings.eviction ? round.acceptors : slowLast(round.acceptors, replicas.declaredSlow))
       },
       withoutPrimary: () =>
         isRead && !settings.eviction && round.isQuorumInReach ? this.#read(round, command, asksAll) : null,

@@ -196,7 +196,7 @@ export class Leases {
       } as const
       const answer = await askLeaseOwner(this.#deps, plan, question, leftMs / 2)
       if (answer === 'taken') return pending()
-      const known = answer === 'free' ? await readAllPrimaries(this.#deps, bounded) : null
+      const known = answer === 'free' ? await readAllPrimaries(this.#deps, bounded, this.#deps.replicas.slow) : null
       let outcome = known?.replied ? this.#grant(plan, seen, known, id) : pending()
       let { granted } = outcome.lease
       if (granted && known && outcome.type === 'not-found' && needsPlaceholder(known, granted, leaseMs)) {

@@ -15,7 +15,7 @@ import type { Item } from '../core/receiver.ts'
 import type { FanOut } from './fan-out.ts'
 import { type RequestsInFlight, type FastPath, FastOperation } from './fast-path.ts'
 import type { KeyPlan } from './plan.ts'
-import { asksAll } from './read-targets.ts'
+import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './reading.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
@@ -130,9 +130,11 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
   #askOthers(): void {
     const { deps, width, rules, plan } = this.#fastPath
     const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
+    const { slow } = deps.replicas
     let asked = this.#agreeing
-    if (asked < width && preferred !== undefined && this.primaries.includes(preferred)) asked += this.#ask(preferred)
-    for (const member of this.primaries)
+    if (asked < width && preferred !== undefined && this.primaries.includes(preferred) && !slow.has(preferred))
+      asked += this.#ask(preferred)
+    for (const member of slowLast(this.primaries, slow))
       if (asked < width && member !== plan.self && !this.hasAsked(member)) asked += this.#ask(member)
     if (asked < rules.quorum) this.#handOver()
     else if (this.#agreeing >= rules.quorum) this.#conclude()

@@ -21,6 +21,10 @@ export interface QuorumCall<Answer> {
    * `hedgeMs` more. Without a judge, the call waits for all.
    */
   readonly judge?: (answers: ReadonlyMap<string, Answer>) => 'enough' | 'doubtful' | 'open'
+  /** After `doubtful`, the call does not wait for these members at all. */
+  readonly isSlow?: (member: string) => boolean
+  /** While the call waits for others, a member that gave such an answer is asked again after each `hedgeMs`. */
+  readonly asksAgain?: (answer: Answer, member: string) => boolean
 }
 
 /** Resolves with the answers by member, whether or not they suffice. */
@@ -56,7 +60,13 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
   }
 
   protected take(member: string, _role: void, answer: Answer): void {
-    if (!this.isOver) this.#answers.set(member, answer)
+    if (this.isOver) return
+    this.#answers.set(member, answer)
+    if (this.#call.asksAgain?.(answer, member) !== true) return
+    this.after(this.#call.hedgeMs, () => {
+      this.#answers.delete(member)
+      this.ask(member)
+    })
   }
 
   protected hedge(): void {
@@ -71,6 +81,7 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
 
   protected judge(): void {
     const verdict = this.#answers.size > 0 ? this.#call.judge?.(this.#answers) : 'open'
+    if (verdict === 'doubtful' && this.#awaitsOnlySlow()) this.expire()
     if (verdict === 'enough' || this.#isExpired || (this.open === 0 && this.#reserve.length === 0)) {
       this.end()
       return this.#resolve(this.#answers)
@@ -82,5 +93,10 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
     if (this.open > 0) return
     this.hedge()
     this.judge()
+  }
+
+  #awaitsOnlySlow(): boolean {
+    const { first, reserve = NOBODY, isSlow } = this.#call
+    return isSlow !== undefined && [...first, ...reserve].every((member) => this.#answers.has(member) || isSlow(member))
   }
 }

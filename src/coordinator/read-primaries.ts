@@ -28,11 +28,21 @@ export interface PrimariesRead extends Known {
 
 export type ReadPrimariesDeps = Pick<ReadingDeps, 'replicas' | 'clock' | 'hedgeMs'>
 
-/** Uses at most half of the remaining time. Once the result is conclusive, other primaries get one hedge delay. */
-export async function readAllPrimaries(deps: ReadPrimariesDeps, plan: KeyPlan): Promise<PrimariesRead> {
+/**
+ * Uses at most half of the remaining time. Once the result is conclusive, other primaries get one hedge delay, unless
+ * they are all `dispensable`.
+ */
+export async function readAllPrimaries(
+  deps: ReadPrimariesDeps,
+  plan: KeyPlan,
+  dispensable?: ReadonlySet<string>,
+): Promise<PrimariesRead> {
   const isConclusive = (answers: ReadonlyMap<string, ReadAnswer>): boolean =>
     [...answers.values()].filter((answer) => isComplete(answer) && !answer.resyncing).length > plan.n - plan.bucketW
-  const answers = await readEach(deps, plan, plan.primaries, (all) => (isConclusive(all) ? 'doubtful' : 'open'))
+  const answers = await readEach(deps, plan, plan.primaries, (all) => {
+    if (!isConclusive(all)) return 'open'
+    return plan.primaries.every((member) => all.has(member) || dispensable?.has(member)) ? 'enough' : 'doubtful'
+  })
   const complete = [...answers.values()].filter(isComplete)
   return {
     ...knownTo(complete),

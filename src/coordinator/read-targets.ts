@@ -21,6 +21,11 @@ export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): 
   return [peer, ...primaries.filter((primary) => primary !== peer)]
 }
 
+/** Moves the slow members to the end, and keeps the order otherwise. */
+export function slowLast(members: readonly string[], slow: ReadonlySet<string>): readonly string[] {
+  return slow.size === 0 ? members : members.toSorted((a, b) => Number(slow.has(a)) - Number(slow.has(b)))
+}
+
 export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: KeyPlan): boolean {
   if (r >= n) return false
   // Most reads at R=1 ask no peer, so each decides for itself instead of sharing this turn's decision.

@@ -19,7 +19,7 @@ import type { RequestsInFlight } from './fast-path.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { type KeyPlan, planAgain, receiptOf } from './plan.ts'
 import { type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult } from './read-round.ts'
-import { asksAll, readOrder, type ReadTargetDeps } from './read-targets.ts'
+import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-targets.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadAnswer } from './replica-answers.ts'
 import { bypassingFull, repairIfBehind, wantsStrict, writeBack, type WriteBackDeps, writeBackTo } from './write-back.ts'
@@ -199,8 +199,10 @@ function readRoundOf(
     name: plan.name,
     conflict: policyOf(plan.settings).rule,
     primaries: inFlight
-      ? plan.primaries.toSorted((a, b) => Number(inFlight.hasAsked(b)) - Number(inFlight.hasAsked(a)))
-      : readOrder(deps, plan),
+      ? slowLast(plan.primaries, deps.replicas.slow).toSorted(
+          (a, b) => Number(inFlight.hasAsked(b)) - Number(inFlight.hasAsked(a)),
+        )
+      : slowLast(readOrder(deps, plan), deps.replicas.slow),
     inFlight,
     fallbacks: plan.fallbacks,
     required: plan.r,

@@ -127,6 +127,16 @@ export class Replicas {
     return member === this.#deps.clusterView().self || this.#deps.peers.reachable(member)
   }
 
+  /** See `Peers.slow`. */
+  get slow(): ReadonlySet<string> {
+    return this.#deps.peers.slow
+  }
+
+  /** See `Peers.declaredSlow`. */
+  get declaredSlow(): ReadonlySet<string> {
+    return this.#deps.peers.declaredSlow
+  }
+
   onChange(listener: () => void): () => void {
     return this.#deps.peers.onChange(listener)
   }

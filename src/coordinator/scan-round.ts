@@ -26,7 +26,7 @@ import { failWith, isStale, type Loss } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
 export interface ScanDeps {
-  readonly replicas: Pick<Replicas, 'reachable' | 'call'>
+  readonly replicas: Pick<Replicas, 'slow' | 'reachable' | 'call'>
   readonly membersBelow: (level: number) => readonly string[]
   readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | Loss>
 }
@@ -230,7 +230,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
       let rank = ranks.get(member)
       if (rank !== undefined) return rank
       const isOut = !this.#deps.replicas.reachable(member) || (this.#isRange && this.#older.includes(member))
-      rank = isOut ? -1 : slow.has(member) ? 2 : member === view.self ? 0 : 1
+      rank = isOut ? -1 : slow.has(member) || this.#deps.replicas.slow.has(member) ? 2 : member === view.self ? 0 : 1
       ranks.set(member, rank)
       return rank
     }

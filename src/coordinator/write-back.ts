@@ -11,6 +11,7 @@ import type { Clock } from '../ports/clock.ts'
 import type { OtherPrimaries, KeyPlan } from './plan.ts'
 import type { Answered, ReadRoundResult } from './read-round.ts'
 import { quorumCall } from './quorum-call.ts'
+import { slowLast } from './read-targets.ts'
 import type { WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
@@ -136,7 +137,7 @@ export function writeBackTo(
     for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
   const missing = needed - primaries.filter((primary) => agreeing.has(primary)).length
   if (missing <= 0 || keyState.versions.length === 0) return Promise.resolve(true)
-  const left = primaries
+  const left = slowLast(primaries, deps.replicas.slow)
     .filter((primary) => !agreeing.has(primary))
     .sort((a, b) => Number(b === plan.self) - Number(a === plan.self))
   const isEnough = (answers: ReadonlyMap<string, WriteAnswer>): boolean => countHolding(answers) >= missing

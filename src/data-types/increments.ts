@@ -10,6 +10,7 @@ import { PAUSE_MS_MIN } from '../coordinator/pauses.ts'
 import type { IncrementOptions, IncrementOutcome } from '../coordinator/operations.ts'
 import { type KeyPlan, planAgain, startPlan } from '../coordinator/plan.ts'
 import type { Loss } from '../coordinator/replica-answers.ts'
+import { slowLast } from '../coordinator/read-targets.ts'
 import type { Actor } from '../core/causality/dot.ts'
 import { type Counter, valueOf } from '../core/data-types/counter.ts'
 import { isMarker } from '../core/data-types/data-type.ts'
@@ -51,7 +52,7 @@ export class Increments {
       effect: 'not-idempotent',
       startPass: () => {
         plan = planAgain(plan, clusterView())
-        return plan.primaries.toSorted((a, b) => Number(b === self) - Number(a === self))
+        return slowLast(plan.primaries, replicas.slow).toSorted((a, b) => Number(b === self) - Number(a === self))
       },
       canAsk: (member) => replicas.reachable(member),
       ask: async (member, budgetMs) => {

@@ -17,6 +17,8 @@ export interface HeartbeatEvents {
   readonly paused: () => boolean
   /** Whether this node has requests waiting for replies. */
   readonly waiting: () => boolean
+  /** The `slowness` to send, or 0. */
+  readonly slowness: () => number
 }
 
 export class Heartbeats {
@@ -86,6 +88,7 @@ export class Heartbeats {
     const { clock, hooks } = this.#environment
     const digests = hooks.digests()
     const gossip = this.#adaptiveTimeout === null ? null : hooks.gossipFor(this.#peer, echo !== null)
+    const slowness = this.#events.slowness()
     this.#events.send({
       type: 'heartbeat',
       sentAt: clock.monotonic(),
@@ -96,16 +99,18 @@ export class Heartbeats {
       settingsDigest: digests.settings,
       synced: hooks.synced(),
       ...(gossip !== null && { gossip }),
+      ...(slowness !== 0 && { slowness }),
     })
   }
 
   receive(frame: HeartbeatFrame): void {
-    const { hooks, clock, settings } = this.#environment
+    const { hooks, clock, settings, slowMembers } = this.#environment
     // Process the gossip first, so that the reply reflects it.
     if (frame.gossip !== undefined) hooks.onGossip(this.#peer, frame.gossip)
     hooks.onHeartbeatDigests(this.#peer, frame.membersDigest, frame.settingsDigest)
     // The hooks may have closed the link.
     if (this.#adaptiveTimeout === null) return
+    slowMembers.hear(this.#peer, frame.slowness ?? 0)
     if (frame.echo === null) this.beat(frame.sentAt)
     else {
       const rttMs = clock.monotonic() - frame.echo
@@ -114,6 +119,7 @@ export class Heartbeats {
         this.rttMs = rttMs
         this.offsetMs = frame.wall - (clock.now() - rttMs / 2)
         this.#adaptiveTimeout.answered(rttMs)
+        slowMembers.sample(this.#peer, frame.echo, frame.echo + rttMs)
         hooks.onClockSample(this.#peer, this.offsetMs, rttMs)
       }
     }

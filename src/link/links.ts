@@ -34,6 +34,7 @@ import { LogRateLimiter } from './log-rate-limiter.ts'
 import { DEFAULT_LINK_SETTINGS, RENEWAL_LEVEL } from './settings.ts'
 import type { PeerAdmission, LinkEnvironment, LinkHooks, LinkSettings } from './settings.ts'
 import { PauseDetector } from './pause-detector.ts'
+import { SlowMembers } from './slow-members.ts'
 
 export interface PeerLinksOptions {
   readonly clock: Clock
@@ -54,6 +55,9 @@ export interface PeerLinksOptions {
 /** Close reasons that are intentional, and so not logged as warnings. */
 const EXPECTED_ENDS: ReadonlySet<CloseReason> = new Set(['closing', 'duplicate', 'replaced'])
 
+/** A probe interval is shortened by up to this fraction, or a member that stalls in step with it could go unnoticed. */
+const JITTER = 0.2
+
 /** One link as operators see it. */
 export interface LinkStatus {
   readonly member: string
@@ -61,6 +65,7 @@ export interface LinkStatus {
   readonly remote: string
   readonly initiatedHere: boolean
   readonly encrypted: boolean
+  readonly slow: boolean
   readonly heardAt: number
   readonly rttMs: number | null
   readonly offsetMs: number | null
@@ -89,6 +94,7 @@ export class PeerLinks implements Peers {
   /** Members whose link timed out, with the incarnation at the other end. */
   readonly #givenUp = new Map<string, string>()
   readonly #probeOrder: ProbeOrder
+  readonly #watchOrder: ProbeOrder
   #timer: Timer | null = null
   /** What each member reported of itself when it was last linked. */
   readonly #reported = new Map<string, { readonly software: string | null; readonly clientTls: boolean }>()
@@ -115,9 +121,11 @@ export class PeerLinks implements Peers {
       schedule: options.schedule ?? afterMicrotasks,
       impairment: new Impairment(clock, random),
       pauseDetector: new PauseDetector(settings.failureTimeoutMs, clock.monotonic()),
+      slowMembers: new SlowMembers(settings.heartbeatMs),
       adaptiveTimeoutFor: (member) => this.#adaptiveTimeoutFor(member),
     }
     this.#probeOrder = new ProbeOrder(random)
+    this.#watchOrder = new ProbeOrder(random)
     this.#dialing = new Dialing({
       clock,
       random,
@@ -166,7 +174,7 @@ export class PeerLinks implements Peers {
     if (this.#closed) return listener.close()
     this.#listener = listener
     this.#dialing.start()
-    this.#probeNextMembers()
+    this.#probeNextMembers(this.#environment.hooks.localHello().name, [], Infinity)
   }
 
   /** Probes a member now, outside the probe order. */
@@ -217,6 +225,14 @@ export class PeerLinks implements Peers {
 
   reachable(member: string): boolean {
     return this.#links.get(member)?.fresh ?? false
+  }
+
+  get slow(): ReadonlySet<string> {
+    return this.#unattached.slowMembers.peers
+  }
+
+  get declaredSlow(): ReadonlySet<string> {
+    return this.#unattached.slowMembers.declared
   }
 
   lastHeardAt(member: string): number | null {
@@ -271,6 +287,7 @@ export class PeerLinks implements Peers {
       remote: link.remote,
       initiatedHere: link.role === 'initiator',
       encrypted: link.isEncrypted,
+      slow: this.slow.has(member),
       heardAt: link.heardAt,
       rttMs: link.rttMs,
       offsetMs: link.offsetMs,
@@ -292,15 +309,17 @@ export class PeerLinks implements Peers {
     await this.#listener?.close()
   }
 
-  #probeNextMembers(): void {
-    const { clock, settings, pauseDetector } = this.#environment
+  #probeNextMembers(self: string, lastTurn: readonly string[], dueAt: number): void {
+    const { clock, random, settings, pauseDetector, slowMembers } = this.#environment
+    const now = clock.monotonic()
     const present = new Set(this.#links.keys())
-    const turn = pauseDetector.isOver(clock.monotonic())
-      ? present
-      : this.#probeOrder.next(present, settings.probesPerInterval)
-    for (const member of turn) this.probe(member)
+    slowMembers.judge(self, present, lastTurn, Math.max(0, now - dueAt))
+    const turn = pauseDetector.isOver(now) ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
+    const watched = this.#watchOrder.next(slowMembers.watched, settings.probesPerInterval)
+    for (const member of new Set([...turn, ...watched])) this.probe(member)
     for (const [member, link] of this.#links) if (link.records >= settings.recordsMax / 2) this.#renew(member, link)
-    this.#timer = clock.after(settings.heartbeatMs, () => this.#probeNextMembers())
+    const delayMs = settings.heartbeatMs * (1 - JITTER * random.next())
+    this.#timer = clock.after(delayMs, () => this.#probeNextMembers(self, turn, now + delayMs))
   }
 
   /**
@@ -434,16 +453,18 @@ export class PeerLinks implements Peers {
   }
 
   #opened(link: PeerLink): void {
-    const { logger, hooks, settings } = this.#environment
+    const { logger, hooks, settings, slowMembers } = this.#environment
     const peer = link.peer
     if (peer === null) return
     this.#dialing.learn(peer.name, peer.peerAddress)
     const software = peer.software ?? this.softwareOf(peer.name)
     this.#reported.set(peer.name, { software, clientTls: peer.clientTls === true })
-    if (this.#givenUp.get(peer.name) === incarnationOf(peer))
-      this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(
-        link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt),
-      )
+    slowMembers.meet(peer.name, incarnationOf(peer))
+    if (this.#givenUp.get(peer.name) === incarnationOf(peer)) {
+      const silentMs = link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt)
+      this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(silentMs)
+      slowMembers.sample(peer.name, link.heardAt - Math.min(silentMs, settings.failureTimeoutMs / 2), link.heardAt)
+    }
     this.#givenUp.delete(peer.name)
     const duplicate = this.#links.get(peer.name)
     if (duplicate !== undefined && duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name))

@@ -16,7 +16,7 @@ import { Outbox } from './outbox.ts'
 import type { AnswerTo, RequestHandler, RequestOptions } from './peers.ts'
 import { InboundRequests } from './inbound-requests.ts'
 import { SendLimits } from './send-limits.ts'
-import { type LinkEnvironment, TRACESTATE_LEVEL } from './settings.ts'
+import { type LinkEnvironment, SLOWNESS_LEVEL, TRACESTATE_LEVEL } from './settings.ts'
 
 export type CloseReason = GoodbyeFrame['reason'] | 'broken' | 'silent' | 'greeting-timeout' | 'self'
 
@@ -104,6 +104,8 @@ export class PeerLink {
       silent: () => this.#end('silent'),
       paused: () => this.#paused && this.inbound > settings.inboundMax * RESUMED_AT,
       waiting: () => this.requests.count > 0,
+      slowness: () =>
+        (this.#peer?.featureLevel ?? 0) < SLOWNESS_LEVEL ? 0 : environment.slowMembers.slownessFor(this.#from.name),
     })
     this.#greeting = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout'))
     connection.onData = (bytes) => this.#receive(bytes)

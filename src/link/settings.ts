@@ -12,6 +12,7 @@ import type { Schedule } from './outbox.ts'
 import type { AdaptiveTimeout } from './adaptive-timeout.ts'
 import type { RequestHandler } from './peers.ts'
 import type { PauseDetector } from './pause-detector.ts'
+import type { SlowMembers } from './slow-members.ts'
 
 export const DEFAULT_LINK_SETTINGS = {
   /** The interval at which members are probed, and at which an unanswered probe is repeated. */
@@ -75,6 +76,9 @@ export const RENEWAL_LEVEL = 2
 
 /** Peers below this feature level close the link on a long trace, so they get its `traceparent` alone. */
 export const TRACESTATE_LEVEL = 2
+
+/** Peers below this feature level close the link on a heartbeat with `slowness`. */
+export const SLOWNESS_LEVEL = 3
 
 type FrameBounds = Pick<LinkSettings, 'frameBytesMax' | 'oversizeFrameBytesMax' | 'pendingBytesMax'>
 
@@ -184,6 +188,7 @@ export interface LinkEnvironment {
   readonly impairment: Impairment
   readonly secrets: readonly string[]
   readonly pauseDetector: PauseDetector
+  readonly slowMembers: SlowMembers
   /** One per member, kept across reconnections. */
   readonly adaptiveTimeoutFor: (member: string) => AdaptiveTimeout
 }

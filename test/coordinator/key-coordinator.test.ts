@@ -62,6 +62,7 @@ async function putWhile(
       () => false,
     ),
     reachable: () => true,
+    slow: new Set(),
     onChange: () => () => {},
     write: (member, _write, _hintFor, _deadlineAt, done) => {
       reported.push(member)
@@ -181,6 +182,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
         () => false,
       ),
       reachable: () => true,
+      slow: new Set(),
       onChange: () => () => {},
       write: (member, { keyState }, _hintFor, _deadlineAt, done) =>
         done(keyState.versions.length > 0 && member !== 'x' ? { type: 'refused', reason: 'too-late' } : WRITTEN),

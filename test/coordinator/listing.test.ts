@@ -52,7 +52,7 @@ function depsOf(answer: Answer, older: readonly string[] = []): ListingDeps {
     clock: STILL_CLOCK,
     hedgeMs: 250,
     membersBelow: () => older,
-    replicas: { reachable: () => true, call } as unknown as Replicas,
+    replicas: { reachable: () => true, slow: new Set(), call } as unknown as Replicas,
     listHere: async (ask, budgetMs) => answer(VIEW.self, ask, budgetMs),
   }
   return deps as ListingDeps

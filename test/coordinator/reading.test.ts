@@ -41,6 +41,7 @@ test('a read is repeated as soon as one primary refuses the write-back, without 
   let hasMovedOn = false
   const replicas: Played = {
     reachable: () => true,
+    slow: new Set(),
     onChange: () => () => {},
     read: (member, _question, deadlineAt, done) => {
       if (time.now >= deadlineAt) return done({ type: 'unreachable' })
@@ -82,6 +83,7 @@ test('a fallback that holds only purged versions does not count towards the answ
   const wanted = DotSet.of({ actor: B, counter: 1 })
   const replicas: Played = {
     reachable: (member) => member !== 'z',
+    slow: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const keyState = member === 'fallback' ? write(version(dot, 'deleted and purged')) : null
@@ -115,6 +117,7 @@ test('a read is repeated if a fallback answers before a primary, with a version 
   const newest = write(version(third, 'third'), hinted.seen)
   const replicas: Played = {
     reachable: () => true,
+    slow: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       // The disk of y is full, so it never answers.
@@ -155,6 +158,7 @@ test.each([
     const reported: string[] = []
     const replicas: Played = {
       reachable: () => true,
+      slow: new Set(),
       onChange: () => () => {},
       read: (_member, { expect: known }, _deadlineAt, done) =>
         done({
@@ -187,6 +191,7 @@ test('the best-effort read before a write lowers its R when N falls below it', a
   let view = deps.clusterView()
   const replicas: Played = {
     reachable: () => true,
+    slow: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }

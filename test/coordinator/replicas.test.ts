@@ -61,6 +61,8 @@ function replicasOver(
       done({ reply: reply as never, storage: clusterView.storageOf(member) ?? '', time: 5 })
     },
     reachable: () => true,
+    slow: new Set(),
+    declaredSlow: new Set(),
     lastHeardAt: () => 0,
     onChange: () => () => {},
   }

@@ -18,6 +18,8 @@ export function fakePeers(answer: (member: string, request: Request) => FakeAnsw
       })
     },
     reachable: () => true,
+    slow: new Set(),
+    declaredSlow: new Set(),
     lastHeardAt: () => 0,
     onChange: () => () => {},
   }

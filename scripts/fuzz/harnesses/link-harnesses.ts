@@ -8,6 +8,7 @@ import { AdaptiveTimeout } from '../../../src/link/adaptive-timeout.ts'
 import { PeerLink } from '../../../src/link/peer-link.ts'
 import { DEFAULT_LINK_SETTINGS, type LinkEnvironment } from '../../../src/link/settings.ts'
 import { PauseDetector } from '../../../src/link/pause-detector.ts'
+import { SlowMembers } from '../../../src/link/slow-members.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { Connection } from '../../../src/ports/transport.ts'
 import { encodeFrame } from '../../../src/protocol/codec.ts'
@@ -76,6 +77,7 @@ function meet(bytes: Buffer, greets: boolean): Met {
     impairment: new Impairment(clock, random),
     secrets: [],
     pauseDetector: new PauseDetector(1, 1000),
+    slowMembers: new SlowMembers(DEFAULT_LINK_SETTINGS.heartbeatMs),
     adaptiveTimeoutFor: () => new AdaptiveTimeout(1),
     hooks: {
       localHello: () => hello('me', 1),

@@ -239,6 +239,8 @@ test('an atomic write that only one replica has voted for can take effect after 
   cluster.network.cut(r1.name, r0.name)
   expect(await scenario.put(r0, 'late', { timeoutMs: 200 })).toMatchObject({ outcome: 'unknown' })
   await scenario.kill(r1)
+  // The cut holds the proposal for r2, and only the end of the connection discards it.
+  cluster.network.resetBetween(r0.name, r2.name)
   cluster.network.healAll()
   await cluster.time.runFor(5000)
   expect(await scenario.shows(r2)).toEqual(['before'])

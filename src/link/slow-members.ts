@@ -1,0 +1,129 @@
+// Finds the members that answer, but much later than the others.
+//
+// A fixed limit on the response time would blame every member of a loaded or distant cluster, and a stalled node would
+// blame all its peers. So a member is compared with the other members, and with the lateness of this node's own timer.
+// The samples are the round trips of heartbeats, which cost a request nothing and continue while the member is avoided.
+//
+// Nodes may disagree, which is harmless for reads, but would give a contended atomic key two proposers. So heartbeats
+// tell a member that it was found slow. If most of its peers say so, it declares itself slow to all of them.
+
+/** The bits of a heartbeat's `slowness`. */
+const RECEIVER_IS_SLOW = 1
+const SENDER_IS_SLOW = 2
+
+const SAMPLES = 10
+/** A slow member's delay exceeds this multiple of the others', plus the margin. It recovers at half of that. */
+const FACTOR = 4
+/** The margin, and the longest round trip that counts as distance, in heartbeat intervals: 20 and 200 ms by default. */
+const MARGIN = 0.04
+const DISTANCE_MAX = 0.4
+
+/** The latest delays, in milliseconds. */
+class Delays {
+  readonly #samples: number[] = new Array<number>(SAMPLES).fill(0)
+  last = 0
+
+  add(delayMs: number): void {
+    this.#samples.shift()
+    this.#samples.push(delayMs)
+    this.last = delayMs
+  }
+
+  get mean(): number {
+    return this.#samples.reduce((sum, one) => sum + one) / SAMPLES
+  }
+
+  /** Leaves out the longest delay, because any process may pause once. */
+  get trimmedMean(): number {
+    return this.mean - Math.max(...this.#samples) / SAMPLES
+  }
+}
+
+interface Peer {
+  readonly incarnation: string
+  /** The round trips, less `distanceMs`. */
+  readonly delays: Delays
+  /** The shortest round trip. */
+  distanceMs: number
+  sampledAt: number
+  isFoundSlow: boolean
+  /** The `slowness` of its last heartbeat. */
+  says: number
+}
+
+export class SlowMembers {
+  /** The linked peers that this node has found slow, or that declare themselves slow. */
+  peers: ReadonlySet<string> = new Set()
+  /** The members that declare themselves slow, which may include this node. */
+  declared: ReadonlySet<string> = new Set()
+  /** The peers that are slow or may be, so that they need more samples than their turns provide. */
+  watched: ReadonlySet<string> = new Set()
+  readonly #heartbeatMs: number
+  readonly #known = new Map<string, Peer>()
+  readonly #ownDelays = new Delays()
+  #isSelfSlow = false
+
+  constructor(heartbeatMs: number) {
+    this.#heartbeatMs = heartbeatMs
+  }
+
+  /** Samples outlive a link, because a long stall closes it. They do not outlive the peer's process. */
+  meet(member: string, incarnation: string): void {
+    if (this.#known.get(member)?.incarnation === incarnation) return
+    const distanceMs = DISTANCE_MAX * this.#heartbeatMs
+    const delays = new Delays()
+    this.#known.set(member, { incarnation, delays, distanceMs, sampledAt: -Infinity, isFoundSlow: false, says: 0 })
+  }
+
+  /** Records a round trip. Those that overlap have met the same stall, so only the first counts. */
+  sample(member: string, sentAt: number, now: number): void {
+    const peer = this.#known.get(member)
+    if (peer === undefined || sentAt < peer.sampledAt) return
+    peer.sampledAt = now
+    peer.distanceMs = Math.min(peer.distanceMs, now - sentAt)
+    peer.delays.add(now - sentAt - peer.distanceMs)
+  }
+
+  hear(member: string, slowness: number): void {
+    const peer = this.#known.get(member)
+    if (peer !== undefined) peer.says = slowness
+  }
+
+  slownessFor(member: string): number {
+    return (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) | (this.#isSelfSlow ? SENDER_IS_SLOW : 0)
+  }
+
+  /** Runs once per heartbeat interval, `lateMs` later than it should. `probed` had their turn in that interval. */
+  judge(self: string, linked: ReadonlySet<string>, probed: readonly string[], lateMs: number): void {
+    this.#ownDelays.add(lateMs)
+    const [peers, declared, watched] = [new Set<string>(), new Set<string>(), new Set<string>()]
+    let accusers = 0
+    for (const [member, peer] of this.#known) {
+      if (!linked.has(member)) continue
+      const { delays, says } = peer
+      if (peer.isFoundSlow || delays.mean > (MARGIN * this.#heartbeatMs) / 2) {
+        const others = probed.flatMap(
+          (one) => (one !== member && linked.has(one) && this.#known.get(one)?.delays) || [],
+        )
+        const standsOut = delays.mean > this.#limitMs(others, ({ trimmedMean }) => trimmedMean) / 2
+        peer.isFoundSlow = peer.isFoundSlow
+          ? standsOut
+          : delays.trimmedMean > this.#limitMs(others, ({ mean, last }) => Math.max(mean, last))
+        if (standsOut) watched.add(member)
+      }
+      if (says & RECEIVER_IS_SLOW) accusers++
+      if (says & SENDER_IS_SLOW) for (const set of [declared, watched, peers]) set.add(member)
+      if (peer.isFoundSlow) peers.add(member)
+    }
+    this.#isSelfSlow = 2 * accusers > linked.size
+    if (this.#isSelfSlow) declared.add(self)
+    this.peers = peers
+    this.declared = declared
+    this.watched = watched
+  }
+
+  #limitMs(others: readonly Delays[], measure: (delays: Delays) => number): number {
+    const median = others.map(measure).sort((a, b) => a - b)[others.length >> 1] ?? 0
+    return MARGIN * this.#heartbeatMs + FACTOR * Math.max(median, measure(this.#ownDelays))
+  }
+}
