@@ -9,6 +9,7 @@ import { ConnectionPool } from './connection-pool.ts'
 import { hostOf, type HttpRequest, type HttpResponse } from './http.ts'
 import { NodeClock } from './node-clock.ts'
 import type { Failure } from './operations.ts'
+import { Pace } from './pace.ts'
 import { clock } from './time.ts'
 import type { ClientOptions } from './types.ts'
 
@@ -38,6 +39,7 @@ export class Endpoint {
   /** Until then, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
   modelessUntil = 0
   readonly clock: NodeClock = new NodeClock()
+  readonly pace: Pace = new Pace()
   readonly #pool: ConnectionPool
   readonly #authorization: string | null
   readonly #needsProbe: boolean

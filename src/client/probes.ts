@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import type { Endpoint } from './endpoint.ts'
 import { jsonReplyOf } from './http.ts'
 import { type Failure, type Fields, isRecord, malformed } from './operations.ts'
+import { clock } from './time.ts'
 
 export const PROBE_TIMEOUT_MS = 3000
 
@@ -13,6 +14,7 @@ export interface Member {
   readonly address: string | null
   /** Release 0.1.0 does not say which members serve HTTPS. */
   readonly hasTls: boolean
+  readonly isSlow: boolean
 }
 
 export interface ClusterReport {
@@ -63,6 +65,13 @@ export async function identify(endpoint: Endpoint, id: string): Promise<Identifi
   return clusterFingerprint === undefined ? reportAt(endpoint, true) : OTHER_CLUSTER
 }
 
+/** The time until a response or a failure. A stranger may have taken over the address, so it gets no token. */
+export async function probeMs(endpoint: Endpoint): Promise<number> {
+  const sentAt = clock.now()
+  await endpoint.send({ method: 'GET', path: '/healthz', isAnonymous: true }, PROBE_TIMEOUT_MS)
+  return clock.now() - sentAt
+}
+
 const NO_FIELDS: Fields = {}
 
 export function fingerprintOf(clusterId: string): string {
@@ -78,10 +87,11 @@ function reportOf({ id, members }: Fields): ClusterReport | Failure {
     self: self === undefined ? null : String(self['name']),
     // Feature levels and batches came with the same release.
     hasBatches: self === undefined || 'featureLevel' in self,
-    members: members.map(({ name, clientAddress, clientUrl }) => ({
+    members: members.map(({ name, clientAddress, clientUrl, slow }) => ({
       name: String(name),
       address: typeof clientAddress === 'string' ? clientAddress.replace(/^https?:\/\//, '') : null,
       hasTls: String(clientUrl).startsWith('https:'),
+      isSlow: slow === true,
     })),
     layout: JSON.stringify(members.map(({ name, ownedPartitions }) => [name, ownedPartitions])),
   }

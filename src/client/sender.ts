@@ -41,14 +41,17 @@ interface Pending {
 
 export class Sender {
   readonly #batches: boolean
+  readonly #onLate: (endpoint: Endpoint) => void
   readonly #queues = new WeakMap<Endpoint, NodeQueue>()
 
-  constructor(batches: boolean) {
+  /** `onLate` is called for an address whose responses have been unusually late. */
+  constructor(batches: boolean, onLate: (endpoint: Endpoint) => void) {
+    this.#onLate = onLate
     this.#batches = batches
   }
 
   send(endpoint: Endpoint, call: Call, operation: Operation, timeoutMs: number): Promise<Result> {
-    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint)
+    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint, this.#onLate)
     this.#queues.set(endpoint, queue)
     const bytes = estimatedBytes(operation)
     const hasNoBatchForm = operation.op === 'renew' || operation.op === 'release' || operation.waits === true
@@ -63,6 +66,7 @@ export class Sender {
 
 class NodeQueue {
   readonly #endpoint: Endpoint
+  readonly #onLate: (endpoint: Endpoint) => void
   #waiting: Pending[] = []
   #isScheduled = false
   #requests = 0
@@ -72,7 +76,8 @@ class NodeQueue {
   #roundTripMs = 0
   #hold: NodeJS.Timeout | undefined
 
-  constructor(endpoint: Endpoint) {
+  constructor(endpoint: Endpoint, onLate: (endpoint: Endpoint) => void) {
+    this.#onLate = onLate
     this.#endpoint = endpoint
   }
 
@@ -145,9 +150,11 @@ class NodeQueue {
     const isBusy = members.length >= BUSY_BATCH
     if (isBusy) this.#busyBatches++
     const results = await this.#resultsOf(members, canBatch, sendsModes)
+    const now = clock.now()
+    if (members[0]?.operation.waits !== true && this.#endpoint.pace.note(sentAt, now)) this.#onLate(this.#endpoint)
     if (isBusy) {
       this.#busyBatches--
-      this.#roundTripMs = clock.now() - sentAt
+      this.#roundTripMs = now - sentAt
     }
     if (results === 'unsupported') this.#endpoint.unbatchedUntil = clock.now() + UNSUPPORTED_MS
     this.#requests--

@@ -41,7 +41,7 @@ export class Session {
     this.contexts = new ContextMemory(options.contextBytesMax ?? CONTEXT_BYTES_DEFAULT)
     this.topology = new Topology(origins, options, () => this.forget())
     this.settings = new SettingsCache(this.topology)
-    this.#sender = new Sender(options.batch ?? true)
+    this.#sender = new Sender(options.batch ?? true, (endpoint) => this.topology.suspect(endpoint))
   }
 
   /** Forgets what the client knows about one bucket, or about all. */

@@ -4,16 +4,29 @@
 // address means another machine on the other side of a NAT. So an address is used only after a probe (`probes.ts`) has
 // found the client's cluster there. Probes and refreshes run in the background and are started by calls, never by
 // timers, so an idle client does nothing.
+//
+// A slow address is used only when no other is left. The client's own measurements (`pace.ts`) find a stalled node or a
+// bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
 
 import { Endpoint } from './endpoint.ts'
 import { jsonReplyOf } from './http.ts'
-import { type ClusterReport, identify, type Member, OTHER_CLUSTER, PROBE_TIMEOUT_MS, reportAt } from './probes.ts'
+import {
+  type ClusterReport,
+  identify,
+  type Member,
+  OTHER_CLUSTER,
+  PROBE_TIMEOUT_MS,
+  probeMs,
+  reportAt,
+} from './probes.ts'
 import { type Ring, ringOf } from './ring.ts'
 import { clock } from './time.ts'
 import type { ClientOptions } from './types.ts'
 
 const REFRESH_MS = 10_000
 const REFRESH_MS_AFTER_FAILURE = 1000
+/** While a member is reported as slow, or may be soon. */
+const REFRESH_MS_WHILE_SLOW = 3000
 const REFRESH_MS_MIN = 250
 
 /** What decides where an operation goes. */
@@ -34,6 +47,7 @@ export class Topology {
   /** By member name: the advertised address, then the seeds at which that member answered. */
   #byMember = new Map<string, readonly Endpoint[]>()
   #members: readonly { readonly name: string; readonly url: string | null }[] = []
+  #reportedSlow: ReadonlySet<string | null> = new Set()
   #clusterId: string | null = null
   #layout = ''
   #ringVersion = 0
@@ -68,8 +82,8 @@ export class Topology {
   }
 
   /**
-   * Returns the first usable primary replica of the key, or else any usable address, or null. It starts a probe of
-   * each unusable address that it passes.
+   * Returns the first usable primary replica of the key, or else any usable address, or null. Slow addresses come last.
+   * It starts a probe of each unusable address that it passes.
    */
   choose(route: Route | null, tried: readonly Endpoint[], now: number): Endpoint | null {
     const chosen = this.#primaryOf(route, tried, now) ?? this.#any(tried, now)
@@ -82,13 +96,38 @@ export class Topology {
     const known = this.#rings.get(route.n)
     if (known === undefined || known.isStale) void this.loadRing(route.n)
     for (const name of known?.ring?.primariesOf(route.bucket, route.key) ?? [])
-      for (const endpoint of this.addressesOf(name)) if (this.#offers(endpoint, tried, now)) return endpoint
+      for (const endpoint of this.addressesOf(name))
+        if (this.#offers(endpoint, tried, now) && !this.#passesOver(endpoint, now)) return endpoint
     return null
   }
 
   #any(tried: readonly Endpoint[], now: number): Endpoint | null {
     const usable = this.#endpoints.filter((endpoint) => this.#offers(endpoint, tried, now))
-    return usable[this.#turn++ % usable.length] ?? null
+    const quick = usable.filter((endpoint) => !this.#passesOver(endpoint, now))
+    const best = quick.length > 0 ? quick : usable
+    return best[this.#turn++ % best.length] ?? null
+  }
+
+  /** Whether the address is slow. Asking keeps its trial going. */
+  #passesOver(endpoint: Endpoint, now: number): boolean {
+    if (!endpoint.pace.isSlow) return this.#reportedSlow.has(endpoint.name)
+    endpoint.pace.wantedAt = now
+    this.suspect(endpoint)
+    return true
+  }
+
+  /** Finds out whether the address is slow. */
+  suspect(endpoint: Endpoint): void {
+    if (endpoint.pace.isOnTrial || this.#endpoints.length === 1) return
+    this.#refreshAt = Math.min(this.#refreshAt, clock.now() + REFRESH_MS_WHILE_SLOW)
+    void endpoint.pace.runTrial(() => {
+      const isElsewhere = (one: Endpoint): boolean =>
+        one !== endpoint && (one.name === null || one.name !== endpoint.name)
+      const others = this.#endpoints.filter((one) => isElsewhere(one) && this.#offers(one, [], clock.now()))
+      const quick = others.filter(({ pace }) => !pace.isSlow)
+      const other = quick[Math.floor(Math.random() * quick.length)] ?? others[0]
+      return this.#isClosed || other === undefined ? null : Promise.all([probeMs(endpoint), probeMs(other)])
+    })
   }
 
   #offers(endpoint: Endpoint, tried: readonly Endpoint[], now: number): boolean {
@@ -164,6 +203,8 @@ export class Topology {
     }
     if (report.id !== this.#clusterId) this.#refreshAt = now + REFRESH_MS
     this.#clusterId = report.id
+    this.#reportedSlow = new Set(report.members.filter(({ isSlow }) => isSlow).map(({ name }) => name))
+    if (this.#reportedSlow.size > 0) this.#refreshAt = Math.min(this.#refreshAt, now + REFRESH_MS_WHILE_SLOW)
     endpoint.confirm(report.self, report.hasBatches)
     if (report.layout !== this.#layout) for (const known of this.#rings.values()) known.isStale = true
     this.#layout = report.layout

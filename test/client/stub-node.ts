@@ -24,6 +24,9 @@ export interface StubNode {
   /** The requests for keys and batches. */
   readonly received: Received[]
   settings: object
+  members: object[]
+  /** How long every response is held back. */
+  delayMs: number
 }
 
 const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="stub", ring=1'
@@ -47,7 +50,8 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
   const received: Received[] = []
   const answerTo = (request: Received): Answer => {
     if (request.path.startsWith('/v1/buckets/')) return { status: 200, body: node.settings }
-    if (!/^\/v1\/(?:kv|batch|changes)/.test(request.path)) return { status: 200, body: { id: 'stub', members: [] } }
+    if (!/^\/v1\/(?:kv|batch|changes)/.test(request.path))
+      return { status: 200, body: { id: 'stub', members: node.members } }
     const answer = answers[Math.min(received.push(request), answers.length) - 1]!
     return typeof answer === 'function' ? answer(request) : answer
   }
@@ -58,11 +62,14 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
       if (answer === 'reset') request.socket.destroy()
       else if (answer !== 'hang') response.writeHead(answer.status, answer.headers).end(JSON.stringify(answer.body))
     }
-    buffer(request).then(respond, () => response.destroy())
+    buffer(request).then(
+      (body) => (node.delayMs > 0 ? setTimeout(respond, node.delayMs, body) : respond(body)),
+      () => response.destroy(),
+    )
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => server.close().closeAllConnections())
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  const node: StubNode = { url, received, settings: { n: 1, conflict: 'siblings' } }
+  const node: StubNode = { url, received, settings: { n: 1, conflict: 'siblings' }, members: [], delayMs: 0 }
   return node
 }
