@@ -84,7 +84,7 @@ function recoveryJson(recovery: RecoveryReport): Json {
 
 function linkJson(link: LinkStatus): Json {
   return {
-    ...pick(link, 'member', 'storage', 'remote', 'initiatedHere', 'encrypted'),
+    ...pick(link, 'member', 'storage', 'remote', 'initiatedHere', 'encrypted', 'slow'),
     ...pick(link, 'heardAt', 'rttMs', 'offsetMs', 'inFlight', 'inbound', 'pendingBytes'),
   }
 }

@@ -67,6 +67,8 @@ export function addStatsMetrics(set: MetricSet, stats: Fields): void {
   if (Array.isArray(links)) {
     const unencrypted = links.filter((link) => fieldsOf(link)['encrypted'] !== true).length
     set.gauge('quorate_links_unencrypted', 'Open peer links that carry plain text.', unencrypted)
+    const slow = links.map(fieldsOf).map((link): Sample => [{ peer: String(link['member']) }, link['slow'] ? 1 : 0])
+    set.gauge('quorate_peer_slow', '1 while the member answers much later than the others.', slow)
   }
   if (stats['traffic'] === undefined) return
   const traffic = fieldsOf(stats['traffic'])

@@ -105,6 +105,23 @@ tests:
               summary: '2 hosts have members that no node reaches; some keys may have lost most of their replicas'
               do: Bring one of them back first. Do not remove or wipe a member while others are down.
 
+  - name: one member is slow for long, and another briefly
+    interval: 1m
+    input_series:
+      - { series: 'quorate_peer_slow{instance="a", peer="c"}', values: 0x4 1x10 0x10 }
+      - { series: 'quorate_peer_slow{instance="b", peer="c"}', values: 0x4 1x10 0x10 }
+      - { series: 'quorate_peer_slow{instance="a", peer="b"}', values: 0x10 1x2 0x12 }
+    alert_rule_test:
+      - { alertname: QuorateMemberSlow, eval_time: 8m }
+      - alertname: QuorateMemberSlow
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: ticket, peer: c }
+            exp_annotations:
+              summary: c answers much later than the other members
+              do: Look for a CPU limit, swapping, an overloaded machine or a bad network link. Requests prefer the other members meanwhile.
+      - { alertname: QuorateMemberSlow, eval_time: 20m }
+
   - name: a full node is reported by name
     interval: 1m
     input_series:

@@ -197,6 +197,15 @@ groups:
         annotations:
           summary: '{{ $labels.peer }} is reachable from some nodes but not from others'
           do: 'Look for a network partition or a firewall that blocks port 7481.'
+      - alert: QuorateMemberSlow
+        # A long stall closes the links, which interrupts the series, so the rule averages over time.
+        expr: >-
+          avg by (peer) (avg_over_time(quorate_peer_slow[2m])) > 0.5
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.peer }} answers much later than the other members'
+          do: 'Look for a CPU limit, swapping, an overloaded machine or a bad network link. Requests prefer the other members meanwhile.'
       - alert: QuorateNotReady
         expr: >-
           (quorate_ready == 0) * on (instance) group_left (node) quorate_build_info
