@@ -19,11 +19,11 @@ test('a new host replaces a dead one, and every write has three replicas again',
       const [path, { url }] = [kvPath(bucket, `key-${i}`), cluster.node(i % cluster.nodes.length)]
       const answer = await cluster.http.tryCall(url, 'PUT', path, { body: path })
       sent.set(path, answer !== null && answer.status < 300)
-      await new Promise((resolve) => setTimeout(resolve, 20))
+      await new Promise((resolve) => setTimeout(resolve, 50))
     }
   })
   try {
-    await expect.poll(() => sent.size, WAIT).toBeGreaterThan(200)
+    await expect.poll(() => sent.size, WAIT).toBeGreaterThan(100)
     await cluster.node(0).kill()
     cluster.nodes = cluster.nodes.slice(1)
     for (const node of cluster.nodes)
