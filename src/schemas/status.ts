@@ -62,6 +62,9 @@ export const ClusterJson = Type.Object({
       ['here', 'others', 'nowhere', 'unknown'],
       'Which nodes can connect to the member: this node (`here`), only other members by their own reports (`others`), none (`nowhere`), or not determined yet (`unknown`).',
     ),
+    slow: flag(
+      'Whether the member is reachable, but answers much later than the others. Requests avoid it where they can.',
+    ),
     lastHeartbeatMs: orNull(
       number(),
       'Milliseconds since the last message from the member, or null if there was none. An idle large cluster probes its members in turn, each every few seconds.',

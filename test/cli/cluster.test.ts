@@ -197,6 +197,13 @@ test('plan names the members whose absence risks quorums, and accepts weights an
   ])
 })
 
+test('the table of members marks a slow one', async () => {
+  const members = ['a', 'b'].map((name) => ({ name, status: 'alive', slow: name === 'b' }))
+  node = await fakeNode(() => ({ status: 200, body: { members } }))
+  const { stdout } = await runCli(['cluster', '--url', node.url])
+  expect(stdout.match(/alive(?: \(slow\))?/g)).toEqual(['alive', 'alive (slow)'])
+})
+
 test('remove asks on a terminal before it drops a reachable member, and only warns elsewhere', async () => {
   const members = [
     { name: 'up', status: 'alive', reachableFrom: 'here' },

@@ -72,6 +72,8 @@ test.for<[string, string, Facts]>([
     'The link b ↔ c is down, although both ends are running.',
     facts({}, { b: { unreachable: ['c'] }, c: { unreachable: ['b'] } }),
   ],
+  ['warn', 'c is slow.', facts({ c: { slow: true } })],
+  ['warn', 'c is slow.', withoutReport('c', facts({ c: { slow: true } }))],
   // Another member has noticed the death of c before the serving node has.
   ['warn', 'c did not report in time.', withoutReport('c', facts({}, { b: { unreachable: ['c'] } }))],
   ['bad', 'b refuses writes: the memory is full.', facts({ c: DOWN }, { b: { full: 'memory' } })],

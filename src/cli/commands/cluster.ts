@@ -166,7 +166,7 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
   const rows = members.map((member) => [
     ...(showsHosts ? [textAt(member, 'host')] : []),
     textAt(member, 'name'),
-    coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
+    statusOf(member),
     textAt(member, 'clientUrl')?.startsWith('https:') ? textAt(member, 'clientUrl') : textAt(member, 'clientAddress'),
     textAt(member, 'peerAddress'),
     textAt(member, 'zone'),
@@ -289,7 +289,9 @@ const COLOURS: Readonly<Record<string, 'red' | 'yellow'>> = {
   leaving: 'yellow',
 }
 
-/** `isElsewhere` means that other members can reach the member although the queried node cannot. */
-function coloured(status: string, isElsewhere: boolean): Cell {
+function statusOf(member: JsonObject): Cell {
+  const status = textAt(member, 'status') ?? '?'
+  if (member.get('slow') === true) return { text: `${status} (slow)`, style: 'yellow' }
+  const isElsewhere = textAt(member, 'reachableFrom') === 'others'
   return { text: isElsewhere ? `${status} (others reach it)` : status, style: COLOURS[status] ?? 'green' }
 }

@@ -165,7 +165,16 @@ function* reachability(facts: Facts): Generator<Finding> {
       advice: `${dev ? 'Heal the links in the Playground' : 'Check the firewall and the routes between their peer ports'}. Do not remove these members.`,
       about: pairs.flat(),
     }
-  const late = silent.filter((name) => !cluster.change?.joining.includes(name))
+  const slow = named((member) => member.slow)
+  if (slow.length > 0)
+    yield {
+      tone: 'warn',
+      what: `${subject(slow, 'is', 'are')} slow.`,
+      advice:
+        'Requests prefer the other members. Look for a CPU limit, swapping, an overloaded machine or a bad network link.',
+      about: slow,
+    }
+  const late = silent.filter((name) => !slow.includes(name) && !cluster.change?.joining.includes(name))
   if (late.length > 0)
     yield {
       tone: 'warn',

@@ -52,7 +52,7 @@ export function MemberState({ snapshot, member }: { snapshot: Snapshot; member: 
 
 function stateOf(
   { cluster, reports, node }: Snapshot,
-  { name, status, reachableFrom }: Member,
+  { name, status, reachableFrom, slow }: Member,
 ): readonly [Tone, string] {
   const report = reports.find((one) => one.name === name)
   if (beingRemoved(cluster).includes(name)) return ['warn', 'Being removed']
@@ -63,6 +63,7 @@ function stateOf(
   const fault = report?.vitals?.notReady && notServing(name, report.vitals.notReady)
   if (fault) return [fault.tone, fault.word]
   if (report?.vitals?.full) return ['bad', 'Full']
+  if (slow) return ['warn', 'Slow']
   if (status === 'filling' || report?.progress?.open) return ['info', 'Receiving data']
   return report?.progress === null ? ['warn', 'Not answering'] : ['ok', 'Up']
 }
