@@ -14,9 +14,14 @@ const POLL_MS = 500
 const SILENT_MAX = 3
 
 /** `isLeaving` means that the polled node is the one that leaves, so it exits when the change completes. */
-export async function followChange(node: NodeClient, io: CommandIo, isLeaving: boolean): Promise<void> {
+export async function followChange(
+  node: NodeClient,
+  io: CommandIo,
+  isLeaving: boolean,
+  shownWarnings: readonly string[] = [],
+): Promise<void> {
   const progress = await startProgress(io, false)
-  const warned = new Set<string>()
+  const warned = new Set(shownWarnings)
   try {
     for (let silent = 0; ; await delay(POLL_MS)) {
       const answer = await node.ask('GET', '/v1/transfers').catch((error: unknown) => {

@@ -23,8 +23,9 @@ export function register(command: Command, io: CommandIo): void {
     .option('--wait', WAIT)
     .action((_flags: unknown, status: Command) =>
       withNode(nodeFlags(status), io, async (node) => {
-        await present(node, io, await readCluster(node), showMembers)
-        if (isAwaited(status)) await followChange(node, io, false)
+        const cluster = await readCluster(node)
+        await present(node, io, cluster, showMembers)
+        if (isAwaited(status)) await followChange(node, io, false, textsAt(cluster, 'warnings'))
       }),
     )
   subcommand('plan', 'show what a membership change would move, without making it')

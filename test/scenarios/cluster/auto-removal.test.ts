@@ -96,6 +96,20 @@ test.each([
   expect(cluster.time.now - startedAt).toBeLessThan(AFTER_MS)
 })
 
+test('a new host may have the address of the dead one', async () => {
+  const { scenario, cluster, e } = await begin({ hostsMin: 5 })
+  await scenario.kill(e)
+  e.disk.wipe()
+  configure(e, { name: 'successor', expect: null })
+  cluster.start(e)
+  await scenario.until(() => e.serving && !cluster.isChanging)
+  expect(
+    nodeOf(e)
+      .ring()
+      .members.map(({ name }) => name),
+  ).toEqual(['node-0', 'node-1', 'node-2', 'node-3', 'successor'])
+})
+
 test('a host that is leaving does not count as remaining', async () => {
   const { scenario, cluster, a, d, e } = await begin({ hostsMin: 4 })
   await scenario.kill(e)
