@@ -21,7 +21,7 @@ async function json(cluster: TestCluster, path: string, node = 0): Promise<unkno
   return (await fetch(`${cluster.urls[node]}/v1/${path}`)).json()
 }
 
-test('with a member down, database 0 takes its first write and the others name the member', WITHIN, async () => {
+test('with a member down, every database takes its first write', WITHIN, async () => {
   const cluster = await start(3)
   for (const node of [0, 1, 2])
     await expect.poll(() => json(cluster, 'buckets/redis-0', node), WITHIN).toMatchObject({ conflict: 'atomic' })
@@ -31,9 +31,9 @@ test('with a member down, database 0 takes its first write and the others name t
   expect(replies.filter((reply) => String(reply).startsWith('-'))).toEqual([])
   expect(await json(cluster, 'kv/redis-0/k')).toMatchObject({ code: 'not-found' })
   expect(await json(cluster, 'buckets?all=true')).toMatchObject({ buckets: [] })
-  expect(await client.send('SET', 'k', 1)).toMatch(/^-TRYAGAIN .*every member.*node-2/)
+  expect(await client.send('SET', 'k', 1)).toBe('+OK')
   expect(await client.pipeline('SELECT 0', 'SET k 1', 'INCR k')).toEqual(['+OK', '+OK', ':2'])
-  expect(await json(cluster, 'buckets')).toMatchObject({ buckets: [{ name: 'redis-0' }] })
+  expect(await json(cluster, 'buckets')).toMatchObject({ buckets: [{ name: 'redis-0' }, { name: 'redis-1' }] })
 })
 
 test('after reads, database 0 can still be configured, deleted and restored into', WITHIN, async () => {
