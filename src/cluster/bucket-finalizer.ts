@@ -139,8 +139,8 @@ export class BucketFinalizer {
     // Check locally first: if this node holds keys, the change can be refused even while other members are unreachable.
     const votes = new Map<string, number | undefined>([[self, voter.consider(bucket, next, promise)]])
     if (votes.get(self) === HOLDS_KEYS) return { type: 'holds-keys' }
-    const hopeless = whyTooFew(absent ?? peers.unreachable, [])
-    if (hopeless) return hopeless
+    const earlyRefusal = whyTooFew(absent ?? peers.unreachable, [])
+    if (earlyRefusal) return earlyRefusal
     const message = encodeProposal(PROPOSAL, promise, bucket, next, promise.rollover)
     const budgetMs = Math.min(this.#deps.budgetMs, FINALIZING_BUDGET_MS)
     await Promise.all(
@@ -164,7 +164,7 @@ export class BucketFinalizer {
     if (promise.rollover && promise.rollover.membersDigest !== peers.membersDigest) return contended
     if (asked.length === 0) return null
     promise.isDecided = true
-    promises.keep(bucket, promise)
+    promises.record(bucket, promise)
     await catalog.synced()
     const decision = encodeProposal(DECISION, promise, bucket, next)
     const { promise: outcome, resolve } = Promise.withResolvers<FinalizationRefusal | null>()

@@ -73,7 +73,7 @@ export class BucketPromises {
     return promise?.by === member ? promise : undefined
   }
 
-  keep(bucket: string, promise: OpenPromise): void {
+  record(bucket: string, promise: OpenPromise): void {
     this.#open.set(bucket, promise)
     this.#store()
   }

@@ -68,7 +68,7 @@ export class BucketVoter {
         if (promises.isGivenUp(proposer) || promise?.attempt !== proposer.attempt) return Buffer.of(CONFLICT)
         if (promise.rollover) {
           if (promise.rollover.membersDigest !== peers.membersDigest) return Buffer.of(CONFLICT)
-          promises.keep(bucket, { ...promise, isDecided: true })
+          promises.record(bucket, { ...promise, isDecided: true })
           await this.#commitIfDecided(bucket)
         }
         catalog.mergeEntry(bucket, entry)
@@ -79,7 +79,9 @@ export class BucketVoter {
         await this.#commitIfDecided(bucket)
         return onceDurable(catalog.message)
       case RELEASE:
-        if (promise && supersedes(proposer, promise)) promises.release(bucket, promise)
+        // Older nodes release with their latest number. A later attempt may also follow a rollover that was committed.
+        if (promise && supersedes(proposer, promise) && (!promise.rollover || promise.attempt === proposer.attempt))
+          promises.release(bucket, promise)
         return Buffer.of(RELEASE)
       case QUESTION:
         return promises.to(self, bucket) ? Buffer.of(BEING_FINALIZED) : onceDurable(catalog.message)
@@ -108,7 +110,7 @@ export class BucketVoter {
     const open = promises.open.get(bucket)
     if ((open && !supersedes(promise, open)) || promises.isGivenUp(promise)) return BEING_FINALIZED
     if (pausesBucket(promise) && catalog.holdsKeys(bucket)) return HOLDS_KEYS
-    promises.keep(bucket, promise)
+    promises.record(bucket, promise)
     return rollover && isRebuilding() ? GRANTED_WHILE_REBUILDING : GRANTED
   }
 
@@ -136,7 +138,8 @@ export class BucketVoter {
   async #isKnown(bucket: string, promise: OpenPromise): Promise<boolean> {
     const { peers, promises, identity } = this.#deps
     const { by, storage, rollover } = promise
-    if (peers.others.includes(by) && peers.reachable(by)) {
+    const isProposerAway = peers.others.includes(by) && !peers.reachable(by)
+    if (peers.others.includes(by) && !isProposerAway) {
       const answeringStorage = await this.#askForStatus(by, QUESTION, bucket, promise)
       if (answeringStorage === null || answeringStorage === storage) return answeringStorage !== null
     }
@@ -145,9 +148,11 @@ export class BucketVoter {
     const answers = await Promise.all(
       witnesses.map((member) => this.#askForStatus(member, STATUS_QUERY, bucket, promise)),
     )
-    // Only voters get the decision. But one that has lost its storage or was removed may have told any member.
+    // Only voters get the decision. But one that has lost its storage or was removed may have told any member,
+    // the proposer included.
     const heard = [...answers, identity, storage]
-    return !answers.includes(null) || rollover?.voters.every((voter) => heard.includes(voter)) === true
+    if (rollover?.voters.every((voter) => heard.includes(voter)) === true) return true
+    return !answers.includes(null) && !(rollover && isProposerAway)
   }
 
   /** Merges the member's table and returns its storage identity; null if it did not reply with a table. */

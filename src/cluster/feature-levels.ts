@@ -45,7 +45,7 @@ interface Advertised {
 
 /** Followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
 const CATALOG_PREFIX = 'feature-level/'
-const HEARSAY_LEVEL = 3
+const LEVEL_QUERY_LEVEL = 3
 
 export class FeatureLevels {
   readonly #deps: FeatureLevelsDeps
@@ -99,7 +99,7 @@ export class FeatureLevels {
    */
   async askAboutUnheard(peers: Peers, budgetMs: number): Promise<void> {
     const others = this.#deps.table()?.members.filter(({ name }) => name !== this.#deps.self) ?? []
-    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.of(name) >= HEARSAY_LEVEL)
+    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.of(name) >= LEVEL_QUERY_LEVEL)
     const asked = others.map(async ({ name, storage }) => {
       const isUnheard = (): boolean => !peers.reachable(name) && this.ofStorage(storage) === null
       if (!isUnheard()) return

@@ -3,9 +3,11 @@
 // Invariant: at most one sync of each kind runs with a peer at a time.
 
 import { MalformedBytes } from '../core/bytes.ts'
+import { hasMajorities } from '../core/quorum/cover.ts'
 import { reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
+import { bucketDefaults } from './cluster-view.ts'
 import type { Membership } from './membership.ts'
 import { decodeTable } from './tables.ts'
 
@@ -22,9 +24,25 @@ export interface PushPullSyncDeps {
 export class PushPullSync {
   readonly #deps: PushPullSyncDeps
   readonly #inProgress = new Map<string, Promise<void>>()
+  /** The members whose bucket table this process has merged, or found equal to its own. */
+  readonly #heard = new Set<string>()
+  #hasHeardEveryCover = false
 
   constructor(deps: PushPullSyncDeps) {
     this.#deps = deps
+  }
+
+  /** Whether every cover has another member whose bucket table this process knows, and so every earlier rollover. */
+  get hasHeardEveryCover(): boolean {
+    return this.#hasHeardEveryCover || this.#deps.membership.ring?.members.length === 1
+  }
+
+  #noteHeard(member: string): void {
+    const { membership } = this.#deps
+    if (this.#hasHeardEveryCover) return
+    this.#heard.add(member)
+    const { ring } = membership
+    if (ring) this.#hasHeardEveryCover = !hasMajorities(ring, bucketDefaults(membership).n, [...this.#heard])
   }
 
   noteDigests(member: string, members: string, settings: string): void {
@@ -35,6 +53,7 @@ export class PushPullSync {
     membership.noteRevision(member, members)
     if (membership.table === null || members === '') background(this.#sync(member, 'members'))
     if (settings !== buckets.digest) background(this.#sync(member, 'settings'))
+    else this.#noteHeard(member)
   }
 
   /** Call when this node's formation view has changed, and when it gets its first table. */
@@ -82,7 +101,8 @@ export class PushPullSync {
 
   #take(member: string, what: Kind, bytes: Uint8Array): void {
     const { membership, buckets } = this.#deps
-    if (what === 'settings') return buckets.mergeMessage(bytes)
-    membership.receive(member, decodeTable(bytes))
+    if (what === 'members') return membership.receive(member, decodeTable(bytes))
+    buckets.mergeMessage(bytes)
+    this.#noteHeard(member)
   }
 }

@@ -1,4 +1,7 @@
-// Deleting or clearing a bucket starts a new generation. Each generation has its own stored name, which replaces the
+// Deleting or clearing a bucket starts a new generation, and so does creating it with a member absent. The code calls every
+// earlier generation *deleted*.
+//
+// Each generation has its own stored name, which replaces the
 // bucket's name once a request has entered the coordinator: in peer requests, records, hints and anti-entropy pages. Data
 // of a deleted generation therefore cannot reach a later one, however late it arrives and whatever a crash leaves behind.
 //

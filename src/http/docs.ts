@@ -78,7 +78,9 @@ const ALL = {
   'Quorate-Revision': count(
     'In atomic buckets: a number that grows with every write of the key, also across a delete. It is below 2^53.',
   ),
-  'Quorate-Generation': count('0 at first, and higher after every clear or deletion of the bucket.'),
+  'Quorate-Generation': count(
+    '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
+  ),
   'Quorate-Lease-Token': text(
     'On a lease read: the caller holds the lease, and should compute the value and PUT it with this token.',
   ),

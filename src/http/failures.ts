@@ -278,8 +278,8 @@ const AWAITED = {
   'no-cover':
     'this needs a quorum for every key of the bucket, so bring back or remove the members that are unreachable or rebuilding',
   contended:
-    'another change of this bucket has not finished; try again, and if that fails, bring back or remove every unreachable member; the change involves',
-  unconfirmed: 'the bucket may have been created; repeat the request, which these members have not confirmed',
+    'another change of this bucket has not finished. Try again, and if that fails, bring back or remove every unreachable member. These members take part in the change',
+  unconfirmed: 'the bucket may have been created, so repeat the request. These members have not confirmed it',
 } as const
 
 export function problemOfBucket(

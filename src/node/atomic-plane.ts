@@ -104,7 +104,9 @@ export function buildAtomicPlane(
     learnFloor: async (bucket) => void (await floors.learn(currentNameOf(bucket))),
     learnMissingFloors: async (signal) => {
       const missing = buckets.rolledOver.map(currentNameOf).filter((stored) => !floors.isKnown(stored))
-      for (let left = Math.min(missing.length, FLOORS_PER_PASS); left > 0 && !signal.aborted; left--)
+      const until = clock.monotonic() + FLOOR_BUDGET_MS
+      const mayGoOn = (): boolean => !signal.aborted && clock.monotonic() < until
+      for (let left = Math.min(missing.length, FLOORS_PER_PASS); left > 0 && mayGoOn(); left--)
         await floors.learn(missing[floorsTried++ % missing.length] as string)
     },
   }

@@ -65,6 +65,7 @@ export function buildDataPlane(
     storage,
     serving: lifecycle.serving,
     isResyncing: (partition) => below.resync.isResyncing(partition),
+    mayMissRollover: () => bootstrap.isOfStorage && !pushPull.hasHeardEveryCover,
   })
   const keyIndexes = new KeyIndexes(storage.memtable, clock, lifecycle.background.signal)
   const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }

@@ -34,10 +34,15 @@ export interface SetAsideDeps {
 
 export interface SetAsideReport {
   readonly bucket: string
-  /** Null if the node has no data directory, so that the writes are dropped. */
+  /** Null if the report is about writes that were dropped. */
   readonly file: string | null
   /** Says what happened and what to do, without a subject. */
   readonly text: string
+}
+
+interface Counts {
+  readonly keys: number
+  readonly unreadable: number
 }
 
 const CHUNK_CHARS = 1 << 18
@@ -72,11 +77,13 @@ export class SetAside {
       if (storage.directory === null) report(null, `dropped the writes ${what}, because it has no data directory`)
       else {
         const file = this.#fileNameOf(stored)
-        const keys = await this.#save(storage.directory, file, stored, signal).catch(reportIfBug)
-        if (typeof keys !== 'number') {
+        const counts = await this.#save(storage.directory, file, stored, signal).catch(reportIfBug)
+        if (!counts) {
           stalled.push(bucket)
           continue
         }
+        const { keys, unreadable } = counts
+        if (unreadable > 0) report(null, `could not read ${unreadable} of the values ${what}, and dropped them`)
         const where = `in the file ${file} of its data directory, which "quorate import" reads`
         if (keys > 0) report(file, `set aside ${keys} ${keys === 1 ? 'key' : 'keys'} ${what}, ${where}`)
       }
@@ -93,25 +100,25 @@ export class SetAside {
     return `set-aside-${readable}-${hexOf(hash64(stored, BigInt(this.#deps.storage.lastLsn))).slice(0, 8)}.jsonl`
   }
 
-  /** Resolves with the number of keys. Without any, there is no file. */
-  async #save(disk: Disk, name: string, stored: string, signal: AbortSignal): Promise<number> {
+  /** Without any keys, there is no file. */
+  async #save(disk: Disk, name: string, stored: string, signal: AbortSignal): Promise<Counts> {
     const { bytes, diskBytes } = this.#deps.storage.memtable.usageOf(stored)
     this.#requireRoom(bytes + diskBytes)
     const temporary = name + TEMPORARY
     try {
       const file = await disk.open(temporary, 'create')
-      const keys = await this.#write(file, stored, signal).finally(() => file.close())
-      if (keys > 0) await disk.rename(temporary, name)
+      const counts = await this.#write(file, stored, signal).finally(() => file.close())
+      if (counts.keys > 0) await disk.rename(temporary, name)
       await disk.syncDirectory()
-      return keys
+      return counts
     } finally {
       if ((await disk.list()).includes(temporary)) await disk.remove(temporary)
     }
   }
 
-  async #write(file: DiskFile, stored: string, signal: AbortSignal): Promise<number> {
+  async #write(file: DiskFile, stored: string, signal: AbortSignal): Promise<Counts> {
     const turns = new TimeSlicer(this.#deps.clock)
-    let [keys, text] = [0, '']
+    let [keys, unreadable, text] = [0, 0, '']
     const flush = async (): Promise<void> => {
       const chunk = Buffer.from(text)
       text = ''
@@ -122,7 +129,9 @@ export class SetAside {
       if (turns.isOver(name ? WORK.merged : SIFTED * WORK.passedOver)) await turns.next(signal)
       if (signal.aborted) throw new QuorateError('closed', 'the node is stopping')
       if (name === null) continue
-      const values = await this.#valuesOf(name)
+      const versions = await this.#versionsOf(name)
+      unreadable += versions.filter(isReferenced).length
+      const values = versions.filter((version) => !isReferenced(version)).flatMap(valueOf)
       if (values.length === 0) continue
       keys++
       text += lineOf({ key: name.key, values })
@@ -130,7 +139,7 @@ export class SetAside {
     }
     await flush()
     await file.sync()
-    return keys
+    return { keys, unreadable }
   }
 
   #requireRoom(bytes: number): void {
@@ -152,15 +161,14 @@ export class SetAside {
         yield entry && !hinted.has(entry.key) ? { partition, bucket, key: entry.key } : null
   }
 
-  async #valuesOf(name: KeyName): Promise<Value[]> {
+  async #versionsOf(name: KeyName): Promise<Version[]> {
     const { storage } = this.#deps
     const entry = storage.memtable.get(name.partition, name.bucket, name.key)
     const held = entry ? await storage.load(name, decodeRecord(entry.bytes).versions, 'none') : []
-    return [...held, ...storage.hints.get(name).flatMap(({ keyState }) => keyState.versions)]
-      .filter((version) => !isReferenced(version))
+    // Hints come first, because their values are in memory and so always readable.
+    return [...storage.hints.get(name).flatMap(({ keyState }) => keyState.versions), ...held]
       .filter(({ dot }, at, all) => all.findIndex((other) => sameDot(dot, other.dot)) === at)
       .sort(compareByTimestamp)
-      .flatMap(valueOf)
   }
 }
 

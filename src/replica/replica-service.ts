@@ -73,6 +73,7 @@ export class ReplicaService {
   readonly #storage: Storage
   readonly #serving: () => boolean
   readonly #isResyncing: (partition: PartitionId) => boolean
+  readonly #mayMissRollover: () => boolean
 
   constructor(deps: {
     clusterView: () => ClusterView | null
@@ -80,12 +81,15 @@ export class ReplicaService {
     storage: Storage
     serving: () => boolean
     isResyncing?: (partition: PartitionId) => boolean
+    /** Whether a lost storage of this member may have agreed to end a generation that this one still serves. */
+    mayMissRollover?: () => boolean
   }) {
     this.#clusterView = deps.clusterView
     this.#replica = deps.replica
     this.#storage = deps.storage
     this.#serving = deps.serving
     this.#isResyncing = deps.isResyncing ?? (() => false)
+    this.#mayMissRollover = deps.mayMissRollover ?? (() => false)
   }
 
   /** Whether this replica may lack writes to such a bucket that it has acknowledged (`resync-state.ts`). */
@@ -137,6 +141,8 @@ export class ReplicaService {
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
       batch,
     })
+    if (this.#mayMissRollover() && keyState.versions.length > 0)
+      return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
     if (!this.isResyncing(name.partition, settings)) return result
     return result instanceof Promise ? result.then(asResyncing) : asResyncing(result)
   }
@@ -349,6 +355,11 @@ function isOfOtherMode(settings: BucketSettings, { versions }: KeyState, intent:
 
 function asResyncing(result: WriteResult): WriteResult {
   return result.type === 'written' ? { ...result, resyncing: true } : result
+}
+
+/** A reply names only one of the two states, and only `resyncing` keeps it from counting towards a strict receipt. */
+function asNotStrict(result: WriteResult): WriteResult {
+  return result.type === 'written' ? { ...result, bootstrapping: false, resyncing: true } : result
 }
 
 const NO_HINTS: LocalRead = { keyState: null, bootstrapping: false, predatesMove: false }

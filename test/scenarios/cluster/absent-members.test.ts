@@ -1,6 +1,7 @@
 // Creating, clearing and deleting a bucket while members are absent (G24).
 
 import { expect, test } from 'vitest'
+import { encodeProposal, NOTHING_PROPOSED, RELEASE } from '../../../src/cluster/bucket-messages.ts'
 import { PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
@@ -188,4 +189,52 @@ test.each([clear, remove])('an absent member drops its writes after %o', async (
   await scenario.reunite()
   await scenario.until(() => scenario.records(r2) === 0)
   expect([await scenario.shows(r2, { r: 'all' }), setAside(r2)]).toEqual([null, []])
+})
+
+test('a voter that has lost its disk does not help an absent member to a strict write', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2 } = scenario
+  await scenario.kill(r2)
+  await create(scenario, r0)
+  await scenario.kill(r0, r1)
+  r1.disk.wipe()
+  await scenario.restart(r1, r2)
+  for (const host of [r1, r2])
+    expect(await scenario.put(host, 'v')).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual' } })
+  await scenario.restart(r0)
+  await scenario.until(() => scenario.records(r2) === 0)
+  expect(setAside(r2)).toMatchObject([{ key: KEY }])
+})
+
+/** Leaves a creation committed on `r0` and `r1`, which are cut off from `r2`. That one has only promised. */
+async function beginHalfCommitted(): Promise<Scenario> {
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { r0, r1, f } = scenario
+  await scenario.cutOff(f)
+  void nodeOf(r0).putBucket(BUCKET, ATOMIC)
+  await scenario.until(() => componentsOf(r0).buckets.promises.open.get(BUCKET)?.isDecided === true)
+  await scenario.cutOff(r0, r1)
+  return scenario
+}
+
+test('if a voter has lost its disk, only the proposer can tell that nothing was committed', async () => {
+  const scenario = await beginHalfCommitted()
+  const { cluster, r0, r1, r2 } = scenario
+  await scenario.kill(r0, r1)
+  r1.disk.wipe()
+  await scenario.reunite()
+  await scenario.restart(r1)
+  await cluster.time.runFor(5000)
+  expect(componentsOf(r2).buckets.isFinalized(BUCKET)).toBe(false)
+  await scenario.restart(r0)
+  await scenario.until(() => nodeOf(r2).getBucket(BUCKET).configured)
+})
+
+test('the release of a later attempt leaves the promise for a rollover', async () => {
+  const { r2 } = await beginHalfCommitted()
+  const { buckets } = componentsOf(r2)
+  const { by, storage, attempt } = buckets.promises.open.get(BUCKET)
+  const release = encodeProposal(RELEASE, { storage, attempt: attempt + 1 }, BUCKET, NOTHING_PROPOSED)
+  await buckets.answer({ name: by, storage }, release)
+  expect(buckets.isFinalized(BUCKET)).toBe(false)
 })
