@@ -24,18 +24,21 @@ export function whyNoQuorum({ clusterView, membership, links }: Components): str
 }
 
 /**
- * A rebuild or resync ends only after a sync with every member, so one dead member would stop a rollout for good. This
- * waits only for what the reachable members can supply. A membership change does not count, since it involves all nodes.
+ * The least incomplete members pass, so that the check never takes all nodes out of service, as it would after a power
+ * cut. A membership change does not count, since it involves all nodes.
  */
-export async function whyIncomplete(components: Components): Promise<string | null> {
-  const { links, repairScheduler } = components
-  if (!repairScheduler.canRebuildMore)
-    return repairScheduler.hasResynced() ? null : 'this node is resyncing after an unclean shutdown'
-  const rebuilding = 'this node is rebuilding its data from the other members'
-  if (!repairScheduler.status().peers.some(({ node, error }) => error !== null && links.reachable(node)))
-    return rebuilding
-  // If all members are stuck in a rebuild, for example on full disks, none would ever be ready.
-  const replies = links.members.map((member) => poll(links, member, { type: 'probe', member }, PROBE_MS))
-  if ((await Promise.all(replies)).every((reply) => reply?.bootstrapping)) return null
-  return `${rebuilding}, and its last sync failed; /v1/repair has the error`
+export async function whyIncomplete({ links, bootstrap, resync, buckets }: Components): Promise<string | null> {
+  const isRebuilding = bootstrap.isOfStorage
+  const isResyncing =
+    resync.isActive && buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+  if (!isRebuilding && !isResyncing) return null
+  const peers = await Promise.all(
+    links.members.map((member) => poll(links, member, { type: 'probe', member }, PROBE_MS)),
+  )
+  if (isRebuilding) {
+    const areAllRebuilding = peers.length > 0 && peers.every((peer) => peer?.bootstrapping)
+    return areAllRebuilding ? null : 'this node is rebuilding its data from the other members'
+  }
+  const areAllIncomplete = peers.every((peer) => peer?.bootstrapping || peer?.resyncing)
+  return areAllIncomplete ? null : 'this node is resyncing after an unclean shutdown'
 }

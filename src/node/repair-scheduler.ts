@@ -65,9 +65,6 @@ const LOGGED_ERRORS_MAX = 8
  */
 const JOINING_NODES_BEATS = 4
 
-/** How long after the start failing syncs still hold up readiness. They may fail on all nodes, as on full disks. */
-const FAILING_RESYNC_MS_MAX = 30_000
-
 const REPAIR_FRAMES = ['compare', 'exchange', 'tree'].flatMap((type) => [`request.${type}`, `reply.${type}`])
 
 /** The size of all anti-entropy frames, whichever node started the sync. */
@@ -79,7 +76,6 @@ export class RepairScheduler {
   readonly #deps: RepairSchedulerDeps
   readonly #peers = new Map<string, PeerRounds>()
   #isReclaiming = false
-  #hasResynced = false
   #rounds = 0
   #comparisons = 0
   #keysRepaired = 0
@@ -203,23 +199,6 @@ export class RepairScheduler {
       resync.untried.some((member) => links.reachable(member)) &&
       buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
     )
-  }
-
-  /**
-   * Whether the resync has got what the reachable members can supply. It stays true, so that the return of a member does
-   * not make all others unready at once.
-   */
-  hasResynced(): boolean {
-    const { resync, links, options } = this.#deps
-    const isOverdue = options.clock.monotonic() > (this.#begunAt ?? Infinity) + FAILING_RESYNC_MS_MAX
-    const isAwaited = (peer: string): boolean => links.reachable(peer) && !(isOverdue && this.#peers.get(peer)?.error)
-    return (this.#hasResynced ||= !this.#isResyncDue || !resync.untried.some(isAwaited))
-  }
-
-  /** Whether this node is rebuilding a lost storage, and waits for more than unreachable members. */
-  get canRebuildMore(): boolean {
-    const { bootstrap, rebuildTracker, links } = this.#deps
-    return bootstrap.isOfStorage && !rebuildTracker.awaitsOnlyUnreachable((member) => links.reachable(member))
   }
 
   get #areAllReachable(): boolean {

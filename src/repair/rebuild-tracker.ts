@@ -130,14 +130,6 @@ export class RebuildTracker {
     if (clusterView.isStreaming) await onHasAllData(clusterView.membersDigest)
   }
 
-  /** Whether this node has synced with some peers, and can go no further until an unreachable one returns. */
-  awaitsOnlyUnreachable(inReach: (member: string) => boolean): boolean {
-    const { ring, self, participants, storageOf } = this.#deps.clusterView()
-    const peers = ring.members.filter((member) => member !== self && participants.includes(member))
-    if (this.#compared.size === 0 || peers.every(inReach)) return false
-    return peers.filter(inReach).every((peer) => this.#compared.get(peer) === storageOf(peer))
-  }
-
   /** The number of this node's partitions that are still bootstrapping and are known to hold data on some replica. */
   get openPartitions(): number {
     const { bootstrap, storage, clusterView } = this.#deps

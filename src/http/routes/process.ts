@@ -17,7 +17,7 @@ import { FreeJson } from '../schemas.ts'
 
 const ReadyQuery = Type.Object({
   quorum: optional(text('`true` also fails while this node reaches no majority of replicas for most partitions.')),
-  complete: optional(text('`true` also fails while this node rebuilds or resyncs from the members that it reaches.')),
+  complete: optional(text('`true` also fails while this node rebuilds or resyncs.')),
 })
 
 export function processRoutes(app: FastifyInstance, node: NodeApi, access: AccessControl, metrics: Metrics): void {

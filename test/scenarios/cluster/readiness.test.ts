@@ -32,7 +32,7 @@ test.for([
   ['rebuilding', 'dead'],
   ['resyncing', 'up'],
   ['resyncing', 'dead'],
-] as const)('a %s node becomes complete while another member is %s', async ([state, other]) => {
+] as const)('a %s node is incomplete until it has synced with a member that is %s', async ([state, other]) => {
   const s = await Scenario.begin(MEMORY)
   await s.write(s.r1, 'tea', { w: 'all' })
   await s.kill(s.r0, ...(other === 'dead' ? [s.r2] : []))
@@ -40,6 +40,11 @@ test.for([
   await s.restart(s.r0)
   expect(await reasons(s, 'complete', s.r0, s.r1)).toEqual([expect.stringContaining(state), null])
   await s.cluster.time.runFor(3000)
+  if (other === 'dead') {
+    expect(await reasons(s, 'complete', s.r0)).toEqual([expect.stringContaining(state)])
+    await s.restart(s.r2)
+    await s.cluster.time.runFor(3000)
+  }
   expect([await reasons(s, 'complete', s.r0), s.records(s.r0)]).toEqual([[null], 1])
 })
 
@@ -48,9 +53,6 @@ test('syncs that fail after a crash of all nodes do not keep them unready', asyn
   using _ = failSyncs()
   await s.kill(...s.cluster.hosts)
   await s.restart(...s.cluster.hosts)
-  await s.cluster.time.runFor(5000)
-  expect(await reasons(s, 'complete', ...s.cluster.hosts)).not.toContain(null)
-  await s.cluster.time.runFor(30_000)
   expect(await reasons(s, 'complete', ...s.cluster.hosts)).toEqual([null, null, null])
 })
 
@@ -62,8 +64,8 @@ test('a rebuild that fails keeps a node unready only while it reaches a complete
     host.disk.wipe()
     await s.restart(host)
   }
-  await s.cluster.time.runFor(35_000)
-  expect(await reasons(s, 'complete', s.r0)).toEqual([expect.stringContaining('last sync failed')])
+  await s.cluster.time.runFor(3000)
+  expect(await reasons(s, 'complete', s.r0)).toEqual([expect.stringContaining('rebuilding')])
   await s.kill(s.r2)
   expect(await reasons(s, 'complete', s.r0, s.r1)).toEqual([null, null])
 })
