@@ -31,9 +31,9 @@ export const LONG_SUITES: readonly string[] = [
   'test/storage/ranges-corruption.test.ts',
   'test/scenarios/cluster/{atomic-faults,data-types,held-up-writes,wide-siblings}.test.ts',
   // Sweeps over the moments of a bucket's deletion and a member's removal.
-  'test/scenarios/cluster/{bucket-deletion,removals}.test.ts',
+  'test/scenarios/cluster/{absent-members,bucket-deletion,removals}.test.ts',
   // Scenarios that simulate minutes or move megabytes.
-  'test/scenarios/cluster/{attempts,clock-steps,disk-reserve,eviction,large-values,member-down,members,watching}.test.ts',
+  'test/scenarios/cluster/{attempts,auto-removal,clock-steps,disk-reserve,eviction,large-values,member-down,members,watching}.test.ts',
 ]
 
 /**

@@ -87,7 +87,7 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
       )
     case 'members-unreachable':
       return tryAgain(
-        `the first write to a database creates its bucket, which needs every member; these are unreachable: ${outcome.members.join(', ')}`,
+        `the first write to a database creates its bucket, which needs every member unless all are known to run release 0.4.0 or later; these are unreachable: ${outcome.members.join(', ')}`,
       )
     case 'upgrade-required':
       return new ReplyError(
