@@ -237,6 +237,8 @@ test('an atomic write that only one replica has voted for can take effect after 
   await cluster.time.runFor(1000)
   cluster.network.cut(r0.name, r2.name)
   cluster.network.cut(r1.name, r0.name)
+  // Anti-entropy must not copy the vote.
+  cluster.network.cut(r1.name, r2.name)
   expect(await scenario.put(r0, 'late', { timeoutMs: 200 })).toMatchObject({ outcome: 'unknown' })
   await scenario.kill(r1)
   // The cut holds the proposal for r2, and only the end of the connection discards it.
