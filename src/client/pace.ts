@@ -4,10 +4,11 @@
 // start a trial, in which the address and another one get `/healthz` at the same moments. Whatever delays both cancels
 // out. No call is spent on finding out whether a slow address has recovered, and a prompt address gets no trial.
 
-import { clock, setTimeout } from './time.ts'
+import { clearTimeout, clock, setTimeout } from './time.ts'
 
-/** A response is late if it takes this multiple of the time that it is compared with, plus the margin. */
-const FACTOR = 4
+/** A call is late beyond this multiple of the usual time, and a probe beyond that of the other probe, plus the margin. */
+const CALL_FACTOR = 2
+const PROBE_FACTOR = 4
 const MARGIN_MS = 20
 /** Calls that are late by this much in total start a trial, and probes that are mark the address as slow. */
 const LATE_MS_MAX = 200
@@ -38,7 +39,7 @@ export class Pace {
   /** Records a request for keys, and returns whether a trial is due. Overlapping requests count their delay once. */
   note(sentAt: number, now: number): boolean {
     const sinceMs = now - this.#notedAt
-    const overMs = now - sentAt - limitMs(this.#usualMs)
+    const overMs = now - sentAt - (MARGIN_MS + CALL_FACTOR * this.#usualMs)
     this.#notedAt = this.wantedAt = now
     this.#meanMs += SMOOTHING * (now - sentAt - this.#meanMs)
     this.#usualMs = Math.min(this.#usualMs, this.#meanMs)
@@ -47,16 +48,20 @@ export class Pace {
   }
 
   /** `probeBoth` returns the response times of this address and of another, or null to suspend the trial. */
-  async runTrial(probeBoth: () => Promise<readonly [number, number]> | null): Promise<void> {
+  async runTrial(probeBoth: () => readonly [Promise<number>, Promise<number>] | null): Promise<void> {
     this.isOnTrial = true
     let [prompt, lateMs] = [0, 0]
     while (prompt < PROMPT_PROBES && clock.now() - this.wantedAt < IDLE_MS) {
       // The pause is random, or the probes could fall between periodic stalls.
       const pauseMs = (this.isSlow ? PAUSE_MS_WHILE_SLOW : PAUSE_MS) * (0.5 + Math.random())
       await new Promise((resolve) => setTimeout(resolve, pauseMs).unref())
-      const times = await probeBoth()
+      const times = probeBoth()
       if (times === null) break
-      const [ownMs, otherMs] = times
+      const otherMs = await times[1]
+      // The verdict does not wait for the end of a long stall.
+      const overdue = setTimeout(() => (this.isSlow = true), limitMs(otherMs) + LATE_MS_MAX).unref()
+      const ownMs = await times[0]
+      clearTimeout(overdue)
       const isLate = ownMs > limitMs(otherMs)
       prompt = isLate ? 0 : prompt + 1
       if (isLate) lateMs += ownMs - otherMs
@@ -71,5 +76,5 @@ export class Pace {
 }
 
 function limitMs(referenceMs: number): number {
-  return MARGIN_MS + FACTOR * referenceMs
+  return MARGIN_MS + PROBE_FACTOR * referenceMs
 }

@@ -126,7 +126,7 @@ export class Topology {
       const others = this.#endpoints.filter((one) => isElsewhere(one) && this.#offers(one, [], clock.now()))
       const quick = others.filter(({ pace }) => !pace.isSlow)
       const other = quick[Math.floor(Math.random() * quick.length)] ?? others[0]
-      return this.#isClosed || other === undefined ? null : Promise.all([probeMs(endpoint), probeMs(other)])
+      return this.#isClosed || other === undefined ? null : [probeMs(endpoint), probeMs(other)]
     })
   }
 

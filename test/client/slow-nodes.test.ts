@@ -64,11 +64,18 @@ test('occasional late calls start no trial, however many of them overlap', () =>
   expect(pace.note(10_000, 10_800)).toBe(true)
 })
 
+test('a node is slow before its stalled probe returns', async () => {
+  const pace = new Pace()
+  pace.note(0, performance.now())
+  void pace.runTrial(() => [new Promise(() => {}), Promise.resolve(1)])
+  await expect.poll(() => pace.isSlow, patiently).toBe(true)
+})
+
 test('a node that is as late as the others is not slow, and its usual time starts no further trial', async () => {
   const pace = new Pace()
   const now = performance.now()
   for (let call = 0; call < 8; call++) pace.note(now - 300, now)
-  await pace.runTrial(() => Promise.resolve([300, 200]))
+  await pace.runTrial(() => [Promise.resolve(300), Promise.resolve(200)])
   expect(pace.isSlow).toBe(false)
   for (let at = now; at < now + 9000; at += 300) expect(pace.note(at, at + 300)).toBe(false)
 })
