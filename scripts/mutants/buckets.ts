@@ -2,13 +2,16 @@
 
 import { edit, type Edit, type Mutant } from './mutant.ts'
 
-const EDITS: Readonly<Record<string, Edit>> = {
+const EDITS: Readonly<Record<string, Edit | readonly Edit[]>> = {
   'majority-of-members': edit(
     'cluster/bucket-peers.ts',
     'isCoverWithout(ring, settings, absent)',
     '2 * absent.length < ring.members.length',
   ),
-  'creation-keeps-generation': edit('cluster/bucket-registry.ts', 'base.generation + 1', 'base.generation'),
+  'creation-keeps-generation': [
+    edit('cluster/bucket-registry.ts', 'base.generation + 1', 'base.generation'),
+    edit('cluster/bucket-promises.ts', 'return rollover ?', 'return rollover && !rollover.isCreation ?'),
+  ],
   'creation-does-not-pause': edit('cluster/bucket-promises.ts', '&& pausesBucket(promise)', '&& !promise.rollover'),
   'deletion-without-promises': edit('cluster/bucket-deletion.ts', '  if (isRollover) {', '  if (false) {'),
   'answers-before-cover-has-it': edit('cluster/bucket-deletion.ts', 'await peers.spreadTable(absent)', 'absent'),
@@ -26,8 +29,8 @@ const EDITS: Readonly<Record<string, Edit>> = {
   'creation-drops-hints': edit('repair/set-aside.ts', 'if (own === bucket) hinted', 'if (false) hinted'),
 }
 
-export const BUCKET_MUTANTS: readonly Mutant[] = Object.entries(EDITS).map(([name, one]) => ({
+export const BUCKET_MUTANTS: readonly Mutant[] = Object.entries(EDITS).map(([name, edits]) => ({
   name,
   guarantee: 'G24',
-  edits: [one],
+  edits: [edits].flat(),
 }))
