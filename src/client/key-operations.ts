@@ -10,8 +10,9 @@ import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { ConflictError, isConflict, type Outcome, type QuorateError } from './errors.ts'
-import { bucketPath } from './http.ts'
+import { bucketPath, jsonReplyOf } from './http.ts'
 import type { Failure, Operation, Success } from './operations.ts'
+import { PROBE_TIMEOUT_MS } from './probes.ts'
 import type { Session } from './session.ts'
 import { isMajority } from './settings-cache.ts'
 import { clock } from './time.ts'
@@ -162,9 +163,20 @@ async function requireAtomic(session: Session, call: Call, bucket: string, verb:
   for (let asked = 1; session.settings.known(bucket)?.isAtomic !== true; asked++) {
     const json = await session.json(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
     if (json['conflict'] === 'atomic') return session.settings.learn(bucket, json)
+    if (asked === 2 && (await isAtomicAnywhere(session, call, bucket))) return
     if (asked === 2) throw notAtomic(verb, bucket, `has conflict=${String(json['conflict'])}`, 'not-applied')
     await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
   }
+}
+
+/** A node that is cut off does not know the buckets that the others have created since. */
+async function isAtomicAnywhere({ topology }: Session, call: Call, bucket: string): Promise<boolean> {
+  const request = { method: 'GET', path: bucketPath(bucket) } as const
+  const timeoutMs = Math.ceil(Math.min(PROBE_TIMEOUT_MS, call.timeoutMs / 4))
+  const usable = topology.endpoints.filter((endpoint) => endpoint.isUsable(clock.now()))
+  if (usable.length < 2) return false
+  const responses = await Promise.all(usable.map((endpoint) => endpoint.send(request, timeoutMs)))
+  return responses.map(jsonReplyOf).some((reply) => reply.ok && reply.json['conflict'] === 'atomic')
 }
 
 /** Writes the key if it has no value. Returns null if it has one. */

@@ -12,10 +12,12 @@ import { answer, type Item } from '../core/receiver.ts'
 import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
 import type { FastPath } from '../coordinator/fast-path.ts'
 import type { Failure, Operations } from '../coordinator/operations.ts'
+import type { Replicas } from '../coordinator/replicas.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type ConflictMode, MERGE_POLICIES, type MergePolicy } from '../core/causality/merge-policy.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { hasMajorities } from '../core/quorum/cover.ts'
 import type { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
 
 /**
@@ -35,6 +37,7 @@ export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
 
 export interface DispatchDeps extends RequestBatchDeps {
   readonly buckets: BucketRegistry
+  readonly replicas: Replicas
   readonly engines: Engines
   readonly hotKeys: HotKeys
   readonly leases: Leases
@@ -43,13 +46,18 @@ export interface DispatchDeps extends RequestBatchDeps {
 
 type AnyCall = { [M in Method]: Call<M> }[Method]
 
+const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set(['touch', 'increment', 'update', 'leaseRead', 'renewLease'])
+
 export function dispatcher(deps: DispatchDeps): Run {
   return (calls) => {
     const { conflict } = deps.buckets.settingsOf(calls[0]?.options.bucket ?? '').settings
     const batch = new RequestBatch(deps)
     for (const call of calls) {
       const { bucket, expectConflict: expected = conflict } = call.options
-      if (expected === conflict) start(deps, call as AnyCall, conflict, batch, calls.length + sizeOf(call) === 2)
+      const needsMode = expected !== conflict || (conflict === 'siblings' && NOT_FOR_SIBLINGS.has(call.method))
+      const doubt = needsMode ? missedCreation(deps, batch.view, bucket) : null
+      if (doubt !== null) for (const one of singlesOf(call)) one.resolve(doubt)
+      else if (expected === conflict) start(deps, call as AnyCall, conflict, batch, calls.length + sizeOf(call) === 2)
       else for (const one of singlesOf(call)) one.resolve(wrongMode(deps.buckets, batch.view, bucket, expected))
     }
   }
@@ -125,6 +133,21 @@ function each<M extends Method>(
       call.reject(error, at)
     }
   }
+}
+
+/**
+ * Clients take a refusal for the bucket's mode as final. So if the unreachable members are enough to have created the
+ * bucket without this node, it sends the client to another node instead.
+ */
+function missedCreation({ buckets, replicas }: DispatchDeps, view: ClusterView | null, bucket: string): Failure | null {
+  const { settings, configured } = buckets.stateOf(bucketNameOf(bucket))
+  if (configured || view === null) return null
+  const { ring, self } = view
+  const reached = ring.members.filter((member) => replicas.reachable(member))
+  if (reached.length === ring.members.length || !hasMajorities(ring, settings.n, reached)) return null
+  const detail =
+    'this node reaches no majority, so it cannot tell whether the bucket has been created; use another node'
+  return { type: 'not-serving', detail, receipt: emptyReceipt(0, self, 0) }
 }
 
 function wrongMode(buckets: BucketRegistry, view: ClusterView | null, bucket: string, expected: ConflictMode): Failure {

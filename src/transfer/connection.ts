@@ -13,6 +13,7 @@ import { failureOfResponse, type HttpRequest } from '../client/http.ts'
 import type { Failure } from '../client/operations.ts'
 import { OTHER_CLUSTER, PROBE_TIMEOUT_MS } from '../client/probes.ts'
 import { backOff, withRetries } from '../client/retry.ts'
+import { clock } from '../client/time.ts'
 import { Topology } from '../client/topology.ts'
 import type { ClientOptions } from '../client/types.ts'
 import { type Answer, answerOf, expectJson, failure as errorOf } from '../command/answers.ts'
@@ -46,6 +47,8 @@ export class Connection implements Cluster, AsyncDisposable {
   readonly timeoutMs: number
   readonly #retryMs: number
   readonly #topology: Topology
+  /** Awaited only once, because each later probe of a silent member would take its whole timeout again. */
+  #firstProbes: Promise<unknown> | undefined
   readonly #aborted = new AbortController()
   readonly signal: AbortSignal = this.#aborted.signal
 
@@ -184,7 +187,28 @@ export class Connection implements Cluster, AsyncDisposable {
       const response = await new Attempt(this, endpoint, 0).send(request)
       if (response.ok && response.status === 200) return expectJson(answerOf(endpoint.url, response), field)
     }
-    return expectJson(await this.ask(request), field)
+    return expectJson(await this.askWithQuorum(path), field)
+  }
+
+  /**
+   * Gets what each node answers from its own tables, such as a bucket's settings. A node that is cut off has missed the
+   * latest changes, so its answer is used only if no node has a quorum.
+   */
+  async askWithQuorum(path: string): Promise<Answer> {
+    const get = (endpoint: Endpoint, path: string) => new Attempt(this, endpoint, 0).send({ method: 'GET', path })
+    const hasQuorum = (endpoint: Endpoint): Promise<boolean> =>
+      get(endpoint, '/readyz?quorum=true').then((response) => response.ok && response.status !== 503)
+    const answer = await this.ask({ method: 'GET', path })
+    const { endpoints, probes } = this.#topology
+    const asked = endpoints.find(({ url }) => url === answer.origin)
+    if (asked === undefined || endpoints.length === 1 || (await hasQuorum(asked))) return answer
+    await (this.#firstProbes ??= Promise.all(probes))
+    for (const other of endpoints) {
+      if (other === asked || !other.isUsable(clock.now()) || !(await hasQuorum(other))) continue
+      const response = await get(other, path)
+      if (response.ok && response.status === 200) return answerOf(other.url, response)
+    }
+    return answer
   }
 
   /** Throws a ReplacedError unless the cluster is still the same. Returns its description. */
