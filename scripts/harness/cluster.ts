@@ -15,6 +15,8 @@ export interface ClusterOptions {
   readonly nodes?: number
   /** Extra `quorate start` arguments for the initial members. */
   readonly args?: readonly string[]
+  /** Whether the initial members listen on their `respPort` and `sentinelPort`. */
+  readonly servesRedis?: boolean
   /** Returns a node's data directory. By default it is inside the cluster's folder. */
   readonly dirOf?: (index: number) => string
   /** The network that the nodes run in. By default they use this machine's loopback. */
@@ -71,6 +73,7 @@ export interface MemberJson {
 export interface MembersJson {
   readonly change: { readonly step: string; readonly waitingFor: readonly string[] } | null
   readonly members: readonly MemberJson[]
+  readonly warnings: readonly string[]
 }
 
 export class Cluster {
@@ -111,6 +114,8 @@ export class Cluster {
       const others = places.filter((_, other) => other !== index).map((place) => `${place.host}:${place.peer}`)
       const formation = others.length > 0 ? ['--join', others.join(','), '--expect', String(count)] : []
       const flags = ['--host', host, '--peer-host', host, ...formation, '--dev', ...args]
+      if (options.servesRedis)
+        flags.push('--resp-port', String(ports.client + 2), '--sentinel-port', String(ports.client + 3))
       const plan = { ...cluster.#planOf(name, name), host, ...(network && { startedBy: network.startedBy(index) }) }
       return NodeProcess.at(name, ports, dirOf?.(index) ?? join(cluster.folder, name), flags, plan)
     })

@@ -38,6 +38,8 @@ export class NodeProcess {
   readonly host: string
   /** The entry point that the next start runs. Changing it upgrades or rolls back the node. */
   main: string
+  /** The Node.js flags of the next start. */
+  runtimeFlags: NodePlan['runtimeFlags']
   /** The scheme of `url`. */
   scheme: 'http' | 'https' = 'http'
   #run: ChildNode | null = null
@@ -63,6 +65,7 @@ export class NodeProcess {
   constructor(plan: NodePlan) {
     this.plan = plan
     this.main = plan.main ?? MAIN
+    this.runtimeFlags = plan.runtimeFlags
     this.host = plan.host ?? HOST
   }
 
@@ -73,6 +76,10 @@ export class NodeProcess {
   /** A port that is free for `--resp-port`. */
   get respPort(): number {
     return this.plan.clientPort + 2
+  }
+
+  get sentinelPort(): number {
+    return this.plan.clientPort + 3
   }
 
   get name(): string {
@@ -127,8 +134,9 @@ export class NodeProcess {
   /** Starts the process without waiting for it to be ready. */
   start(...moreArgs: string[]): void {
     if (this.running) throw new Error(`${this.name} is already running`)
-    const { plan } = this
-    const run = new ChildNode({ ...plan, script: this.main, args: [...plan.args, ...moreArgs] }, WITHOUT_SETTINGS, null)
+    const { plan, main: script, runtimeFlags } = this
+    const args = [...plan.args, ...moreArgs]
+    const run = new ChildNode({ ...plan, script, runtimeFlags, args }, WITHOUT_SETTINGS, null)
     // Resume the node when this process exits, because a stopped node cannot notice that its parent is gone.
     const wake = (): void => void run.child.kill('SIGCONT')
     process.setMaxListeners(0).once('exit', wake)
