@@ -77,6 +77,7 @@ export class QuorateNode implements NodeApi {
   #eventLog: EventLog | null = null
   #traced: Coordinator | null = null
   #hotKeyPoll: Promise<HotKeyReport> | null = null
+  #completenessPoll: Promise<string | null> | null = null
   #overviewPoll: Promise<MembersOverview> | null = null
 
   constructor(options: NodeOptions) {
@@ -135,7 +136,10 @@ export class QuorateNode implements NodeApi {
   async whyNotReady({ quorum, complete }: Parameters<NodeApi['whyNotReady']>[0]): Promise<string | null> {
     const readiness = this.readiness()
     if (!readiness.ready) return readiness.reason
-    return (quorum ? whyNoQuorum(this.#opened()) : null) ?? (complete ? await whyIncomplete(this.#opened()) : null)
+    const reason = quorum ? whyNoQuorum(this.#opened()) : null
+    if (reason !== null || !complete) return reason
+    // The probe needs no token, so concurrent callers share one poll.
+    return (this.#completenessPoll ??= whyIncomplete(this.#opened()).finally(() => (this.#completenessPoll = null)))
   }
 
   nowMs(): number {

@@ -64,9 +64,13 @@ export class Sentinels {
     this.#hasClients ||= announcement.wasAsked
   }
 
+  /** Call when a client asks where to connect. */
+  noteClient(): void {
+    this.#wasAsked = this.#hasClients = true
+  }
+
   /** Null if this node knows of no member that could serve. */
   master(): RedisAddress | null {
-    this.#wasAsked = this.#hasClients = true
     if (this.#isMaster) return this.#own?.address ?? null
     const others = this.others()
     const serving = others.filter(({ isReachable, isMaster }) => isReachable && isMaster)

@@ -234,15 +234,7 @@ export const HealthJson = Type.Object({
   ),
 })
 
-export const ReadyJson = Type.Object({
-  status: Type.Literal('ready'),
-  node: text(),
-  warnings: optional(
-    texts(
-      'Present while a membership change, a rebuild or a resync waits for an unreachable member: for which, and what to do.',
-    ),
-  ),
-})
+export const ReadyJson = Type.Object({ status: Type.Literal('ready'), node: text() })
 
 const usage = (used: string, limit: string) =>
   Type.Object({ usedBytes: Type.Number({ description: used }), bytesMax: Type.Number({ description: limit }) })

@@ -62,9 +62,9 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, access: Acces
         quorum: readFlag('quorum', query.quorum, 'bad-query'),
         complete: readFlag('complete', query.complete, 'bad-query'),
       })
-      const warnings = node.readiness().ready ? node.waits() : []
-      if (reason === null) return { status: 'ready', node: node.name, ...(warnings.length > 0 && { warnings }) }
-      const detail = warnings.length > 0 ? `${reason}. ${warnings.join(' ')}` : reason
+      if (reason === null) return { status: 'ready', node: node.name }
+      const waits = node.readiness().ready ? node.waits() : []
+      const detail = waits.length > 0 ? `${reason}. ${waits.join(' ')}` : reason
       return sendProblem(reply, { ...notReady(reason), detail })
     },
   })

@@ -42,6 +42,7 @@ function sentinel(words: Words, sentinels: Sentinels): Reply {
   // Unreachable ones are not flagged as down, because the clients of a node that is cut off need just those.
   if (subcommand === 'sentinels')
     return others.map(({ host, sentinelPort }) => instance('sentinel', host, sentinelPort))
+  sentinels.noteClient()
   const master = sentinels.master()
   const describe = ({ host, respPort }: RedisAddress): Reply =>
     instance('master', host, respPort, {
