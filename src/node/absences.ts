@@ -27,6 +27,7 @@ interface AbsencesDeps extends StorageLayer, ControlPlane {
 export class Absences {
   readonly #deps: AbsencesDeps
   #tickedAt = -Infinity
+  #wokenAt = -Infinity
   #listeningSince = 0
 
   constructor(deps: AbsencesDeps) {
@@ -55,7 +56,11 @@ export class Absences {
 
   answer({ members, sync }: AbsenceRequest): AbsenceReply {
     const { options, membership, links, antiEntropy, background } = this.#deps
-    if (sync) background.wake('anti-entropy')
+    // If one member's syncs keep failing, the requests go on, and must not keep the others syncing without a pause.
+    if (sync && this.#ageOf(this.#wokenAt) > options.timings.repairBudgetMs / 2) {
+      this.#wokenAt = options.clock.monotonic()
+      background.wake('anti-entropy')
+    }
     const others = membership.peers.map(({ name }) => name).filter((name) => name !== options.name)
     const sources = others.filter((name) => this.#isRead(name) && links.reachable(name) && !members.includes(name))
     const syncAges = sources.map((name) => this.#ageOf(antiEntropy.syncedAt(name)))

@@ -6,7 +6,6 @@
 
 import type { Change } from '../core/membership/changes.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
-import { nodeNameOf } from '../core/ring/hosts.ts'
 import { Ring } from '../core/ring/ring.ts'
 import type { MemberPlan, Removal } from '../schemas/status.ts'
 import { REMOVALS_LEVEL } from './absences.ts'
@@ -15,8 +14,7 @@ import type { Components } from './components.ts'
 import { planOf, type Prediction } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
 import { poll } from './poll.ts'
-import { obstacleAmongMembers, obstacleInPlan, type Survey } from './removal-obstacles.ts'
-import { hostsOf } from './shared-hosts.ts'
+import { hostsDespite, obstacleAmongMembers, obstacleInPlan, type Survey } from './removal-obstacles.ts'
 import { pollAbsence, silenceIn, unsyncedWithout } from './survivor-sync.ts'
 import { named } from './waits.ts'
 
@@ -82,9 +80,7 @@ export class AutoRemoval {
       pollAbsence(this.#parts, this.#options, gone, false),
       pollConditions(this.#parts, this.#options, table),
     ])
-    const byAddress = hostsOf(table.members)
-    // The processes of a node are on one host, even if a dead one still has the node's earlier address.
-    const hosts = new Map([...byAddress].map(([name, host]) => [name, byAddress.get(nodeNameOf(name)) ?? host]))
+    const hosts = hostsDespite(gone, table.members)
     const outdated = this.#parts.featureLevels.membersBelow(REMOVALS_LEVEL)
     const nMax = Math.max(...settingsInUse(this.#parts).map(({ n }) => n))
     return { table, hosts, gone, outdated, replies, conditions, hostsMin: this.#policy.hostsMin, nMax }

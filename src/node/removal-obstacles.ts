@@ -5,6 +5,7 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import { nodeNameOf } from '../core/ring/hosts.ts'
 import type { AbsenceReply } from '../protocol/removal-messages.ts'
 import type { MemberCondition, Prediction } from './member-changes.ts'
+import { hostsOf } from './shared-hosts.ts'
 import { named } from './waits.ts'
 
 /** Partitions differ in size, and stored data takes more space than its live bytes. */
@@ -22,6 +23,15 @@ export interface Survey {
   readonly conditions: ReadonlyMap<string, MemberCondition>
   readonly hostsMin: number
   readonly nMax: number
+}
+
+/** The host of each member, although the addresses of those that are `gone` may be outdated. */
+export function hostsDespite(gone: readonly string[], members: MemberTable['members']): ReadonlyMap<string, string> {
+  const inUse = new Set(members.flatMap(({ name, peerAddress }) => (gone.includes(name) ? [] : peerAddress)))
+  // A live member on the very same port has inherited the address, as containers do.
+  const byAddress = hostsOf(members.filter(({ name, peerAddress }) => !gone.includes(name) || !inUse.has(peerAddress)))
+  // The processes of a node are on one host, even if a dead one still has the node's earlier address.
+  return new Map(members.map(({ name }) => [name, byAddress.get(nodeNameOf(name)) ?? nodeNameOf(name)]))
 }
 
 /** `members` are the unreachable members of one host. */
@@ -42,7 +52,7 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
     [
       (name) => members.some((member) => sharesHost(name, member)),
       'Its host still runs other members',
-      'Start it again, or use "quorate cluster remove".',
+      'Start the dead member again, or use "quorate cluster remove".',
     ],
     [(name) => outdated.includes(name), 'Some members run a release before 0.4.0', 'Upgrade them.'],
     [(name) => !replies.get(name), 'Some members do not answer', 'If this lasts, check their logs.'],
@@ -59,7 +69,7 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
     [
       (name) => conditions.get(name) === 'away',
       'Some members are rebuilding and need its data',
-      'Start it again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force.',
+      'Start the dead host again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force.',
     ],
   ]
   for (const [applies, what, advice] of rules)
@@ -76,7 +86,7 @@ export function obstacleInPlan(
   plan: Prediction,
   ownedBy: (member: string) => number,
 ): string | null {
-  const byForce = 'Start it again, or use "quorate cluster remove --force".'
+  const byForce = 'Start the dead host again, or use "quorate cluster remove --force".'
   const resyncing = plan.away.filter((name) => !gone.includes(name))
   if (resyncing.length > 0) return `Some members are resyncing or being removed: ${named(resyncing)}. ${byForce}`
   if (plan.quorumsAtRisk > 0)

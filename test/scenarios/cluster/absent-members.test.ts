@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import { encodeProposal, NOTHING_PROPOSED, RELEASE } from '../../../src/cluster/bucket-messages.ts'
 import { PRESETS } from '../../../src/core/membership/bucket-settings.ts'
+import type { NodeApi } from '../../../src/node/api.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
 
@@ -22,7 +23,7 @@ function setAside({ disk }: Host): object[] {
   return [...disk.syncedImage()]
     .filter(([name]) => /^set-aside-kitchen-\w+\.jsonl$/.test(name))
     .flatMap(([, bytes]) => Buffer.from(bytes).toString().trim().split('\n'))
-    .map((line) => JSON.parse(line))
+    .map((line) => JSON.parse(line) as object)
 }
 
 test.each([ATOMIC, PRESETS.cache, { n: 5 }])('%o is created before a death is noticed', async (settings) => {
@@ -48,8 +49,9 @@ test('revisions rise through clears and deletions with different members dead', 
     expect(await create(scenario, writer)).toMatchObject({ type: 'ok' })
     const outcome = await scenario.put(writer, 'v')
     expect(outcome).toMatchObject({ type: 'stored', created: true })
-    expect(outcome.revision).toBeGreaterThan(highest)
-    highest = outcome.revision
+    const { revision } = outcome as { revision: number }
+    expect(revision).toBeGreaterThan(highest)
+    highest = revision
     await scenario.restart(dead)
     if (at === 0) await scenario.stepClocks(-3_600_000)
   }
@@ -139,13 +141,13 @@ test('many concurrent creations and clears all succeed', async () => {
   const { cluster } = scenario
   await scenario.kill(scenario.r2)
   const nodes = cluster.serving.flatMap((host) => Array.from({ length: 12 }, () => nodeOf(host)))
-  const typesOf = async (ask) =>
+  const typesOf = async (ask: (node: NodeApi) => Promise<{ type: string }>) =>
     new Set((await cluster.time.runToCompletion(Promise.all(nodes.map(ask)))).map(({ type }) => type))
   expect(await typesOf((node) => node.putBucket(BUCKET, ATOMIC))).toEqual(new Set(['ok']))
   expect(await typesOf((node) => node.clearBucket(BUCKET, WITHOUT_ABSENT))).toEqual(new Set(['deleted']))
 })
 
-test.each(['r2', 'f'])('%s sets aside its records or hints, whenever it loses power', async (role) => {
+test.each(['r2', 'f'] as const)('%s sets aside its records or hints, whenever it loses power', async (role) => {
   for (const afterMs of [0, 1, 2, 4, 6, 8, 12, 50]) {
     const scenario = await Scenario.begin({ nodes: 4, seed: afterMs })
     const absent = scenario[role]
@@ -233,7 +235,7 @@ test('if a voter has lost its disk, only the proposer can tell that nothing was 
 test('the release of a later attempt leaves the promise for a rollover', async () => {
   const { r2 } = await beginHalfCommitted()
   const { buckets } = componentsOf(r2)
-  const { by, storage, attempt } = buckets.promises.open.get(BUCKET)
+  const { by, storage, attempt } = buckets.promises.open.get(BUCKET)!
   const release = encodeProposal(RELEASE, { storage, attempt: attempt + 1 }, BUCKET, NOTHING_PROPOSED)
   await buckets.answer({ name: by, storage }, release)
   expect(buckets.isFinalized(BUCKET)).toBe(false)
