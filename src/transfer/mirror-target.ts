@@ -44,7 +44,7 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
 
 /** A generation rises with every clear or deletion of the bucket. Null from nodes before release 0.3.0. */
 export async function generationOf(connection: Connection, bucket: string): Promise<number | null> {
-  const answer = await connection.ask({ method: 'GET', path: bucketPath(bucket) })
+  const answer = await connection.askWithQuorum(bucketPath(bucket))
   expectJson(answer, 'n')
   const generation = answer.headers.get('quorate-generation')
   return generation === undefined ? null : Number(generation)
