@@ -80,9 +80,11 @@ export class Ambushes {
     const { cluster } = this.#world
     const slowed = cluster.hosts.filter(({ disk }) => disk.faults.meanMs === NO_DISK_FAULTS.meanMs)
     for (const { disk } of slowed) disk.faults = { ...disk.faults, meanMs: SLOW_DISK_MS }
-    for (const { name } of slowed) this.#world.stability.disturb(name)
+    for (const { name } of slowed) this.#world.stability.begin(name)
     const isWritten = await this.#client.operate(key, () => cluster.serving, { op: 'increment', timeoutMs: 400 })
     for (const { disk } of slowed) disk.faults = { ...disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
+    for (const { name, disk } of slowed)
+      cluster.time.at(Math.max(disk.busyUntil, cluster.time.now), () => this.#world.stability.end(name))
     if (!isWritten) return
     const hosts = cluster.serving.filter((host) => !this.#faults.operator.keepsDown(host))
     this.#note('blackout')
