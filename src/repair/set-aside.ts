@@ -107,7 +107,12 @@ export class SetAside {
     const temporary = name + TEMPORARY
     try {
       const file = await disk.open(temporary, 'create')
-      const counts = await this.#write(file, stored, signal).finally(() => file.close())
+      let counts: Counts
+      try {
+        counts = await this.#write(file, stored, signal)
+      } finally {
+        await file.close()
+      }
       if (counts.keys > 0) await disk.rename(temporary, name)
       await disk.syncDirectory()
       return counts
