@@ -1,5 +1,5 @@
 // A shopping cart that stays writable on both sides of a network partition. When it heals, no item is lost, and no removed
-// item comes back. Run it with `npm run example:cart`.
+// item comes back. Run it with `npm run example:cart`. If QUORATE_URL names a node, it uses that and cuts no link.
 
 import { connect } from 'quorate/client'
 import { startCluster } from 'quorate/testing'
@@ -7,25 +7,27 @@ import { startCluster } from 'quorate/testing'
 /** The quantity of each item. */
 type Cart = Record<string, number>
 
-await using cluster = await startCluster({ nodes: 3 })
+const given = process.env['QUORATE_URL'] ?? ''
+await using cluster = given ? null : await startCluster({ nodes: 3 })
 
 // Without discovery, each client talks to one node only, as if it were on that node's side of the network.
-await using phoneDb = await connect(cluster.node(0).url, { discover: false })
-await using laptopDb = await connect(cluster.node(1).url, { discover: false })
+await using phoneDb = await connect(cluster?.node(0).url ?? given, { discover: false })
+await using laptopDb = await connect(cluster?.node(1).url ?? given, { discover: false })
 
 // A map merges field by field, and even a lone node keeps serving it.
 await phoneDb.createBucket('carts', { conflict: 'map' })
 const phone = phoneDb.bucket<Cart>('carts')
 const laptop = laptopDb.bucket<Cart>('carts')
 
-await phone.setFields('alice', { bread: 1, tea: 1 }, { w: 'all' })
+await phone.setFields('alice', { bread: 1, tea: 1 })
 
-await cluster.partition([0], [1, 2])
+await cluster?.partition([0], [1, 2])
 await phone.setFields('alice', { milk: 2 })
 await phone.removeFields('alice', ['tea'])
 await laptop.setFields('alice', { eggs: 12 })
-console.log('During the partition, the phone has: ', await phone.get('alice'))
-console.log('During the partition, the laptop has:', await laptop.get('alice'))
+const when = cluster ? 'During the partition' : 'Without a partition'
+console.log(`${when}, the phone has: `, await phone.get('alice'))
+console.log(`${when}, the laptop has:`, await laptop.get('alice'))
 
-await cluster.heal()
-console.log('After it heals, the cart has:        ', await phone.get('alice', { r: 'all' }))
+await cluster?.heal()
+console.log('In the end, the cart has:            ', await phone.get('alice', { r: 'quorum' }))

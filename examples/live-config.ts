@@ -1,5 +1,5 @@
 // Live configuration: three worker processes watch one key, and keep following it when a node dies.
-// Run it with `npm run example:live-config`.
+// Run it with `npm run example:live-config`. If QUORATE_URL names a node, it uses that cluster and kills no node.
 
 import { fork } from 'node:child_process'
 import { on } from 'node:events'
@@ -20,12 +20,14 @@ async function worker(url: string): Promise<void> {
 }
 
 async function operator(): Promise<void> {
-  await using cluster = await startCluster({ nodes: 3 })
-  await using db = await connect(cluster.urls)
+  const given = process.env['QUORATE_URL'] ?? ''
+  await using cluster = given ? null : await startCluster({ nodes: 3 })
+  const urls = cluster?.urls ?? [given, given, given]
+  await using db = await connect(urls)
   await db.createBucket('config', { conflict: 'atomic' })
   const config = db.bucket<Config>('config')
 
-  const workers = cluster.urls.map((url) => fork(import.meta.filename, [url]))
+  const workers = urls.map((url) => fork(import.meta.filename, [url]))
   const reports = workers.map((child) => on(child, 'message', { close: ['exit'] }))
   const show = async (when: string): Promise<void> => {
     const levels = await Promise.all(reports.map(async (report) => ((await report.next()).value as string[])[0]))
@@ -35,9 +37,9 @@ async function operator(): Promise<void> {
   await show('At the start')
   await config.set('app', { logLevel: 'info' })
   await show('After a change')
-  await cluster.kill(0)
+  await cluster?.kill(0)
   await config.set('app', { logLevel: 'debug' })
-  await show('With a node down')
+  await show(cluster ? 'With a node down' : 'After another')
   for (const child of workers) child.disconnect()
 }
 

@@ -1,10 +1,12 @@
-// Each example starts with the command in its README and does what it says.
+// Each example starts with the command in its README and does what it says. In the shared cluster, one of three nodes
+// is dead before any bucket exists.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../scripts/harness/cluster.ts'
 import { WITHOUT_SETTINGS } from '../scripts/harness/node-process.ts'
 import { until } from '../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../src/testing/index.ts'
@@ -14,7 +16,10 @@ vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
 const options = { cwd: resolve(import.meta.dirname, '..'), env: { ...WITHOUT_SETTINGS, PORT: '0', FORCE_COLOR: '0' } }
 
 let cluster: TestCluster
-beforeAll(async () => void (cluster = await startCluster({ args: ['--partitions', '16'] })))
+beforeAll(async () => {
+  cluster = await startCluster({ args: ['--partitions', '16', ...SLOW_FAILURE_DETECTION] })
+  await cluster.kill(2)
+})
 afterAll(() => cluster.stop())
 
 /** Starts a server example, by default on the shared cluster, and returns its URL. */
@@ -56,8 +61,20 @@ it('brings each change of the configuration to three processes, also with a node
   expect(stdout.match(/(?<=log at: ).*/g)).toEqual(['warn, warn, warn', 'info, info, info', 'debug, debug, debug'])
 })
 
-it('logs in, counts visits and logs out, on a cluster that it starts itself', async () => {
-  const url = await serve('login', { QUORATE_URL: undefined })
+it.for([
+  ['cart', '{ bread: 1, eggs: 12, milk: 2 }'],
+  ['live-config', 'debug, debug, debug'],
+])('runs the %s example on the shared cluster', async ([example, result]) => {
+  const env = { ...options.env, QUORATE_URL: cluster.urls[0] }
+  const { stdout } = await promisify(execFile)('npm', ['run', '-s', `example:${example}`], { ...options, env })
+  expect(stdout).toContain(result)
+})
+
+it.for([
+  ['a cluster that it starts itself', { QUORATE_URL: undefined }],
+  ['the shared cluster', {}],
+] as const)('logs in, counts visits and logs out, on %s', async ([, env]) => {
+  const url = await serve('login', env)
   expect((await fetch(url)).status).toBe(401)
   const login = await fetch(`${url}/login`, { method: 'POST', body: new URLSearchParams({ user: 'alice' }) })
   expect(await login.json()).toEqual({ user: 'alice' })

@@ -169,17 +169,22 @@ it('writes nothing to a deleted bucket whose settings its token may not restore'
   expect(await keyv.set('key', 'c')).toBe(true)
 })
 
-it('with a member down, uses existing buckets and fails with the cause instead of fixing another mode', async () => {
+it('creates buckets with a member down, and without a majority fails with the cause instead of fixing another mode', async () => {
   await admin.bucket('used-before').set('other', 1, { w: 'all' })
   await cluster.kill(2)
-  expect(await ROUND_TRIPS.session({ client: admin, bucket: 'session-degraded' })).toBe('hello')
+  await using client = await connect(cluster.urls.toReversed(), { token: ADMIN_TOKEN, timeout: '60s' })
+  for (const [name, roundTrip] of Object.entries(ROUND_TRIPS)) {
+    const bucket = `${name}-degraded`
+    expect(await roundTrip({ client, bucket })).toBe('hello')
+    expect(await configured(bucket)).toMatchObject({ conflict: name === 'session' ? 'siblings' : 'lww' })
+  }
   for (const bucket of ['keyv', 'used-before']) expect(await ROUND_TRIPS.keyv({ client: admin, bucket })).toBe('hello')
+  await cluster.kill(1)
   const keyv = new KeyvQuorate(cluster.urls, { token: ADMIN_TOKEN, timeout: '5s', bucket: 'late' })
   resources.defer(() => keyv.disconnect())
-  const [written, read] = await Promise.allSettled([keyv.set('key', 'hello'), keyv.get('key')])
+  const [written] = await Promise.allSettled([keyv.set('key', 'hello')])
   expect(written).toMatchObject({ reason: expect.any(UnavailableError) as unknown })
   expect(written).toMatchObject({ reason: { message: expect.stringContaining('node-2') as unknown } })
-  expect(read).toEqual({ status: 'fulfilled', value: undefined })
   await cluster.restart(2)
   await until('the adapter works', () => keyv.set('key', 'hello').catch(() => false), 60_000)
   expect(await admin.bucketSettings('late')).toMatchObject({ conflict: 'lww' })
