@@ -40,9 +40,11 @@ await inSession(async (session) => {
   const p99s: Record<'healthy' | 'stalled' | 'dead', number[][]> = { healthy: [], stalled: [], dead: [] }
   for (let round = 1; round <= rounds; round++) {
     if (round > 1) await victim.restart()
-    // This warms the nodes up, and brings a restarted one up to date.
+    // This also brings a restarted node up to date.
     for (const mode of MODES) await db.bucket(mode).setMany(KEYS.map((key) => [key, VALUE] as const))
     await untilUsed(db, victim)
+    // Code that is not optimized yet would raise the healthy figure, and so flatter the others.
+    if (round === 1) await measure(db)
     p99s.healthy.push(await measure(db))
     p99s.stalled.push(await whileStalling(victim, measure(db)))
     await untilUsed(db, victim)
