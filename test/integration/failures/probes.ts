@@ -201,6 +201,17 @@ const addsNode: Probe = async (site) => {
   return settles(site, () => progress().then((first) => (first === 'waits' ? delay(2000).then(progress) : first)))
 }
 
+async function readSeeded(client: Client): Promise<void> {
+  expect(await client.bucket('lww').get('kept')).toBe('seeded')
+}
+
+async function compute(client: Client, key: string): Promise<void> {
+  const errors: unknown[] = []
+  const value = await client.bucket('cache').getOrCompute(key, () => 1, { onError: (error) => errors.push(error) })
+  expect(value).toBe(1)
+  if (errors.length > 0) throw new Outcome('not stored', String(errors[0]))
+}
+
 /** All probes of a row must give the same cell. */
 export const PROBES: Record<string, readonly Probe[]> = {
   Read: inBoth((path) => reads(`${path}/kept`)),
@@ -232,7 +243,7 @@ export const PROBES: Record<string, readonly Probe[]> = {
   ],
   'List with ?salvage=true': [reads('/v1/kv/atomic?salvage=true', 'kept')],
 
-  'Node client: read': [withClient(async (client) => expect(await client.bucket('lww').get('kept')).toBe('seeded'))],
+  'Node client: read': [withClient(readSeeded)],
   'Node client and adapters: write, lock': [
     withClient((client, key) => client.bucket('lww').set(key, 1)),
     withClient(async (client, key, timeout) => (await client.bucket('atomic').lock(key, { timeout })).release()),
@@ -248,15 +259,7 @@ export const PROBES: Record<string, readonly Probe[]> = {
     inNewBucket('counter', (bucket, key) => bucket.increment(key)),
     inNewBucket('atomic', (bucket, key) => bucket.create(key, 1)),
   ],
-  'Node client: getOrCompute': [
-    withClient(async (client, key) => {
-      const errors: unknown[] = []
-      expect(await client.bucket('cache').getOrCompute(key, () => 1, { onError: (error) => errors.push(error) })).toBe(
-        1,
-      )
-      if (errors.length > 0) throw new Outcome('not stored', String(errors[0]))
-    }),
-  ],
+  'Node client: getOrCompute': [withClient(compute)],
   'Redis GET, DEL': [redis('GET kept', `$${SEEDED}`), redis('DEL deleted-$key', ':1')],
   'Redis SET, also in a new database': [redis('SET $key 1', '+OK'), redis('SET $key 1', '+OK', 1)],
   'Redis SET in Sentinel mode': [setsThroughSentinel],
