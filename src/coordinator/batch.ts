@@ -1,6 +1,6 @@
 // State shared by operations that start together: one snapshot of the cluster view and the clocks, and a fan-out.
 
-import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { ClusterView, SettingsInForce } from '../core/membership/cluster-view.ts'
 import { FanOut } from './fan-out.ts'
 import type { Failure, KeyOptions } from './operations.ts'
 import { type KeyPlan, planAgain, planIn, type StartDeps } from './plan.ts'
@@ -11,7 +11,7 @@ export interface RequestBatchDeps extends StartDeps {
 
 const SAME_TIME_MS = 2
 
-/** All operations of a batch must start synchronously, before anything is awaited. */
+/** All operations of a batch are on one bucket, and must start synchronously, before anything is awaited. */
 export class RequestBatch {
   /** In monotonic time. */
   readonly startedAt: number
@@ -19,6 +19,7 @@ export class RequestBatch {
   readonly view: ClusterView | null
   readonly #deps: RequestBatchDeps
   readonly #notServing: string | null
+  #inForce: SettingsInForce | undefined
   #fanOut: FanOut | null = null
   #following: FanOut | null = null
   #followingAt = -Infinity
@@ -31,8 +32,15 @@ export class RequestBatch {
     this.view = deps.clusterView()
   }
 
+  /**
+   * Every plan has the settings of the first. A fast path that hands over plans again, and must get the replicas that it
+   * has asked, even if the bucket has been created with another `n` meanwhile.
+   */
   plan(options: KeyOptions): KeyPlan | Failure {
-    return planIn(this.view, this.#notServing, options, this.startedAt)
+    const current = this.view?.settingsOf(options.bucket)
+    const first = (this.#inForce ??= current)
+    const view = this.view && first && first !== current ? { ...this.view, settingsOf: () => first } : this.view
+    return planIn(view, this.#notServing, options, this.startedAt)
   }
 
   /** Whether the members, the ring and the bucket's settings are unchanged since this batch made `plan`. */

@@ -5,6 +5,7 @@
 // Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
 import type { KeyName } from '../core/ring/partition.ts'
+import { invariant } from '../errors.ts'
 import type { RequestBatch } from './batch.ts'
 import type { FanOut, Timed } from './fan-out.ts'
 
@@ -73,6 +74,7 @@ export abstract class FastOperation<Answer extends object> implements RequestsIn
 
   adopt(member: string, done: (answer: Answer) => void): void {
     const position = this.primaries.indexOf(member)
+    invariant(this.hasAsked(member), 'only a request that was sent is adopted')
     const answer = this.answerAt(position)
     if (answer === null) this.#asked[position] = done
     else done(answer)

@@ -412,3 +412,14 @@ function unconfigured(generation: number): BucketEntry {
 function tableOf(entries: readonly (readonly [string, BucketEntry])[]): Buffer {
   return Buffer.concat([Buffer.of(TABLE), encodeBucketTable(new Map(entries))])
 }
+
+test('a write that still waits for a replica ends although its bucket is created again with another n', async () => {
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1, f } = scenario
+  cluster.network.cut(r0.name, r1.name)
+  await scenario.write(r0, 'v', { sloppy: false })
+  await removed(scenario, f)
+  await create(scenario, f, { n: 5 })
+  await cluster.time.runFor(10_000)
+  expect(componentsOf(r0).writes.count).toBe(0)
+})
