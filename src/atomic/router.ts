@@ -76,7 +76,6 @@ export class Router {
   #mayPropose({ name, primaries, self, settings }: Route): boolean {
     const { acceptor, replicas, run, clock } = this.#deps
     if (settings.eviction || !primaries.includes(self) || !replicas.full.isEmpty) return false
-    if (replicas.declaredSlow.has(self)) return false
     const { register } = acceptor.held(name)
     if (register === null) return true
     const { writers, results } = decodeRegister(register)

@@ -164,3 +164,12 @@ test.for([
   expect(await request(s)).toMatchObject({ type })
   expect(hears(s.r0, s.r1)).toBe(true)
 })
+
+test('a slow primary proposes its own uncontended writes, because forwarding them only adds work', async () => {
+  const s = await begin({ bucket: { conflict: 'atomic' } })
+  const { links } = s.r0.node!.components!
+  delay(s, s.r0, 200)
+  await s.until(() => links.declaredSlow.has(s.r0.name))
+  await s.write(s.r0, 'v')
+  expect(links.counters.sent.get('request.accept')?.frames).toBe(2)
+})
