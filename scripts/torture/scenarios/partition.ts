@@ -5,6 +5,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { RECONNECT_MS } from '../../../src/simulator/stability.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { repeat } from '../../harness/load/loop.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
@@ -82,8 +83,8 @@ class Cutter {
   readonly #verdict: Verdict
   readonly #random: SeededRandom
   #cut: readonly Pair[] = []
-  /** For each node, how many times it has switched between reaching some peer and reaching none. */
-  readonly #turns: number[] = Array.from({ length: NODES }, () => 0)
+  /** For each node, when it last switched between reaching some peer and reaching none. */
+  readonly #switchedAt: number[] = Array.from({ length: NODES }, () => -Infinity)
 
   constructor(cluster: Cluster, network: Namespaces, verdict: Verdict, random: SeededRandom) {
     this.#cluster = cluster
@@ -92,16 +93,17 @@ class Cutter {
     this.#random = random
   }
 
-  /** With W=2, a node only needs a two-way connection to one peer. */
+  /** With W=2, a node only needs a two-way connection to one peer. G11 gives an isolated node time to link again. */
   readonly reachOf = (node: NodeProcess): string | null => {
     const index = this.#cluster.nodes.indexOf(node)
-    return this.#reachesAnother(index, this.#cut) ? String(this.#turns[index]) : null
+    const since = this.#switchedAt[index] ?? -Infinity
+    return this.#reachesAnother(index, this.#cut) && performance.now() - since >= RECONNECT_MS ? String(since) : null
   }
 
   cut(pairs: readonly Pair[]): void {
-    for (const [node, turns] of this.#turns.entries()) {
+    for (const node of this.#switchedAt.keys()) {
       const changes = this.#reachesAnother(node, this.#cut) !== this.#reachesAnother(node, pairs)
-      if (changes) this.#turns[node] = turns + 1
+      if (changes) this.#switchedAt[node] = performance.now()
     }
     // Both updates are synchronous, so no request is sent between them.
     this.#cut = pairs
