@@ -18,6 +18,7 @@ test('partitions that return before their drop begins stay available and are kep
   const partitionHandoff = new PartitionHandoff({
     ...primary!,
     clock: TURNING_CLOCK,
+    setAside: { pending: new Set() },
     reported: new ReportedClocks(),
     clusterView: () => ({ ...clusterView, ring }),
   })

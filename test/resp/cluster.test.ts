@@ -217,11 +217,10 @@ describe('as nodes stop', { timeout: 180_000 }, () => {
     expect(total).toBeLessThanOrEqual(replies.filter((reply) => /^(?::|closed|-UNKNOWN)/.test(String(reply))).length)
 
     client.socket.write(Buffer.concat([encode(['SELECT', 9]), encode(['SET', 'k', 'v'])]))
-    expect([await client.next(), await client.next()]).toEqual([
-      '+OK',
-      matching(new RegExp(`^-TRYAGAIN .*${victim.name}`)),
-    ])
+    expect([await client.next(), await client.next()]).toEqual(['+OK', '+OK'])
     await cluster.kill((victim.index + 2) % 3)
+    await client.send('SELECT', 10)
+    expect(await client.send('SET', 'k', 'v')).toMatch(new RegExp(`^-TRYAGAIN .*${victim.name}`))
     await client.send('SELECT', 0)
     await vi.waitFor(
       async () => expect(await client.send('INCR', 'hits')).toMatch(/^-TRYAGAIN no quorum.*nothing was written/),

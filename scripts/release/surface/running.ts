@@ -69,7 +69,6 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   const strict = { ...all, 'quorate-sloppy': '?0' }
   await probe.request('put without a quorum', `PUT ${path}`, { body: 'value', headers: strict })
   await probe.request('get without a quorum', `GET ${path}`, { headers: strict })
-  await probe.request('configure with a member down', 'PUT /v1/buckets/late', { json: { n: 2 } })
   await probe.command('get probe $KEY --json --r all --no-sloppy', { KEY: key })
   await probeOf(down).command('hints')
   for (const node of cluster.serving) {
@@ -107,6 +106,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   const lost = cluster.nodes.slice(1)
   await Promise.all(lost.map((node) => node.kill()))
   await seenDown(cluster, lost)
+  await probe.request('configure with a member down', 'PUT /v1/buckets/late', { json: { n: 2 } })
   await probe.request('list without a quorum', 'GET /v1/kv/probe')
   await probe.request('remove a member that quorums need', 'POST /v1/cluster/members/node-1/remove')
   await observeStatus()
