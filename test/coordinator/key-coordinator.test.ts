@@ -141,7 +141,8 @@ test.each([true, false])(
 test('a write that a full send queue rejected is not resent to the replicas that have it', async () => {
   const reported: string[] = []
   const answer = (_: number, member: string): WriteAnswer => (member === 'z' ? { type: 'unreachable' } : WRITTEN)
-  const outcome = await putWhile(() => false, answer, { w: 3, sloppy: false }, reported)
+  // This timeout leaves no time to wait for room in the queue.
+  const outcome = await putWhile(() => false, answer, { w: 3, sloppy: false, timeoutMs: 40 }, reported)
   expect(outcome).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown' })
   expect(reported.toSorted()).toEqual(['x', 'y', 'z'])
 })

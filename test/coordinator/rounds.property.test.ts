@@ -129,7 +129,8 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
         ),
         reachable: (member) => members.of(member).reachable,
         write: (member, _write, hintFor, _deadlineAt, done) => {
-          expect(asked.has(member)).toBe(false)
+          // Only a primary whose send queue was full is asked again. Its earlier answer was not final.
+          if (asked.has(member)) expect([hintFor, members.of(member).behaviour]).toEqual([null, 'unreachable'])
           asked.set(member, hintFor)
           // No fallback is asked for a primary that has already acknowledged the write or refused it for good.
           if (hintFor !== null) {
