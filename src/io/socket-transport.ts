@@ -4,10 +4,9 @@
 
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
-import { createServer, type IncomingMessage, type Server } from 'node:http'
-import { isIP, type LookupFunction } from 'node:net'
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders, request, type Server } from 'node:http'
+import { connect, isIP, type LookupFunction, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { Client } from 'undici'
 import { QuorateError } from '../errors.ts'
 import type { Connection, EncryptionRefusal, Listener, Transport } from '../ports/transport.ts'
 import { joinAddress } from './listen-address.ts'
@@ -25,6 +24,7 @@ import { SocketConnection } from './socket-connection.ts'
 const PROTOCOL = 'quorate'
 const CONNECTIONS_MAX = 4096
 const REQUEST_TIMEOUT_MS = 5000
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 }
 const NO_ENCRYPTION: PeerEncryption = { secrets: [], isRequired: false }
 
 export class SocketTransport implements Transport {
@@ -76,7 +76,7 @@ export class SocketTransport implements Transport {
         upgraded(socket)
         accept(new SocketConnection(stream, remote, encryption))
       }
-      // A refusal is also sent as an upgrade response, because the dialer's HTTP client exposes no other kind.
+      // A refusal is also sent as an upgrade response, because a dialer reads the verdict from no other kind.
       const refuse = (verdict: string, why: EncryptionRefusal): void => {
         socket.end(upgradeResponse(verdict), () => socket.destroy())
         refused(remote, why)
@@ -119,20 +119,17 @@ export class SocketTransport implements Transport {
 
   async connect(address: string, timeoutMs: number): Promise<Connection> {
     const { host, port } = splitAddress(address)
-    // A URL cannot hold an IPv6 zone (`fe80::1%eth0`), so such an address goes through the lookup instead.
-    const origin = `http://${joinAddress(host.includes('%') ? 'peer.invalid' : host, port)}`
-    if (!URL.canParse(origin)) throw new QuorateError('unreachable', `${address} is not a valid address`)
-    const client = new Client(origin, { connect: { timeout: timeoutMs, noDelay: true, lookup: this.#lookupOf(host) } })
-    let socket: Duplex | undefined
-    const tooLate = setTimeout(() => {
-      void client.destroy(new Error(`not connected within ${timeoutMs} ms`)).catch(() => {})
-      socket?.destroy()
-    }, timeoutMs)
+    // A URL cannot hold an IPv6 zone, as in `fe80::1%eth0`.
+    if (isIP(host) === 0 && !URL.canParse(`http://${joinAddress(host, port)}`))
+      throw new QuorateError('unreachable', `${address} is not a valid address`)
+    const socket = connect({ host, port, lookup: this.#lookupOf(host), ...SOCKET_OPTIONS }).on('error', () => {})
+    const tooLate = setTimeout(() => socket.destroy(new Error(`not connected within ${timeoutMs} ms`)), timeoutMs)
     try {
       const key = this.#ownKey
-      const headers = key === undefined ? {} : { [ENCRYPTION_HEADER]: key.id }
-      const response = await client.upgrade({ path: '/', protocol: PROTOCOL, headers })
-      socket = response.socket.on('error', () => {})
+      const response = await upgrade(socket, {
+        host: joinAddress(host, port),
+        ...(key && { [ENCRYPTION_HEADER]: key.id }),
+      })
       const verdict = response.headers[ENCRYPTION_HEADER]
       if (key !== undefined && verdict === VERDICT.tls) {
         // The handshake takes as many round trips as the connection and its upgrade, so it gets as much time again.
@@ -144,8 +141,7 @@ export class SocketTransport implements Transport {
       const cause: EncryptionRefusal = verdict === undefined ? 'plain-text' : 'secrets-differ'
       throw new QuorateError('refused', `no encrypted connection to ${address}: ${cause}`, { cause })
     } catch (error) {
-      void client.destroy().catch(() => {})
-      socket?.destroy()
+      socket.destroy()
       if (error instanceof QuorateError) throw error
       throw new QuorateError('unreachable', `no connection to ${address}: ${String(error)}`, { cause: error })
     } finally {
@@ -210,6 +206,20 @@ function limitConnections(server: Server, connectionsMax: number): (socket: Dupl
   return (socket) => {
     if (waiting.delete(socket)) upgraded.add(socket)
   }
+}
+
+/** Resolves with the response that accepts the upgrade. Bytes that came after it can be read from `socket`. */
+function upgrade(socket: Socket, headers: OutgoingHttpHeaders): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    request({ createConnection: () => socket, headers: { ...headers, connection: 'upgrade', upgrade: PROTOCOL } })
+      .on('upgrade', (response, _socket, head) => {
+        if (head.length > 0) socket.unshift(head)
+        resolve(response)
+      })
+      .on('response', ({ statusCode }) => reject(new Error(`the upgrade was answered with status ${statusCode}`)))
+      .on('error', reject)
+      .end()
+  })
 }
 
 function upgradeResponse(verdict: string | null): string {
