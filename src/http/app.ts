@@ -3,8 +3,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import swagger from '@fastify/swagger'
-import { fastify, type FastifyBaseLogger, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
 import { Admission, OVERLOADED } from '../service/admission.ts'
@@ -14,11 +13,10 @@ import { traceOf } from '../telemetry/trace-context.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { type TrafficKind, TrafficMeter } from '../telemetry/traffic.ts'
 import { AllowTable } from './allow-table.ts'
-import { documentPermission, refusalAfterBody, refusalOfAccess, SECURITY_SCHEMES } from './authorization.ts'
+import { documentPermission, refusalAfterBody, refusalOfAccess } from './authorization.ts'
 import { OPERATIONS } from './batch/operations.ts'
 import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
-import { addBodyExamples } from './body-examples.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { endUnread, keepsAlive } from './connections.ts'
 import { Decoder } from './decoder.ts'
@@ -31,6 +29,7 @@ import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, pathOf, WATCH_ROUT
 import { CHANGES_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits, WATCHERS_SHARE } from './limits.ts'
 import { MemberPorts } from './member-ports.ts'
 import { answerHalfClosed } from './node-internals.ts'
+import { openApiDocument } from './openapi.ts'
 import { NODE_EVENT_LOOP, overloadResponder } from './overload.ts'
 import { type BuiltFiles, builtFiles } from './pages/built-files.ts'
 import { isBrowserAtRoot, pageRoutes, redirect } from './pages/routes.ts'
@@ -50,9 +49,8 @@ import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
 import { processRoutes } from './routes/process.ts'
 import { watchRoute } from './routes/watch.ts'
-import { ProblemJson } from './schemas.ts'
 import type { ServerCertificate } from './tls-termination.ts'
-import { compileValidator } from './validation.ts'
+import { validatingFastify } from './validation.ts'
 import { quoted } from './wording.ts'
 
 export interface HttpAppOptions {
@@ -160,7 +158,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   }
   const countUnmatched = (status: number): void => unmatched.observe(status, 0)
 
-  const app: FastifyInstance = fastify({
+  const app = validatingFastify({
     // A child logger per request costs more than a read. The few log lines add the request id and trace themselves.
     logger: false,
     genReqId: () => '',
@@ -206,12 +204,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
 
   app.server.on('connection', () => admission.shortenTurn())
 
-  app.setValidatorCompiler(compileValidator)
-  app.setSerializerCompiler(() => JSON.stringify)
   app.setErrorHandler(answerError)
   app.decorateRequest('routedAtMs', 0)
   app.decorateRequest('principal')
   app.addHook('onRoute', documentPermission)
+  const document = openApiDocument(app, node.version)
   /** By route, then by method. */
   const latencies = new Map<string, Map<string, Pick<RouteLatency, 'observe'>>>()
   app.addHook('onRoute', ({ url, method }) => {
@@ -304,32 +301,6 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     else done()
   })
 
-  await app.register(swagger, {
-    openapi: {
-      openapi: '3.1.0',
-      info: {
-        title: 'Quorate',
-        version: node.version,
-        description:
-          'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problem details. Responses under /v1 carry `Cache-Control: no-store`.',
-        license: { name: 'MIT', identifier: 'MIT' },
-      },
-      servers: [{ url: '/', description: 'The node that serves this document. Every node serves the whole API.' }],
-      components: { securitySchemes: SECURITY_SCHEMES },
-      // Each route states its own requirement.
-      security: [],
-    },
-    transformObject: (document) => {
-      if ('swaggerObject' in document) return document.swaggerObject
-      addBodyExamples(document.openapiObject.paths ?? {})
-      return document.openapiObject
-    },
-    refResolver: {
-      buildLocalReference: (json, _base, _fragment, i) =>
-        typeof json['$id'] === 'string' ? json['$id'] : `schema-${i}`,
-    },
-  })
-  app.addSchema(ProblemJson)
   await app.register((scope, _options, done) => {
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
@@ -362,7 +333,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     revisionFloorRoutes(scope, node)
     clusterRoutes(scope, node, access, watch.metrics)
     memberRoutes(scope, node)
-    processRoutes(scope, node, access, metrics)
+    processRoutes(scope, node, access, metrics, document)
     pageRoutes(scope, options.pages ?? builtFiles(), logger)
     if (node.devLinks !== null) {
       const ports = new MemberPorts(() => options.ownCertificate?.()?.leaf ?? null)

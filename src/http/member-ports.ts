@@ -3,7 +3,7 @@
 
 import type { X509Certificate } from 'node:crypto'
 import { checkServerIdentity, type ConnectionOptions, getCACertificates } from 'node:tls'
-import { Agent, type Dispatcher } from 'undici'
+import type { Agent, Dispatcher } from 'undici'
 import type { MemberStatus } from '../schemas/status.ts'
 
 /** The most bytes of a member's response that are read. */
@@ -34,9 +34,10 @@ export class MemberPorts {
 
   /** Null if the member cannot be reached, or does not answer in time. */
   async ask({ clientUrl }: MemberStatus, { withinMs, body, ...request }: MemberRequest): Promise<MemberAnswer | null> {
+    const agent = await this.#currentAgent()
     const signal = AbortSignal.timeout(withinMs)
     try {
-      const answer = await this.#currentAgent().request({ ...request, origin: clientUrl, body: body ?? null, signal })
+      const answer = await agent.request({ ...request, origin: clientUrl, body: body ?? null, signal })
       const chunks: Buffer[] = []
       let bytes = 0
       for await (const chunk of answer.body as AsyncIterable<Buffer>) {
@@ -56,7 +57,8 @@ export class MemberPorts {
   }
 
   /** The certificate may be reloaded while the node runs. */
-  #currentAgent(): Agent {
+  async #currentAgent(): Promise<Agent> {
+    const { Agent } = await import('undici')
     const own = this.#ownCertificate()
     if (this.#agent === null || this.#agent.trusts !== own?.fingerprint256) {
       this.#agent?.agent.close().catch(() => {})

@@ -2,7 +2,8 @@
 // `request-headers.ts` and the service, which have their own error codes. Every validation error is a `Refusal` that
 // names its field.
 
-import type { FastifySchemaCompiler } from 'fastify'
+import type { Server } from 'node:http'
+import { fastify, type FastifyHttpOptions, type FastifyInstance, type FastifySchemaCompiler } from 'fastify'
 import { Compile } from 'typebox/compile'
 import { refusalOfNearMiss } from './misspellings.ts'
 import { Refusal } from './problems.ts'
@@ -10,9 +11,23 @@ import { explainMismatch, type RequestSchema } from './schema-mismatch.ts'
 
 type Validate = (value: unknown) => true | { readonly value: unknown } | { readonly error: Refusal }
 
+/** A validator is compiled by its first request, because a node uses few of them and should start quickly. */
 export const compileValidator: FastifySchemaCompiler<RequestSchema> = ({ schema, httpPart }) => {
-  if (httpPart === 'body') return bodyValidator(schema)
-  return httpPart === 'querystring' ? queryValidator(schema) : () => true
+  if (httpPart !== 'body' && httpPart !== 'querystring') return () => true
+  let validate: Validate | null = null
+  return (value) => (validate ??= httpPart === 'body' ? bodyValidator(schema) : queryValidator(schema))(value)
+}
+
+/** Creates an application that validates with these compilers, and never loads fastify's own, ajv among them. */
+export function validatingFastify(options: FastifyHttpOptions<Server>): FastifyInstance {
+  const replaced = (): never => {
+    throw new Error('a default schema compiler of fastify was used')
+  }
+  const compilersFactory = { buildValidator: replaced, buildSerializer: replaced }
+  const app = fastify({ ...options, schemaController: { compilersFactory } })
+  app.setValidatorCompiler(compileValidator)
+  app.setSerializerCompiler(() => JSON.stringify)
+  return app
 }
 
 function bodyValidator(schema: RequestSchema): Validate {

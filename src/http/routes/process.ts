@@ -20,7 +20,13 @@ const ReadyQuery = Type.Object({
   complete: optional(text('`true` also fails while this node rebuilds or resyncs.')),
 })
 
-export function processRoutes(app: FastifyInstance, node: NodeApi, access: AccessControl, metrics: Metrics): void {
+export function processRoutes(
+  app: FastifyInstance,
+  node: NodeApi,
+  access: AccessControl,
+  metrics: Metrics,
+  document: () => Promise<Buffer>,
+): void {
   const route = jsonRoutes(app, 'process')
 
   route('GET', '/v1/whoami', {
@@ -81,16 +87,12 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, access: Acces
       return reply.send(Buffer.from(await metrics.scrape()))
     },
   })
-  let document: Buffer | null = null
   route('GET', '/openapi.json', {
     permission: 'open',
     operationId: 'openapi',
     summary: 'Describes this API',
     answer: jsonDoc('The OpenAPI 3.1 document.', FreeJson),
-    handler: (_request, reply) => {
-      document ??= Buffer.from(`${JSON.stringify(app.swagger())}\n`)
-      return reply.header('content-type', 'application/json').send(document)
-    },
+    handler: async (_request, reply) => reply.header('content-type', 'application/json').send(await document()),
   })
 }
 
