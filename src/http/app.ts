@@ -100,7 +100,14 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const { watchersMax = Math.floor(limits.connectionsMax * WATCHERS_SHARE) } = limits
   const service = new KvService(node, { ...limits, watchersMax }, access, admission)
   const watch = watchEventLoop()
-  const metrics = createMetrics(node, watch.metrics, () => admission.stats(), options.ownCertificate, traffic.redis)
+  const metrics = createMetrics(
+    node,
+    watch.metrics,
+    () => admission.stats(),
+    options.ownCertificate,
+    traffic.redis,
+    watch.intervals,
+  )
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const decoder = new Decoder(limits.decodedBytesMax)

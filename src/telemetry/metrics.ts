@@ -2,11 +2,13 @@
 // sets (members, partitions, route patterns, status classes), never from bucket names or keys.
 
 import type { RedisCounters } from './traffic.ts'
-import { collectDefaultMetrics, Registry } from 'prom-client'
+import type { Histogram } from 'node:perf_hooks'
+import { Registry } from 'prom-client'
 import { QuorateError } from '../errors.ts'
 import type { HintStatus, ProcessMetrics, RepairStatus, RingStatus } from '../schemas/status.ts'
 import { RouteLatency } from './latency.ts'
 import { MetricSet, type Sample } from './metric-set.ts'
+import { runtimeMetrics } from './runtime-metrics.ts'
 import { addStatsMetrics } from './stats-metrics.ts'
 
 /** The part of the node's interface that metrics are read from. */
@@ -71,9 +73,9 @@ export function createMetrics(
   readAdmission: (() => AdmissionMetrics) | null = null,
   readCertificate: () => { readonly expiresAtMs: number } | null = () => null,
   redis: RedisCounters | null = null,
+  loopIntervals: Histogram | null = null,
 ): Metrics {
-  const runtime = new Registry()
-  collectDefaultMetrics({ register: runtime })
+  const runtimeText = runtimeMetrics(loopIntervals)
   const routes: RouteLatency[] = []
   let overloaded = 0
   /** By operation, then by the first digit of the status. */
@@ -82,7 +84,7 @@ export function createMetrics(
   const watched: Record<WatcherKind, number[]> = { watch: [], changes: [] }
 
   return {
-    contentType: runtime.contentType,
+    contentType: Registry.PROMETHEUS_CONTENT_TYPE,
     route: (method, pattern) => {
       const latency = new RouteLatency(method, pattern, initialClasses(pattern))
       routes.push(latency)
@@ -124,7 +126,7 @@ export function createMetrics(
       if (readWatchers !== null) addWatchers(set, readWatchers(), watched)
       for (const add of [addHints, addPeers, addRepair, addPartitions]) ifStarted(() => add(set, source))
       addStatsMetrics(set, { ...ifStarted(() => source.stats()), process: readProcess?.() })
-      return `${await runtime.metrics()}\n${await set.text()}`
+      return `${await runtimeText()}\n${await set.text()}`
     },
   }
 }

@@ -5,7 +5,7 @@
 import type { ProcessMetrics } from '../schemas/status.ts'
 import { type LatencyHistogram, LatencyRecorder } from './latency.ts'
 
-/** The interval of the timer whose delay is measured: the default resolution of `perf_hooks.monitorEventLoopDelay`. */
+/** The interval between samples of a busy event loop: the default resolution of `perf_hooks.monitorEventLoopDelay`. */
 export const DELAY_SAMPLE_MS = 10
 
 /** Six buckets per doubling, from 0.5 ms to 8 s, so a percentile read from them is at most one eighth too high. */
