@@ -1,4 +1,4 @@
-// V8 controls: flags that are set before a node is built or a transfer starts, and a forced garbage collection.
+// V8 controls: flags that are set before a node or a transfer starts, and a forced garbage collection.
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -7,9 +7,13 @@ import { runInNewContext } from 'node:vm'
  * Disables pretenuring, by which V8 allocates directly in the old generation at sites whose objects tend to survive.
  * Here the same sites allocate both stored data and per-request objects. Pretenured request garbage keeps young objects
  * alive, so young collections copy megabytes instead of kilobytes and take 30 ms instead of 2.
+ *
+ * Also keeps the hidden classes of request objects through major collections that find no such object alive. The
+ * optimized code that depends on them would be discarded with them.
  */
 export function tuneEngine(): void {
   setFlagsFromString('--no-allocation-site-pretenuring')
+  setFlagsFromString('--retain-maps-for-n-gc=100')
 }
 
 let collector: ((options: object) => void) | null = null

@@ -10,11 +10,15 @@ import { join } from 'node:path'
  * grows to 130 MB under load; fixing its size makes memory grow only with the data. At a quarter of this size, requests
  * in progress are copied so often that a write costs 25% more. The V8 thread pool is halved, because each thread
  * retains the memory that it used for compiling.
+ *
+ * V8's memory reducer takes a lightly loaded server for idle, and runs major collections that pause it and discard
+ * optimized code. The memory budget forces a collection when memory is needed.
  */
 const SERVER_FLAGS: readonly string[] = [
   '--min-semi-space-size=16',
   '--max-semi-space-size=16',
   '--v8-pool-size=2',
+  '--no-memory-reducer',
   '--disable-warning=ExperimentalWarning',
 ]
 

@@ -30,6 +30,8 @@ const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
 
 /** The interval between forced garbage collections. It doubles while they do not help. */
 const COLLECT_MS = { min: 5000, max: 600_000 }
+/** Garbage may be why a storage is full, so one is forced after this long, and whenever that time has doubled. */
+const FULL_MS = 30_000
 
 /**
  * Buffers other than data, such as those of requests, are averaged with this weight per sample. Evicted data counts
@@ -88,6 +90,7 @@ export class MemoryBudget {
   #kept = 0
   #otherBuffers = 0
   #isFull = false
+  #fullSince = 0
   /** The peak data size since the storage became full. */
   #dataMax = 0
   #collectedAt = -Infinity
@@ -148,16 +151,18 @@ export class MemoryBudget {
     const isBeyond = this.#sample.resident > this.#near
     // If the overhead leaves less than the floor, a collection helps only briefly, and it discards compiled code.
     const isCramped = this.#overhead + this.#floor > this.#limit && this.canSpill()
+    if (!this.#isFull) this.#fullSince = now
+    const isStuck = now - this.#fullSince >= Math.max(FULL_MS, 2 * (this.#collectedAt - this.#fullSince))
     if (!isBeyond && !isCramped) this.#wasWithin = true
     const isGiven = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
-    if (isBeyond || isGiven) this.#collectGarbage(now, isGiven)
+    if (isBeyond || isGiven || isStuck) this.#collectGarbage(now, isGiven)
     return this.#isFull
   }
 
   /**
-   * Forces a collection in two cases. Resident memory is near the budget, where V8 would let garbage grow to several
-   * times the live heap. Or data has released enough memory (`isGiven`), but a process that refuses writes makes little
-   * garbage and would not collect for a long time.
+   * Forces a collection in three cases. Resident memory is near the budget, where V8 would let garbage grow to several
+   * times the live heap. Or data has released enough memory (`isGiven`), or the storage has been full for `FULL_MS`: a
+   * process that refuses writes makes little garbage and would not collect for a long time.
    */
   #collectGarbage(now: number, isGiven: boolean): void {
     const { collectGarbage } = this.#options

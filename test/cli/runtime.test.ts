@@ -31,6 +31,7 @@ function run(env: Readonly<Record<string, string>>, file: string = process.execP
 it('re-executes once, with the server flags, the allocator settings and the same arguments', () => {
   const [flags, arenas, args] = run({})
   expect(flags).toContain('--max-semi-space-size=16')
+  expect(flags).toContain('--no-memory-reducer')
   expect(arenas).toBe('1')
   expect(args).toEqual(['start', '', 'a b'])
 })

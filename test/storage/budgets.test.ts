@@ -99,6 +99,20 @@ describe('memory', () => {
     expect(asked.slice(6)).toEqual([500, 505, 515])
   })
 
+  test('forces collections while it stays full, since the heap does not shrink by itself', () => {
+    const asked: number[] = []
+    let now = 0
+    const { budget, state } = memory(300 * MIB, () => void asked.push(now / 1000))
+    state.rest = 140 * MIB
+    state.data = 145 * MIB
+    for (; now < 250_000; now += 1000) expect(budget.isFullAt(now)).toBe(true)
+    expect(asked).toEqual([30, 60, 120, 240])
+    state.data -= 20 * MIB
+    state.garbage = 20 * MIB
+    budget.isFullAt(now)
+    expect(asked.at(-1)).toBe(250)
+  })
+
   test('notices a shrinking heap while the allocator keeps released memory', () => {
     const { budget, state } = memory(300 * MIB)
     state.rest = 140 * MIB

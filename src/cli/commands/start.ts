@@ -52,13 +52,14 @@ export function register(command: Command, io: CommandIo): void {
           using stop = stopRequests(io, withParent)
           return await explained(supervise(settings, count, io.env, outputs, stop.promise))
         }
-        tuneEngine()
         const { composeNode } = await import('../compose-node.ts')
         // Flushing blocks, so it runs before anything listens. Node would flush only at exit, too late for nodes that
         // start meanwhile.
         flushCompileCache()
         const own = orders?.settings ?? { ...settings, processes: 1 }
         const node = await explained(composeNode(own, packageVersion(), outputs.stderr, orders?.shared ?? null))
+        // Changing a flag invalidates the precompiled code of Node's own modules, so those are loaded first.
+        tuneEngine()
         await runNode(node, own, io, outputs, stopRequests(io, withParent || orders !== null), orders ? report : null)
       } finally {
         await Promise.all([outputs.stdout.flush(FLUSH_MS), outputs.stderr.flush(FLUSH_MS)])
