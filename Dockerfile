@@ -12,6 +12,7 @@ COPY tsconfig.json ./
 COPY scripts/build ./scripts/build
 COPY src ./src
 RUN node node_modules/typescript/bin/tsc -p scripts/build/tsconfig.json
+RUN node scripts/build/server.js
 RUN node scripts/build/pages.js
 
 FROM base AS dependencies

@@ -1,5 +1,5 @@
-// Compiles `src` into `dist`, adds the CommonJS entry points, and bundles the console. npm runs it as `prepare`: after
-// `npm ci`, before `npm pack`, and during an install from a git URL.
+// Compiles `src` into `dist`, adds the CommonJS entry points, and bundles the command and the console. npm runs it as
+// `prepare`: after `npm ci`, before `npm pack`, and during an install from a git URL.
 // It is plain JavaScript because it must also run on the Node that runs npm, which may be too old for TypeScript.
 // Arguments go to the compiler.
 /// <reference types="node" />
@@ -16,7 +16,8 @@ if (existsSync(compiler)) {
   // Otherwise the output of a deleted source would stay in the package.
   rmSync(`${root}dist`, { recursive: true, force: true })
   const args = [compiler, '-p', `${root}scripts/build/tsconfig.json`, ...process.argv.slice(2)]
-  process.exitCode = run(args) || run([`${root}scripts/build/commonjs.js`]) || run([`${root}scripts/build/pages.js`])
+  const step = (/** @type {string} */ name) => run([`${root}scripts/build/${name}.js`])
+  process.exitCode = run(args) || step('commonjs') || step('server') || step('pages')
 } else {
   // During a global install from a git URL, npm does not give the clone its development dependencies.
   const advice = isGlobal

@@ -2,7 +2,7 @@
 // outside the checkout. An install from git runs the same build and pack after it has installed every development
 // dependency, so only a release run tries it.
 
-import { execFile, spawn } from 'node:child_process'
+import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
   cpSync,
@@ -15,6 +15,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -154,6 +155,47 @@ it.for(Object.entries({ tarball: async () => project, ...(IS_RELEASE && { git: i
     expect(dev.exitCode, output).toBe(0)
   },
 )
+
+describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
+  const installed = (file: string): string => join(project, 'node_modules/quorate', file)
+
+  it('runs as several processes, and loads Lua and the OpenAPI generator on demand', async () => {
+    const port = await freeBasePort(3)
+    const ports = ['--port', port, '--peer-port', port + 10, '--resp-port', port + 20].map(String)
+    const args = [installed('dist/main.js'), 'start', '--name', 'n', '--dev', '--memory', '--processes', '2', ...ports]
+    const node = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'ignore'] })
+    const exited = once(node, 'exit')
+    await using sources = await startCluster({ nodes: 1 })
+    try {
+      expect(String(await Promise.race([once(node.stdout, 'data'), exited]))).toMatch(/^ready /)
+      const documentOf = async (url: string): Promise<unknown> => (await fetch(`${url}/openapi.json`)).json()
+      expect(await documentOf(`http://127.0.0.1:${port}`)).toEqual(await documentOf(sources.urls[0]))
+      const redis = connect(port + 20, '127.0.0.1').end('EVAL "return 6 * 7" 0\r\n')
+      expect(String(await once(redis, 'data'))).toBe(':42\r\n')
+    } finally {
+      node.kill('SIGTERM')
+      await exited
+    }
+  })
+
+  it('has stack traces that resolve to the sources', async () => {
+    const fault = 'data:text/javascript,process.stdout.write = () => { throw new Error("planted") }'
+    const trace = await run(project, process.execPath, '--import', fault, installed('dist/main.js'), '--version').catch(
+      (error: Error & { stderr: string }) => error.stderr,
+    )
+    const resolved = execFileSync(process.execPath, [installed('scripts/deploy/resolve-stack.js')], { input: trace })
+    const lines = readFileSync(join(ROOT, 'src/cli/program.ts'), 'utf8').split('\n')
+    expect(String(resolved)).toContain(
+      `(src/cli/program.ts:${lines.findIndex((line) => line.includes('writeOut')) + 1}:`,
+    )
+  })
+
+  it('comes with the licences of its libraries', () => {
+    const notices = readFileSync(installed('dist/server/licences.txt'), 'utf8')
+    expect(notices).toMatch(/^fastify \S+ \(MIT\)\n\nMIT License/m)
+    expect(notices).toMatch(/^prom-client \S+ \(Apache-2.0\)\s+Apache License/m)
+  })
+})
 
 describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () => {
   const OUTPUT = 'client true session keyv unstorage\n'

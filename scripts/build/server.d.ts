@@ -1,0 +1,3 @@
+// The types of `server.js`, for the tests that import it.
+
+export function bundleServer(folder: string, entry: string, locationOf: (source: string) => string): Promise<void>
