@@ -44,11 +44,16 @@ export type WalStats = Readonly<typeof EMPTY_STATS>
 
 interface WalBatch {
   readonly frame: FrameBuilder
+  /** The entries that are not deferred. Only they indicate load to the group commit. */
+  urgent: number
   waiters: PromiseWithResolvers<void> | null
 }
 
 /** The delay before retrying a batch that failed with ENOSPC. */
 export const SPACE_RETRY_MS = 500
+
+/** The longest time that a deferred entry waits for the batch of another. */
+export const DEFERRED_MS_MAX = 50
 
 const DONE: Promise<void> = Promise.resolve()
 
@@ -65,6 +70,7 @@ export class WriteAheadLog {
   #queue: WalBatch[] = []
   #inFlight: WalBatch | null = null
   #running = false
+  #hasDeferredTimer = false
   #rotation: PromiseWithResolvers<WalStart> | null = null
   #failed: QuorateError | null = null
   #closed = false
@@ -170,24 +176,39 @@ export class WriteAheadLog {
     const frame = this.#spare ?? new FrameBuilder(this.#nextLsn)
     this.#spare = null
     frame.restart(this.#nextLsn)
-    const batch: WalBatch = { frame, waiters: null }
+    const batch: WalBatch = { frame, urgent: 0, waiters: null }
     this.#queue.push(batch)
     return batch
   }
 
-  /** Assigns an LSN to the entry that was just encoded, and schedules its batch. */
-  added(): Lsn {
+  /**
+   * Assigns an LSN to the entry that was just encoded, and schedules its batch. A deferred entry starts no sync that a
+   * client's write would have to wait behind: it goes with the next other entry, or when `synced` asks for it.
+   */
+  added(isDeferred = false): Lsn {
     const batch = this.#queue.at(-1)
     invariant(batch !== undefined && !this.#closed, 'an entry is added to an open batch')
-    this.#groupCommit.holds(++batch.frame.count)
-    if (!this.#running) void this.#run()
+    batch.frame.count++
+    if (isDeferred) this.#runLater()
+    else this.#groupCommit.holds(++batch.urgent)
+    if (!isDeferred && !this.#running) void this.#run()
     return this.#nextLsn++
+  }
+
+  #runLater(): void {
+    if (this.#hasDeferredTimer) return
+    this.#hasDeferredTimer = true
+    this.#options.clock.after(DEFERRED_MS_MAX, () => {
+      this.#hasDeferredTimer = false
+      if (!this.#running && this.#queue.length > 0) void this.#run()
+    })
   }
 
   /** Resolves when the change is durable. Rejects with `storage-failed` if the WAL has failed. */
   synced(lsn: Lsn): Promise<void> {
     if (this.#failed) return Promise.reject(this.#failed)
     if (lsn <= this.#syncedLsn) return DONE
+    if (!this.#running) void this.#run()
     for (let i = this.#queue.length - 1; i >= 0; i--) {
       const batch = this.#queue[i] as WalBatch
       if (lsn >= batch.frame.firstLsn) return this.#waitFor(batch)
@@ -265,7 +286,7 @@ export class WriteAheadLog {
   get #isWorthWaiting(): boolean {
     const next = this.#queue[0]
     if (!next || this.#queue.length > 1 || this.#closed) return false
-    return this.#groupCommit.isWorthWaiting(next.frame.count)
+    return this.#groupCommit.isWorthWaiting(next.urgent)
   }
 
   async #write(batch: WalBatch): Promise<void> {
@@ -280,7 +301,7 @@ export class WriteAheadLog {
     if (this.#failed) throw this.#failed
     const { bytes } = frame
     const begun = this.#options.clock.monotonic()
-    this.#groupCommit.begun(frame.count, begun)
+    this.#groupCommit.begun(batch.urgent, begun)
     await this.#append(chunks)
     const syncMs = this.#options.clock.monotonic() - begun
     this.#segments.grew(bytes)
