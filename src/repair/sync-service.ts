@@ -10,10 +10,12 @@ import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { contextOf, decodeRecord, type KeyRecord, keyStateOf } from '../core/causality/record.ts'
 import { encodeKeyState } from '../core/causality/key-state.ts'
+import { steadyDotAt } from '../core/causality/steady-record.ts'
 import { isReferenced, valueLengthOf } from '../core/causality/value-ref.ts'
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { childDigests } from '../core/merkle/diff.ts'
+import { EVERY_HASH } from '../core/ring/key-hash.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { QuorateError, reportIfBug } from '../errors.ts'
 import type {
@@ -28,7 +30,7 @@ import type { Sender } from '../protocol/peer-requests.ts'
 import { WATCH_LEVEL } from '../protocol/watch-messages.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
-import type { ScanPosition } from '../storage/memtable.ts'
+import { type RecordTest, type ScanPosition, SIFTED } from '../storage/memtable.ts'
 import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
@@ -100,13 +102,15 @@ export class SyncService {
         : marksMissedBy(replica.evictor, partition, theirs, !request.bootstrapping)
     // Send all records of these buckets, because the peer drops those that it does not receive (`evicted-writes.ts`).
     const inDoubt = missed()
-    const page = skipsRecords
-      ? { records: [], next: null }
-      : await this.#page(partition, request, (record, live, { hash, bucket }) =>
-          leaves
-            ? leaves.has(indexes.leafOf(hash)) && indexes.isInTrees(bucket)
-            : inDoubt.has(bucket) || peerIsMissing(record, live, theirs, request.bootstrapping),
-        )
+    // Under write load most syncs find nothing to send, so nearly all records are passed over without being decoded.
+    const mayBeWanted: RecordTest = (buffer, at, _bytes, bucket, _keyAt, hi) => {
+      if (leaves) return leaves.has(indexes.leafOf({ hi, lo: 0 })) && indexes.isInTrees(bucket)
+      const dot = steadyDotAt(buffer, at)
+      return dot === null || !theirs.has(dot) || inDoubt.has(bucket)
+    }
+    const isWanted = (record: KeyRecord, live: DotSet, bucket: string): boolean =>
+      leaves !== null || inDoubt.has(bucket) || peerIsMissing(record, live, theirs, request.bootstrapping)
+    const page = skipsRecords ? { records: [], next: null } : await this.#page(request, mayBeWanted, isWanted)
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
     const marks = page.next === null ? missed() : null
     const floors = this.#levelOf(from.name) < WATCH_LEVEL ? undefined : this.#deps.floors?.encode(partition)
@@ -133,21 +137,30 @@ export class SyncService {
   }
 
   async #page(
-    partition: PartitionId,
-    request: SyncRequest,
-    wanted: (record: KeyRecord, clock: DotSet, position: ScanPosition) => boolean,
+    { partition, cursor, bytesMax }: SyncRequest,
+    mayBeWanted: RecordTest,
+    isWanted: (record: KeyRecord, clock: DotSet, bucket: string) => boolean,
   ): Promise<Pick<SyncReply, 'records' | 'next'>> {
     const { storage, clusterView } = this.#deps
     const turns = new TimeSlicer(this.#deps.clock)
     const records: (SyncedRecord | Promise<SyncedRecord>)[] = []
     let next: Buffer | null = null
     let bytes = 0
-    for (const entry of storage.memtable.scan(partition, request.cursor && decodeCursor(request.cursor))) {
+    for (const entry of storage.memtable.scanMatching(
+      partition,
+      EVERY_HASH,
+      mayBeWanted,
+      cursor && decodeCursor(cursor),
+    )) {
+      if (entry === null) {
+        if (turns.isOver(WORK.passedOver * SIFTED)) await turns.next()
+        continue
+      }
       const record = decodeRecord(entry.bytes)
       // Fetch the clock for each record. A record is only meaningful with the current clock, which may change while the
       // scan yields.
       const clock = storage.clockOf(partition)
-      if (wanted(record, clock, entry) && clusterView()?.settingsOf(entry.bucket).isDeleted !== true) {
+      if (isWanted(record, clock, entry.bucket) && clusterView()?.settingsOf(entry.bucket).isDeleted !== true) {
         const held = keyStateOf(record, clock)
         const inForce = clusterView()?.settingsOf(entry.bucket)
         const isAtomic = inForce?.settings.conflict === 'atomic' && inForce.version !== NOT_FINALIZED
@@ -167,7 +180,7 @@ export class SyncService {
           records.push({ bucket, key, keyState })
           bytes += keyState.length
         }
-        if ((bytes += key.length) >= request.bytesMax) {
+        if ((bytes += key.length) >= bytesMax) {
           next = encodeCursor(entry)
           break
         }

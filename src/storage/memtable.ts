@@ -63,9 +63,14 @@ export interface Memtable {
   /**
    * Like `scan`, but yields only the records in `range` that `isWanted` accepts. The test runs on raw bytes, because
    * building an entry costs ten times as much. Yields null after every `SIFTED` skipped records, so that the caller can
-   * yield to the event loop.
+   * yield to the event loop. With `after`, the scan starts behind that position instead of at the start of `range`.
    */
-  scanMatching(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null>
+  scanMatching(
+    partition: PartitionId,
+    range: HashRange,
+    isWanted: RecordTest,
+    after?: ScanPosition | null,
+  ): IterableIterator<MemtableEntry | null>
   /** The upper halves of the hashes of the bucket's keys in the partition. The next three methods name keys by them. */
   hashesOf(partition: PartitionId, bucket: string): number[]
   /** Like `peek`, for the first key with this hash. */

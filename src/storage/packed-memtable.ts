@@ -202,8 +202,13 @@ export class PackedMemtable implements Memtable {
     return this.#walk(partition, after, EVERY_HASH, null) as IterableIterator<MemtableEntry>
   }
 
-  scanMatching(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null> {
-    return this.#walk(partition, null, range, isWanted)
+  scanMatching(
+    partition: PartitionId,
+    range: HashRange,
+    isWanted: RecordTest,
+    after: ScanPosition | null = null,
+  ): IterableIterator<MemtableEntry | null> {
+    return this.#walk(partition, after, range, isWanted)
   }
 
   *#walk(

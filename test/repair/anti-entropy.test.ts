@@ -193,3 +193,23 @@ test('a bootstrapping replica gets records with token tombstones once, and only 
   expect(y!.replica.isBootstrapping(late!.partition)).toBe(false)
   expect(replies.flatMap(({ records }) => records.map(({ key }) => key))).toEqual([late!.key])
 })
+
+test('a sync decodes only the records that the peer may lack, on every page', async () => {
+  const [x, y] = await syncingPrimaries(NAMES, { partitions: 1 })
+  const isLacking = (i: number): boolean => i % 400 === 0
+  for (let i = 0; i < 2000; i++) {
+    const keyState = write(version({ actor: A, counter: i + 1 }, isLacking(i) ? 'x'.repeat(40_000) : 'text'))
+    for (const primary of isLacking(i) ? [x!] : [x!, y!]) await primary.receive(keyIn(x!.clusterView, i), keyState)
+  }
+  const { memtable } = x!.storage
+  const scanMatching = memtable.scanMatching.bind(memtable)
+  const decoded: string[] = []
+  vi.spyOn(memtable, 'scanMatching').mockImplementation(function* (...args) {
+    for (const entry of scanMatching(...args)) {
+      if (entry) decoded.push(entry.key)
+      yield entry
+    }
+  })
+  expect((await y!.antiEntropy.round('x')).keysMerged).toBe(5)
+  expect(decoded.sort()).toEqual(['k0', 'k1200', 'k1600', 'k400', 'k800'])
+})

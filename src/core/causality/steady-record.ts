@@ -6,7 +6,7 @@
 //   | [expiry in ms after the timestamp, varint] | [content type u8 | value or reference]
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
-import { wordAt, wordsOfActor } from '../hex.ts'
+import { actorAt, wordAt, wordsOfActor } from '../hex.ts'
 import { type Dot, ACTOR_BYTES } from './dot.ts'
 import { msFromHybrid } from './hybrid-clock.ts'
 import { decodeRef, encodeRef, ReferencedContent } from './value-ref.ts'
@@ -108,6 +108,17 @@ export function expiryOf(buffer: Uint8Array, at: number): number {
     const byte = buffer[place++] ?? 0
     after += (byte & 0x7f) * scale
     if (byte < 0x80) return msFromHybrid(timestamp) + after
+  }
+}
+
+/** Reads the dot of a stored record's only version without decoding the rest. Returns null for the general form. */
+export function steadyDotAt(buffer: Buffer, at: number): Dot | null {
+  if (((buffer[at] as number) & ~HAS_REFS) < STEADY) return null
+  let counter = 0
+  for (let place = at + 1 + ACTOR_BYTES, scale = 1; ; scale *= 0x80) {
+    const byte = buffer[place++] ?? 0
+    counter += (byte & 0x7f) * scale
+    if (byte < 0x80) return { actor: actorAt(buffer, at + 1), counter }
   }
 }
 

@@ -2,10 +2,10 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { sameDot } from '../../../src/core/causality/dot.ts'
 import { EMPTY_RECORD, encodeRecord } from '../../../src/core/causality/record.ts'
-import { expiryOf, startsWithDot } from '../../../src/core/causality/steady-record.ts'
+import { expiryOf, startsWithDot, steadyDotAt } from '../../../src/core/causality/steady-record.ts'
 import { version } from '../../replica/memory-primary.ts'
 
-it('startsWithDot agrees with a comparison of the dots', () => {
+it('startsWithDot and steadyDotAt agree with the encoded dot', () => {
   const dot = fc.record({
     actor: fc.constantFrom('0000100000000001', 'f000100000000001', '00001000f0000001'),
     counter: fc.constantFrom(1, 127, 129, 2 ** 32 + 1),
@@ -14,6 +14,7 @@ it('startsWithDot agrees with a comparison of the dots', () => {
     fc.property(dot, dot, (held, asked) => {
       const bytes = encodeRecord({ ...EMPTY_RECORD, versions: [version(held, null)] })
       expect(startsWithDot(bytes, asked)).toBe(sameDot(held, asked))
+      expect(steadyDotAt(Buffer.concat([Buffer.alloc(3), bytes]), 3)).toEqual(held)
     }),
     { numRuns: 500 },
   )
