@@ -10,7 +10,13 @@ import type { Replica } from '../replica/replica.ts'
 /** Approximate costs, in units of about five microseconds. */
 export const WORK = { record: 1, passedOver: 0.05, swept: 2, pruned: 3, merged: 6, removed: 12, partition: 6 }
 
+/** The work in one slice. */
 const TURN = 256
+/**
+ * The work in a slice that gives way to clients, for each millisecond of the pause before it. A long pause means a busy
+ * event loop, where a longer slice adds little to a request and is needed to keep up with the writes.
+ */
+const WORK_PER_PAUSED_MS = 48
 
 /** Builds a partition's Merkle tree in time slices. It yields, so the caller must recheck its state afterwards. */
 export async function buildTree(indexes: PartitionIndexes, partition: PartitionId, turns: TimeSlicer): Promise<void> {
@@ -21,10 +27,16 @@ const TREE_STEP = 32
 
 export class TimeSlicer {
   readonly #clock: Clock
+  readonly #replica: Pick<Replica, 'served'> | undefined
   #left = TURN
+  #served: number | undefined
+  #servedAt = -Infinity
 
-  constructor(clock: Clock) {
+  /** With `replica`, slices are shorter while it serves clients. That suits work for which nothing is waiting. */
+  constructor(clock: Clock, replica?: Pick<Replica, 'served'>) {
     this.#clock = clock
+    this.#replica = replica
+    this.#served = replica?.served
   }
 
   /**
@@ -38,8 +50,13 @@ export class TimeSlicer {
 
   /** Yields to the event loop and starts a new slice. Any state may have changed when it resolves. */
   async next(signal?: AbortSignal): Promise<void> {
-    this.#left = TURN
+    const from = this.#clock.monotonic()
     await sleep(this.#clock, 0, signal)
+    const now = this.#clock.monotonic()
+    if (this.#served !== this.#replica?.served) this.#servedAt = now
+    this.#served = this.#replica?.served
+    const isIdle = now - this.#servedAt > IDLE_AFTER_MS
+    this.#left = isIdle ? TURN : Math.min(TURN, WORK_PER_PAUSED_MS * Math.max(TIMER_MS, now - from))
   }
 }
 
@@ -62,7 +79,7 @@ const CONCURRENT_SYNCS_MAX = 3
  * time.
  */
 export const OWN_SHARE_MAX = 0.1
-/** The node counts as idle after this long without a pause for clients. */
+/** The node counts as idle after this long without a client's request. */
 const IDLE_AFTER_MS = 1000
 /** Timers are this late even on an idle machine. */
 const TIMER_MS = 1

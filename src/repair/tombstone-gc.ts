@@ -60,6 +60,8 @@ interface BucketRules extends PruneCriteria {
 
 /** Starting a scan costs about as much as passing over this many records, so a small partition is scanned whole. */
 const RECORDS_PER_SCAN = 4
+/** How many partitions share one wait for the WAL. */
+const PARTITIONS_PER_SYNC = 32
 
 export class TombstoneGc {
   readonly #deps: TombstoneGcDeps
@@ -85,37 +87,69 @@ export class TombstoneGc {
   }
 
   async #pass(signal: AbortSignal): Promise<void> {
-    const { storage, clusterView, hintHorizon } = this.#deps
+    const { storage, replica, hintHorizon } = this.#deps
     await hintHorizon?.refresh()
-    const turns = new TimeSlicer(this.#deps.clock)
-    for (const partition of storage.partitions()) {
-      if (turns.isOver(WORK.partition)) await turns.next(signal)
-      const current = clusterView()
-      if (!current || signal.aborted) return
-      if (current.ring.isPrimary(partition, current.self)) await this.#partition(partition, current, turns, signal)
+    const turns = new TimeSlicer(this.#deps.clock, replica)
+    const partitions = storage.partitions()
+    for (let at = 0; at < partitions.length && !signal.aborted; at += PARTITIONS_PER_SYNC) {
+      await this.#group(partitions.slice(at, at + PARTITIONS_PER_SYNC), turns, signal)
+      if (turns.isOver(WORK.record * PARTITIONS_PER_SYNC)) await turns.next(signal)
     }
   }
 
   /**
+   * Copies the clocks of the partitions that are due, and waits once until all are durable. A clock only grows while the
+   * members stay the same, so an older copy makes fewer dots stable and can only postpone a purge.
+   */
+  async #group(partitions: readonly PartitionId[], turns: TimeSlicer, signal: AbortSignal): Promise<void> {
+    const { storage, clusterView } = this.#deps
+    const copiedIn = clusterView()
+    if (!copiedIn) return
+    const due = partitions.filter((partition) => this.#isDue(partition, copiedIn))
+    if (due.length === 0) return
+    const { membersDigest } = copiedIn
+    const clocks = new Map(due.map((partition) => [partition, storage.clockOf(partition).clone()]))
+    if (!storage.isSynced(storage.lastLsn)) {
+      await storage.synced(storage.lastLsn)
+      // The clients' writes of the same batch are acknowledged first.
+      await turns.next(signal)
+    }
+    for (const [partition, own] of clocks) {
+      if (turns.isOver(WORK.partition)) await turns.next(signal)
+      const current = clusterView()
+      if (current && !this.#isOutdated(partition, membersDigest, signal))
+        await this.#partition(partition, own, current, turns, signal)
+    }
+  }
+
+  #isDue(partition: PartitionId, { ring, self }: ClusterView): boolean {
+    const { replica, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
+    if (!ring.isPrimary(partition, self) || replica.isBootstrapping(partition)) return false
+    if (storage.memtable.count(partition) === 0 || isClockOff()) return false
+    const nowMs = steadyNow()
+    const due = indexes.dueLeaves(partition)
+    if (floors?.reschedule(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
+    return !due.isIdle(nowMs - 2 * clockBoundMs)
+  }
+
+  /**
    * Scans only the leaves that are due: a record changed, an expiry passed, or a record was waiting and the stable set
-   * has changed.
+   * has changed. `own` is a durable copy of the partition clock.
    */
   async #partition(
     partition: PartitionId,
+    own: DotSet,
     clusterView: ClusterView,
     turns: TimeSlicer,
     signal: AbortSignal,
   ): Promise<void> {
-    const { replica, reported, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
-    if (replica.isBootstrapping(partition) || storage.memtable.count(partition) === 0 || isClockOff()) return
+    const { reported, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
+    if (isClockOff()) return
     // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
     // forward.
     const nowMs = steadyNow()
     const purgeBeforeMs = nowMs - 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)
-    if (floors?.reschedule(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
-    if (due.isIdle(purgeBeforeMs)) return
-    const own = await replica.syncedClock(partition)
     const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
     const floorOf: Pass['floorOf'] = (bucket) => floors?.advance(bucket, partition, stable, steadyNow())
     const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
@@ -135,7 +169,7 @@ export class TombstoneGc {
         if (!turns.isOver(work)) continue
         await turns.next(signal)
         await storage.reclaimed()
-        if (this.#isOutdated(partition, clusterView, signal)) return due.reset(first, last, -Infinity)
+        if (this.#isOutdated(partition, clusterView.membersDigest, signal)) return due.reset(first, last, -Infinity)
       }
     }
     due.completePass(news)
@@ -199,8 +233,8 @@ export class TombstoneGc {
   }
 
   /** Whether the pass must stop after a pause, because it was aborted or its stable set may no longer be valid. */
-  #isOutdated(partition: PartitionId, clusterView: ClusterView, signal: AbortSignal): boolean {
-    const isSame = this.#deps.clusterView()?.membersDigest === clusterView.membersDigest
+  #isOutdated(partition: PartitionId, membersDigest: string, signal: AbortSignal): boolean {
+    const isSame = this.#deps.clusterView()?.membersDigest === membersDigest
     return signal.aborted || !isSame || this.#deps.replica.isBootstrapping(partition)
   }
 }

@@ -112,6 +112,14 @@ export function stripRecord(
 }
 
 /**
+ * Whether pruning took nothing but causal metadata that the clocks imply. Such a change needs no WAL entry: the Merkle
+ * digest is the same, no other change depends on it, and a record that loses it in a crash is just not stripped yet.
+ */
+export function isOnlyStripped(before: KeyRecord, after: KeyRecord): boolean {
+  return after.versions === before.versions && after.tokenTombstones.length === before.tokenTombstones.length
+}
+
+/**
  * The stable dots that the floor covers. Retired actors are exempt: every context includes all of them, and the floor
  * lags behind, so otherwise nothing would be pruned while actors keep retiring.
  */

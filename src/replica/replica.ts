@@ -42,7 +42,7 @@ import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import { SyncWaits } from './sync-waits.ts'
-import { type PruneCriteria, type Pruned, pruneRecord, stripRecord } from './pruning.ts'
+import { isOnlyStripped, type PruneCriteria, type Pruned, pruneRecord, stripRecord } from './pruning.ts'
 import { PurgeHorizon } from './purge-horizon.ts'
 import { isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
 import { onlyRemoves } from './removals.ts'
@@ -547,17 +547,17 @@ export class Replica {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
     const pruned = (this.evictor.of(entry.bucket) ? stripRecord : pruneRecord)(record, clock, criteria)
+    const { next } = pruned
+    if (next === record) return pruned
+    if (next && isOnlyStripped(record, next)) {
+      this.#storage.replaceUnlogged(partition, entry, splitRecord(next))
+      return pruned
+    }
     // A rewrite that frees little would take more of the disk's last space than it gives back.
-    if (
-      pruned.next &&
-      pruned.next !== record &&
-      this.#storage.isReserveSpent &&
-      storedBytesOf(record) < 2 * storedBytesOf(pruned.next)
-    )
+    if (next && this.#storage.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
       return { purged: 0, isWaiting: true, againAtMs: -Infinity }
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
-    if (pruned.next !== record)
-      this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, pruned.next, [])
+    this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], true)
     return pruned
   }
 
@@ -630,6 +630,7 @@ export class Replica {
     before: KeyRecord,
     after: KeyRecord | null,
     received: readonly Dot[],
+    isDeferred = false,
   ): Lsn {
     const bytes = after && splitRecord(after)
     const dueAtMs = bytes === null ? Infinity : expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
@@ -637,7 +638,7 @@ export class Replica {
     const clock = this.#storage.clockOf(partition)
     // A key's first record has no causal history that is implied by the clock.
     const seen = entry && after && this.#storage.durable ? contextFromClock(after, clock) : null
-    const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen)
+    const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen, isDeferred)
     if (entry || after)
       this.#indexes.update(partition, entry ?? { bucket, key, hash: keyHash(bucket, key) }, before, after, dueAtMs)
     for (const { dot } of after?.versions ?? NO_VERSIONS)

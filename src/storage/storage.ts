@@ -1,5 +1,5 @@
 // The storage of one node, and the entry point of this module. All state is in memory, except for values that have
-// moved to files. Every change goes to the write-ahead log (WAL), and checkpoints bound the WAL's size.
+// moved to files. Every change that must survive goes to the write-ahead log (WAL), and checkpoints bound its size.
 // Invariants: a change is visible immediately, and is durable once `synced` resolves for its LSN. After a failed write
 // or sync, no change is accepted or reported durable again.
 
@@ -308,7 +308,8 @@ export class Storage {
   /**
    * Stores a record, or removes it if `record` is null, and adds `received` to the partition's clock, as one atomic
    * change. The storage takes ownership of the record's bytes. `seen` is the causal context that the record leaves to
-   * the clock; it goes only to the WAL and is read only after corruption.
+   * the clock; it goes only to the WAL and is read only after corruption. `isDeferred` is for a change that nobody
+   * waits for (see `WriteAheadLog.added`).
    *
    * Throws `storage-failed`, `closed` or `storage-full` (the arena is out of address space), and then nothing has
    * changed.
@@ -320,10 +321,11 @@ export class Storage {
     record: Buffer | Split | null,
     received: readonly Dot[],
     seen: DotSet | null = null,
+    isDeferred = false,
   ): Lsn {
     const { memtable } = this.#state
     const keys = memtable.totalKeys
-    const lsn = this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1)
+    const lsn = this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1, isDeferred)
     this.onRecord(
       partition,
       bucket,
@@ -343,9 +345,9 @@ export class Storage {
     received: readonly Dot[],
     seen: DotSet | null,
     durableAt: Lsn,
+    isDeferred = false,
   ): Lsn {
-    if (record !== null && this.#state.memtable.isExhausted)
-      throw new QuorateError('storage-full', 'the in-memory record table has run out of address space')
+    if (record !== null) this.#checkAddressSpace()
     checkDots(received)
     const sink = this.#sink()
     // Update memory first, so that a failed allocation leaves nothing in the WAL.
@@ -353,7 +355,21 @@ export class Storage {
     if (this.#state.memtable.references.byFile.size > 0) this.#wal?.raiseFormat()
     // The WAL references a large value until it is written, so encode `kept`, whose tail is immutable.
     if (sink) encodeRecordEntry(sink, partition, bucket, key, kept, received, seen)
-    return this.#added()
+    return this.#added(isDeferred)
+  }
+
+  /**
+   * Replaces a stored record with an equivalent one, in memory only. The record keeps its LSN, and a restart brings the
+   * earlier form back unless a checkpoint has the new one. Throws `storage-full` as `putRecord` does.
+   */
+  replaceUnlogged(partition: PartitionId, { bucket, key, lsn }: MemtableEntry, record: Buffer | Split): void {
+    this.#checkAddressSpace()
+    this.#state.memtable.put(partition, bucket, key, record, lsn)
+  }
+
+  #checkAddressSpace(): void {
+    if (this.#state.memtable.isExhausted)
+      throw new QuorateError('storage-full', 'the in-memory record table has run out of address space')
   }
 
   joinClock(partition: PartitionId, clock: DotSet): Lsn {
@@ -580,8 +596,8 @@ export class Storage {
     return this.#added()
   }
 
-  #added(): Lsn {
-    return this.#wal ? this.#wal.added() : ++this.#memoryLsn
+  #added(isDeferred = false): Lsn {
+    return this.#wal ? this.#wal.added(isDeferred) : ++this.#memoryLsn
   }
 
   #failed(error: QuorateError): void {

@@ -58,9 +58,15 @@ class PurgingPrimary {
     })
   }
 
-  static async open(): Promise<PurgingPrimary> {
-    const [x] = await memoryPrimaries(['x', ...PEERS])
+  static async open(partitions?: number): Promise<PurgingPrimary> {
+    const [x] = await memoryPrimaries(['x', ...PEERS], undefined, partitions)
     return new PurgingPrimary(x!)
+  }
+
+  /** Makes each wait for the WAL last until `meanwhile` has ended. */
+  duringSyncs(meanwhile: () => unknown) {
+    vi.spyOn(this.primary.storage, 'isSynced').mockReturnValue(false)
+    return vi.spyOn(this.primary.storage, 'synced').mockImplementation(async () => void (await meanwhile()))
   }
 
   async put(
@@ -136,6 +142,71 @@ describe('tombstone GC', () => {
     expect(primary.records()).toHaveLength(0)
   })
 
+  it('waits for the WAL once for many partitions', async () => {
+    const x = await PurgingPrimary.open(64)
+    for (let i = 0; i < 500; i++) await x.put(i, null)
+    for (const peer of PEERS) x.report(peer)
+    const synced = x.duringSyncs(() => {})
+    await x.pass()
+    expect(x.records()).toEqual([])
+    expect(synced).toHaveBeenCalledTimes(2)
+  })
+
+  it('keeps a tombstone that arrived during the wait for the WAL, because it may not be durable here', async () => {
+    const x = await PurgingPrimary.open(1)
+    await x.put(1, null)
+    const synced = x.duringSyncs(async () => {
+      await x.put(2, null)
+      for (const peer of PEERS) x.report(peer)
+    })
+    await x.pass()
+    expect(x.records()).toEqual([expect.stringMatching(/^k2 /)])
+    synced.mockResolvedValue()
+    await x.pass()
+    expect(x.records()).toEqual([])
+  })
+
+  it('does not use a copy of the clock from before a change of the members', async () => {
+    const x = await PurgingPrimary.open()
+    await x.put(1, null)
+    for (const peer of PEERS) x.report(peer)
+    x.duringSyncs(() => (x.primary.storageId = 'another storage'))
+    await x.pass()
+    expect(x.records()).toHaveLength(1)
+    await x.pass()
+    expect(x.records()).toHaveLength(0)
+  })
+
+  it('strips a record without a WAL entry, and defers the entry of a purge', async () => {
+    const x = await PurgingPrimary.open(1)
+    const { storage, clusterView } = x.primary
+    const { partition, bucket, key } = keyIn(clusterView, 1)
+    for (const text of ['first', 'second']) await x.put(1, text)
+    await x.put(2, null)
+    for (const peer of PEERS) x.report(peer)
+    const before = storage.memtable.get(partition, bucket, key)!
+    const logged = vi.spyOn(storage, 'putRecord')
+    await x.pass()
+    const after = storage.memtable.get(partition, bucket, key)!
+    expect([before, after].map(({ bytes }) => decodeRecord(bytes).span === null)).toEqual([false, true])
+    expect(after.lsn).toBe(before.lsn)
+    expect(logged.mock.calls).toEqual([[partition, bucket, 'k2', null, [], null, true]])
+  })
+
+  it('logs the removal of a token tombstone, which is part of the Merkle digest', async () => {
+    const x = await PurgingPrimary.open(1)
+    const { storage, indexes } = x.primary
+    await x.put(1, 'first', { token: 1 })
+    await x.put(1, 'second')
+    for (const peer of PEERS) x.report(peer)
+    const { partition } = keyIn(x.primary.clusterView, 1)
+    const [root, lsn] = [indexes.tree(partition).rootHex, storage.lastLsn]
+    x.nowMs += 2 * IDEMPOTENCY_WINDOW_MS
+    await x.pass()
+    expect(storage.lastLsn).toBe(lsn + 1)
+    expect(indexes.tree(partition).rootHex).not.toBe(root)
+  })
+
   it('leaves nothing that a full scan would prune', async () => {
     const step = fc.oneof(
       {
@@ -209,7 +280,6 @@ describe('tombstone GC', () => {
     expect(await lookedThrough(), 'the records are waiting for the peers').toBe(0)
     for (const peer of PEERS) x.report(peer)
     expect(await lookedThrough(), 'the peers have reported the new dots').toBe(changed)
-    expect(await lookedThrough(), 'stripped records are scanned once more').toBeLessThanOrEqual(changed)
     expect(await lookedThrough()).toBe(0)
     x.nowMs += 10_000
     expect(await lookedThrough()).toBeLessThanOrEqual(10)
