@@ -7,7 +7,8 @@
 // merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
 //
 // On a full disk a sync skips the records that do not fit, and so joins no clock. It still merges the deletes, which
-// are what frees the space.
+// are what frees the space. Tombstones that take space are purged only once their partition is synced completely, so
+// the last room goes to one partition at a time. Spread over many, it would complete none.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
@@ -22,6 +23,7 @@ import type { Peers } from '../link/peers.ts'
 import type { SyncReply, ReplyOf, Request } from '../protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { FinishedRound } from '../replica/resync-state.ts'
+import { bringsValue } from '../replica/write-limits.ts'
 import { EvictedWrites } from './evicted-writes.ts'
 import { digestOf, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
@@ -68,6 +70,8 @@ export class AntiEntropy {
   #isPartial = false
   /** The partitions in which the current round has skipped a record for lack of disk space. */
   readonly #skipped = new Set<PartitionId>()
+  /** The first partition in which the current round has skipped a tombstone. No other may take space for tombstones. */
+  #firstShort: PartitionId | null = null
   /** For each peer whose last round skipped records, the time until which a full disk postpones the next. */
   readonly #pausedUntil = new Map<string, number>()
 
@@ -95,6 +99,7 @@ export class AntiEntropy {
     const startedAt = clock.monotonic()
     if (startedAt < (this.#pausedUntil.get(peer) ?? -Infinity) && storage.isFull) throw noSpaceError()
     this.#skipped.clear()
+    this.#firstShort = null
     this.#isPartial = bootstrap.isActive
     const partitions = await this.#differingWith(peer)
     const keysMerged = await this.#syncAll(peer, partitions)
@@ -288,7 +293,10 @@ export class AntiEntropy {
         this.#assertStillOwned(partition, copyId)
       }
       if (!this.#belongs(name)) continue
-      const outcome = this.#deps.replica.mergeSynced(name, decodeKeyState(keyState), theirs, this.#conflict(bucket))
+      const arriving = decodeKeyState(keyState)
+      const mayUseReserve = !bringsValue(arriving) && (this.#firstShort ?? partition) === partition
+      const outcome = this.#deps.replica.mergeSynced(name, arriving, theirs, this.#conflict(bucket), mayUseReserve)
+      if (outcome === null && mayUseReserve) this.#firstShort = partition
       if (outcome === null) this.#skipped.add(partition)
       else if (outcome.changed) merged++
     }
