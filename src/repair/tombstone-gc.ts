@@ -49,10 +49,11 @@ interface Pass {
   readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
   readonly clusterView: ClusterView
   readonly floorOf: (bucket: string) => ReturnType<PurgeFloors['of']>
+  /** The rules of each bucket that the current slice has met. Settings may change during a pause. */
+  readonly rules: Map<string, BucketRules>
 }
 
 interface BucketRules extends PruneCriteria {
-  readonly bucket: string
   readonly hasRegisters: boolean
   /** In a bucket with a purge floor, the earliest time at which the floor may rise. Waiting records are due then. */
   readonly heldUntilMs: number | undefined
@@ -159,16 +160,18 @@ export class TombstoneGc {
     const news = `${mayMark} ${pulled.untilMs} ${dots.join()}`
     const forgetTokensBeforeMs = nowMs - IDEMPOTENCY_WINDOW_MS
     const criteria = { stable, purgeBeforeMs, forgetTokensBeforeMs, expiredBeforeMs: Infinity, mayMark }
+    const pass: Pass = { due, criteria, afterPull, clusterView, floorOf, rules: new Map() }
     const leaves = due.due(purgeBeforeMs, news)
     const isWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
     for (const first of isWhole ? [0] : leaves) {
       const last = isWhole ? LEAVES - 1 : first
       // Reset before the scan, so that due times noted during the scan are kept.
       due.reset(first, last, Infinity)
-      for (const work of this.#scan(partition, first, last, { due, criteria, afterPull, clusterView, floorOf })) {
+      for (const work of this.#scan(partition, first, last, pass)) {
         if (!turns.isOver(work)) continue
         await turns.next(signal)
         await storage.reclaimed()
+        pass.rules.clear()
         if (this.#isOutdated(partition, clusterView.membersDigest, signal)) return due.reset(first, last, -Infinity)
       }
     }
@@ -184,7 +187,6 @@ export class TombstoneGc {
     const { due, criteria } = pass
     let passedOver = 0
     let leaf = first
-    let rules: BucketRules | null = null
     // Skip, without decoding it, any record that has no tombstone, no expired version and no metadata to strip.
     const needsPruning: RecordTest = (buffer, at, _bytes, _bucket, _keyAt, hi) => {
       const expiresAtMs = expiryOf(buffer, at)
@@ -197,7 +199,8 @@ export class TombstoneGc {
     const range = { from: indexes.rangeOf(partition, first).from, to: indexes.rangeOf(partition, last).to }
     for (const entry of storage.memtable.scanMatching(partition, range, needsPruning)) {
       if (entry !== null) {
-        if (rules?.bucket !== entry.bucket) rules = rulesOf(entry.bucket, pass, this.#deps)
+        let rules = pass.rules.get(entry.bucket)
+        if (!rules) pass.rules.set(entry.bucket, (rules = rulesOf(entry.bucket, pass, this.#deps)))
         const pruned = rules.hasRegisters
           ? this.#pruneRegister(entry, partition, rules)
           : replica.prune(entry, partition, rules)
@@ -256,7 +259,6 @@ function rulesOf(
     heldUntilMs: held?.nextAtMs,
     mode: settings.conflict,
     mayMark: criteria.mayMark && isFinalized,
-    bucket,
     hasRegisters: policy.servedBy === 'registers' && isFinalized,
   }
 }
