@@ -75,7 +75,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   client: { values: ['message-pack'], packages: ['msgpackr', 'xxhash-wasm'] },
   console: { values: [], types: ['schemas', 'client'], packages: ['preact', 'uplot'], nodeModules: false },
   simulator: {
-    values: ['service', 'node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER],
+    values: ['service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
     types: ['atomic'],
   },
   command: { values: ['client', 'io'], packages: [] },

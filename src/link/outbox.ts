@@ -5,7 +5,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Connection } from '../ports/transport.ts'
-import { encodeFrameInPieces } from '../protocol/codec.ts'
+import { packFrame } from '../protocol/codec.ts'
 import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART } from '../protocol/messages.ts'
 import { HEAD_BYTES, writeHead, writeLength } from './framing.ts'
 
@@ -65,18 +65,19 @@ export class Outbox {
 
   /** Returns the size of the frame's body. If that exceeds `bytesMax`, nothing was queued. */
   send(frame: Frame, bytesMax: number): number {
-    const body = encodeFrameInPieces(frame)
-    let length = 0
-    for (const chunk of body) length += chunk.length
-    if (length > bytesMax) return length
-    if (body.length > 1) this.#sendLarge(body, length)
-    else this.push(body[0] as Uint8Array)
-    return length
+    const body = packFrame(frame)
+    if (Array.isArray(body)) {
+      const length = body.reduce((sum, chunk) => sum + chunk.length, 0)
+      if (length <= bytesMax) this.#sendLarge(body, length)
+      return length
+    }
+    if (body.length <= bytesMax) this.push(body)
+    return body.length
   }
 
-  /** Queues an encoded body, which must not be modified afterwards. */
+  /** Queues a copy of an encoded body. */
   push(body: Uint8Array): void {
-    if (body.length > this.#partBytes) return this.#sendLarge([body], body.length)
+    if (body.length > this.#partBytes) return this.#sendLarge([Buffer.from(body)], body.length)
     this.#ensureCapacity(HEAD_BYTES + body.length)
     this.#buffer.set(body, writeHead(this.#buffer, this.#to, body.length, crc32(body)))
     this.#to += HEAD_BYTES + body.length

@@ -1,9 +1,10 @@
 // Encodes and decodes frame bodies as MessagePack positional arrays, `[frame code, …]`. `link/framing.ts` adds the
 // length and checksum.
 // Invariants: for any input, decoding returns a well-formed frame or throws QuorateError('protocol'), at a cost bounded
-// by the input's size. Every frame that encodes also decodes.
+// by the input's size. No value that a client chooses makes a frame that encodes but does not decode. The values that a
+// node computes are trusted here, and the simulator checks them (`simulator/wire-check.ts`).
 
-import { Packr, Unpackr } from 'msgpackr'
+import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr'
 import { Split } from '../core/bytes.ts'
 import { QuorateError } from '../errors.ts'
 import { unpack } from '../message-pack.ts'
@@ -60,23 +61,24 @@ const packr = new Packr({ useRecords: false })
 const unpackr = new Unpackr({ useRecords: false })
 
 /**
- * Returns the frame's body in pieces, which the caller must not change: a large value is referenced instead of copied.
- * Throws `protocol` for a frame that `decodeFrame` would reject, because the receiver would close the link and fail all
- * other requests on it.
+ * Returns the frame's body. A single buffer is valid only until msgpackr packs anything else, so copy it at once. A body
+ * with a `Split` comes in pieces that stay valid and must not be changed, because they reference the large value.
+ *
+ * Throws `protocol` for a client's value that `decodeFrame` would reject, because the receiver would close the link and
+ * fail all other requests on it.
  */
-export function encodeFrameInPieces(frame: Frame): readonly Uint8Array[] {
+export function packFrame(frame: Frame): Buffer | Uint8Array[] {
   const fields = frameFields(frame)
-  parseFrame(fields)
   if (fields.some(isSplit)) return packAround(fields)
-  const bytes = packr.pack(fields)
-  // The fields have passed their checks, so only their number can exceed the bounds. Each takes at least a byte.
+  const bytes = packr.pack(fields, RESET_BUFFER_MODE)
+  // Each item takes at least a byte, so a smaller frame cannot have too many.
   if (bytes.length > ELEMENTS_MAX) assertBounded(bytes)
-  return [bytes]
+  return bytes
 }
 
-/** Like `encodeFrameInPieces`, in one buffer. */
+/** Like `packFrame`, in one buffer that stays valid. */
 export function encodeFrame(frame: Frame): Buffer {
-  return Buffer.concat(encodeFrameInPieces(frame))
+  return Buffer.concat([packFrame(frame)].flat())
 }
 
 function isSplit(field: unknown): field is Split {
@@ -122,8 +124,13 @@ export function frameTypeOf(bytes: Uint8Array): Frame['type'] | undefined {
 
 function frameFields(frame: Frame): readonly unknown[] {
   switch (frame.type) {
-    case 'request':
-      return REQUESTS.pack([REQUEST, frame.id, frame.budgetMs, frame.time, frame.trace], frame.request)
+    case 'request': {
+      const head = [REQUEST, frame.id, frame.budgetMs, frame.time, frame.trace]
+      amount(head, 2)
+      amount(head, 3)
+      textOrNull(head, 4, TRACE_BYTES_MAX)
+      return REQUESTS.pack(head, frame.request)
+    }
     case 'reply':
       return REPLIES.pack([REPLY, frame.id, frame.time], frame.reply)
     case 'heartbeat':

@@ -27,6 +27,26 @@ export function arrayOf(fields: Fields, at: number): Fields {
   return Array.isArray(value) ? value : reject(at, 'an array')
 }
 
+/** A nested array of exactly this length. */
+export function tupleAt(fields: Fields, at: number, length: number): Fields {
+  const tuple = arrayOf(fields, at)
+  exactly(tuple, length)
+  return tuple
+}
+
+export function listAt<T>(fields: Fields, at: number, parse: (list: Fields, at: number) => T): T[] {
+  const list = arrayOf(fields, at)
+  const parsed = new Array<T>(list.length)
+  for (let i = 0; i < list.length; i++) parsed[i] = parse(list, i)
+  return parsed
+}
+
+/** Returns the list itself, after each of its items has passed `check`. */
+export function checked(list: Fields, check: (list: Fields, at: number) => unknown): Fields {
+  for (let i = 0; i < list.length; i++) check(list, i)
+  return list
+}
+
 export function boolean(fields: Fields, at: number): boolean {
   const value = fields[at]
   return typeof value === 'boolean' ? value : reject(at, 'a boolean')
@@ -66,10 +86,26 @@ export function textOrNull(fields: Fields, at: number, bytesMax: number): string
   return fields[at] === null ? null : text(fields, at, bytesMax)
 }
 
+export function bucket(fields: Fields, at: number): string {
+  return text(fields, at, STORED_NAME_BYTES_MAX, 1)
+}
+
+export function key(fields: Fields, at: number): string {
+  return text(fields, at, KEY_BYTES_MAX, 1)
+}
+
+export function label(fields: Fields, at: number): string {
+  return text(fields, at, LABEL_BYTES_MAX)
+}
+
 /** A view on the frame, not a copy. */
 export function binary(fields: Fields, at: number): Uint8Array {
   const value = fields[at]
   return value instanceof Uint8Array ? value : reject(at, 'binary')
+}
+
+export function binaryOrNull(fields: Fields, at: number): Uint8Array | null {
+  return fields[at] === null ? null : binary(fields, at)
 }
 
 const HASH = /^[0-9a-f]{16}$/

@@ -99,7 +99,7 @@ const BIG_INTEGER: Field<bigint> = {
     const digits = text(fields, at, LABEL_BYTES_MAX)
     return /^(?:0|-?[1-9]\d*)$/.test(digits) ? BigInt(digits) : reject(at, 'an integer')
   },
-  pack: String,
+  pack: (value) => text([String(value)], 0, LABEL_BYTES_MAX),
 }
 
 const LEVEL: Field<Level> = {

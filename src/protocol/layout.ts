@@ -1,13 +1,34 @@
-// The field types from which `message-table.ts` describes messages, and the two loops that map an object to a
-// positional array and back. All checks are those of `fields.ts`.
+// The two ways to describe a message for `message-table.ts`. All checks are those of `fields.ts`.
+//
+// A `Layout` lists field types, and two loops map any such object to a positional array and back. V8 cannot specialize
+// a loop that sees every message's shape, so the messages that each client operation causes have a `Format` instead: a
+// pair of functions that see one shape.
 
-import { Split } from '../core/bytes.ts'
-import { amount, arrayOf, binary, boolean, exactly, type Fields, hash, integer, text, enumValue } from './fields.ts'
+import {
+  amount,
+  arrayOf,
+  binary,
+  boolean,
+  exactly,
+  type Fields,
+  hash,
+  integer,
+  listAt,
+  text,
+  enumValue,
+} from './fields.ts'
+
+export interface Format<T> {
+  /** Appends the message's fields. Throws `protocol` if `parse` would reject a value that a client may have chosen. */
+  readonly pack: (message: T, to: unknown[]) => void
+  /** Reads the fields from `at` to the end of the array. */
+  readonly parse: (fields: Fields, at: number) => T
+}
 
 /** How a value is written to one slot of an array, and how it is checked and read back. */
 export interface Field<T> {
   readonly parse: (fields: Fields, at: number) => T
-  /** If absent, the value is written unchanged. */
+  /** If absent, the value is written unchanged, and `parse` checks it. */
   readonly pack?: (value: T) => unknown
   /**
    * Only for trailing fields. An optional field is left out unless its value is truthy, so that older peers can read
@@ -19,7 +40,7 @@ export interface Field<T> {
 /** One field for every property of `T` except its `type`. The order of the keys is the order on the wire. */
 export type Layout<T> = { readonly [Key in keyof Required<Omit<T, 'type'>>]: Field<T[Key]> }
 
-export type Slots = readonly Slot[]
+type Slots = readonly Slot[]
 
 /** Every slot has the same shape, which keeps the two loops fast. */
 interface Slot {
@@ -34,10 +55,6 @@ export const INTEGER: Field<number> = { parse: integer }
 export const AMOUNT: Field<number> = { parse: amount }
 export const HASH: Field<string> = { parse: hash }
 export const BINARY: Field<Uint8Array> = { parse: binary }
-/** May be sent from several buffers; always arrives as one. It cannot be part of a list or tuple. */
-export const SPLIT_BINARY: Field<Uint8Array | Split> = {
-  parse: (fields, at) => (fields[at] instanceof Split ? fields[at] : binary(fields, at)),
-}
 export const OPTIONAL_BINARY: Field<Uint8Array | undefined> = optional(BINARY)
 export const OPTIONAL_FLAG: Field<boolean> = {
   parse: boolean,
@@ -49,7 +66,7 @@ export function textOf(bytesMax: number, bytesMin: number = 0): Field<string> {
 }
 
 export function oneOf<Name extends string>(names: readonly Name[]): Field<Name> {
-  return { parse: (fields, at) => enumValue(fields, at, names), pack: (name) => names.indexOf(name) }
+  return { parse: (fields, at) => enumValue(fields, at, names), pack: (name) => integer([names.indexOf(name)], 0) }
 }
 
 export function nullable<T>({ parse, pack }: Field<T>): Field<T | null> {
@@ -59,29 +76,13 @@ export function nullable<T>({ parse, pack }: Field<T>): Field<T | null> {
   }
 }
 
-export function trueOr<T extends object>(field: Field<T>): Field<T | true> {
-  return {
-    parse: (fields, at) => fields[at] === true || field.parse(fields, at),
-    pack: (value) => value === true || packed(field, value),
-  }
-}
-
-/** An object, or the index of one in `usual`. */
-export function indexOr<T extends object>(usual: readonly T[], field: Field<T>): Field<T | number> {
-  return {
-    parse: (fields, at) =>
-      Array.isArray(fields[at]) ? field.parse(fields, at) : integer(fields, at, usual.length - 1),
-    pack: (value) => (typeof value === 'number' ? value : packed(field, value)),
-  }
-}
-
 export function optional<T>(field: Field<T>): Field<T | undefined> {
   return { ...(field as Field<T | undefined>), optional: { isPresent: (fields, at) => fields.length === at + 1 } }
 }
 
 export function listOf<T>({ parse, pack }: Field<T>): Field<readonly T[]> {
   return {
-    parse: (fields, at) => arrayOf(fields, at).map((_, i, list) => parse(list, i)),
+    parse: (fields, at) => listAt(fields, at, parse),
     ...(pack && { pack: (list) => list.map((value) => pack(value)) }),
   }
 }
@@ -95,26 +96,37 @@ export function tuple<T extends object>(layout: Layout<T>): Field<T> {
   }
 }
 
-export function slotsOf(layout: object): Slots {
+/** `description` is the layout of a message of this type, or already its format. */
+export function formatOf<Message>(type: string, description: object): Format<Message> {
+  if ('parse' in description) return description as Format<Message>
+  const slots = slotsOf(description)
+  return {
+    pack: (message, to) => packFields(slots, message as object, to),
+    parse: (fields, at) => parseFields(slots, fields, at, { type }) as Message,
+  }
+}
+
+function slotsOf(layout: object): Slots {
   const fields = Object.entries(layout as Readonly<Record<string, Field<unknown>>>)
   return fields.map(([name, { parse, pack, optional }]) => ({ name, parse, pack, optional }))
 }
 
-export function packFields(slots: Slots, source: object, target: unknown[]): readonly unknown[] {
+function packFields(slots: Slots, source: object, target: unknown[]): readonly unknown[] {
   let omitted = 0
-  for (const { name, pack, optional } of slots) {
+  for (const { name, parse, pack, optional } of slots) {
     const value = (source as Record<string, unknown>)[name]
     if (!value && optional) omitted++
     else {
       for (; omitted > 0; omitted--) target.push(null)
-      target.push(pack ? pack(value) : value)
+      if (pack) target.push(pack(value))
+      else parse(target, target.push(value) - 1)
     }
   }
   return target
 }
 
 /** Reads the fields from `first` to the end of the array into `target`. */
-export function parseFields(slots: Slots, fields: Fields, first: number, target: Record<string, unknown>): object {
+function parseFields(slots: Slots, fields: Fields, first: number, target: Record<string, unknown>): object {
   let end = first + slots.length
   while (end > first && slots[end - first - 1]?.optional?.isPresent(fields, end - 1) === false) end--
   exactly(fields, end)
@@ -128,8 +140,5 @@ export function parseFields(slots: Slots, fields: Fields, first: number, target:
   return target
 }
 
-function packed<T>({ pack }: Field<T>, value: T): unknown {
-  return pack ? pack(value) : value
-}
-
 export type Layouts<Request, Reply> = { readonly request: Layout<Request>; readonly reply: Layout<Reply> }
+export type Formats<Request, Reply> = { readonly request: Format<Request>; readonly reply: Format<Reply> }

@@ -1,39 +1,34 @@
-// The wire layout of every peer request and reply: its code, then its fields in order, each with its bounds. Packing
-// and parsing both follow from this table, and the compiler checks it against the types in `messages.ts`. Invariants: a
-// code is never reused and fields are never reordered; parse(pack(m)) equals m; parsing yields only well-formed
-// messages.
+// The wire layout of every peer request and reply: its code, then its fields in order, each with its bounds. The
+// compiler checks the table against the types in `messages.ts`. Invariants: a code is never reused and fields are never
+// reordered; parse(pack(m)) equals m; parsing yields only well-formed messages.
 
-import { ACCEPT, COMMAND, FLOOR, OPTIONAL_BALLOT, PREPARE } from './atomic-layouts.ts'
-import {
-  type AtomicReply,
-  type AtomicRequest,
-  type BatchedRead,
-  type BatchedWrite,
-  type ReadExtension,
-  type Traced,
-  USUAL_WRITES,
-} from './batch-messages.ts'
+import { ACCEPT, COMMAND, FLOOR, OPTIONAL_BALLOT, PREPARE } from './atomic-formats.ts'
+import type { AtomicBatchReply, AtomicBatchRequest } from './batch-messages.ts'
 import { INCREMENT } from './increment-messages.ts'
 import {
   arrayOf,
-  STORED_NAME_BYTES_MAX,
-  TRACE_BYTES_MAX,
+  bucket,
+  exactly,
+  key,
+  label,
+  listAt,
   type Fields,
   integer,
   KEY_BYTES_MAX,
-  LABEL_BYTES_MAX,
   NAME_BYTES_MAX,
   reject,
 } from './fields.ts'
-import type { Bootstrapping, WriteReply, WriteRequest } from './key-messages.ts'
+import { BOOTSTRAPPING, packTraced, READ, READ_BATCH, traced, WRITE, WRITE_BATCH } from './key-formats.ts'
 import {
   AMOUNT,
   BINARY,
   BOOLEAN,
   HASH,
-  indexOr,
   INTEGER,
   type Field,
+  type Format,
+  formatOf,
+  type Formats,
   type Layout,
   listOf,
   nullable,
@@ -41,12 +36,7 @@ import {
   optional,
   OPTIONAL_BINARY,
   OPTIONAL_FLAG,
-  packFields,
-  parseFields,
-  slotsOf,
-  SPLIT_BINARY,
   textOf,
-  trueOr,
   tuple,
 } from './layout.ts'
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
@@ -55,9 +45,7 @@ import { ABSENCE, REMOVALS } from './removal-messages.ts'
 import { REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
 import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
-// Enumerations travel as their position in these lists: append only.
-const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
-const OUTCOMES: readonly WriteReply['outcome'][] = ['stored', 'already', 'hinted']
+// A reason travels as its position in this list: append only.
 const REASONS: readonly RefusalReason[] = [
   'stale-members',
   'stale-settings',
@@ -73,101 +61,66 @@ const REASONS: readonly RefusalReason[] = [
   'lease-lost',
 ]
 
-const BUCKET = textOf(STORED_NAME_BYTES_MAX, 1)
-const KEY = textOf(KEY_BYTES_MAX, 1)
+const BUCKET: Field<string> = { parse: bucket }
+const KEY: Field<string> = { parse: key }
 const KEY_OR_EMPTY = textOf(KEY_BYTES_MAX)
-const LABEL = textOf(LABEL_BYTES_MAX)
+const LABEL: Field<string> = { parse: label }
 
-const RESYNCING = 2
-const BOOTSTRAPPING: Field<Bootstrapping> = {
-  parse: (fields, at) => (fields[at] === RESYNCING ? 'resyncing' : BOOLEAN.parse(fields, at)),
-  pack: (state) => (state === 'resyncing' ? RESYNCING : state),
-}
-
-const WRITTEN: Layout<BatchedWrite> = {
-  outcome: oneOf(OUTCOMES),
-  durable: BOOLEAN,
-  hadLiveValue: BOOLEAN,
-  siblings: INTEGER,
-  context: nullable(BINARY),
-  refusedDots: nullable(BINARY),
-  bootstrapping: BOOTSTRAPPING,
-}
-const BATCH = {
-  bucket: BUCKET,
-  membersDigest: LABEL,
-  settingsVersion: AMOUNT,
-  keys: listOf(KEY),
-  partitions: listOf(INTEGER),
-}
 const POSITION = nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY }))
 const LISTING = { prefix: KEY_OR_EMPTY, after: POSITION, limit: INTEGER, membersDigest: LABEL, settingsVersion: AMOUNT }
 const KEY_RANGE = tuple<KeyRange>({ start: KEY_OR_EMPTY, end: nullable(KEY_OR_EMPTY), isDescending: BOOLEAN })
 const LISTED_KEYS = listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN }))
 
-const TRACED = { traces: listOf(textOf(TRACE_BYTES_MAX)) }
-
-/** A `prepare`, `accept` or `command` as a nested array, with its code. */
-function atomic<Message extends Request | Reply>(codec: () => MessageCodec<Request | Reply>): Field<Message> {
-  return {
-    parse: (fields, at) => {
-      const message = codec().parse(arrayOf(fields, at), 0)
-      const { type } = message
-      return type === 'prepare' || type === 'accept' || type === 'command'
-        ? (message as Message)
-        : reject(at, 'a message of atomic buckets')
+/** Each `prepare`, `accept` or `command` is a nested array, with its code. */
+const ATOMIC_BATCH: Formats<AtomicBatchRequest, AtomicBatchReply> = {
+  request: {
+    pack: ({ requests, extension }, to) =>
+      to.push(
+        requests.map((one) => REQUESTS.pack([], one)),
+        packTraced(extension),
+      ),
+    parse(fields, at) {
+      exactly(fields, at + 2)
+      const requests = listAt(fields, at, (list, i) => atomic(REQUESTS, list, i))
+      return { type: 'atomic-batch', requests, extension: traced(fields, at + 1) }
     },
-    pack: (message) => codec().pack([], message),
-  }
+  },
+  reply: {
+    pack: ({ results }, to) => to.push(results.map((one) => one && REPLIES.pack([], one))),
+    parse(fields, at) {
+      exactly(fields, at + 1)
+      const results = listAt(fields, at, (list, i) => (list[i] === null ? null : atomic(REPLIES, list, i)))
+      return { type: 'atomic-batch', results }
+    },
+  },
 }
+
+function atomic<Message extends Request | Reply>(
+  codec: MessageCodec<Message>,
+  list: Fields,
+  at: number,
+): Atomic<Message> {
+  const message = codec.parse(arrayOf(list, at), 0)
+  const { type } = message
+  return type === 'prepare' || type === 'accept' || type === 'command'
+    ? (message as Atomic<Message>)
+    : reject(at, 'a message of atomic buckets')
+}
+
+type Atomic<Message> = Extract<Message, { readonly type: 'prepare' | 'accept' | 'command' }>
+type Description<Message> = Layout<Message> | Format<Message>
 
 type Table = {
   readonly [Type in keyof ReplyOf]: {
     readonly code: number
-    readonly request?: Layout<RequestOf[Type & keyof RequestOf]>
-    readonly reply: Layout<ReplyOf[Type]>
+    readonly request?: Description<RequestOf[Type & keyof RequestOf]>
+    readonly reply: Description<ReplyOf[Type]>
   } & (Type extends keyof RequestOf ? { readonly request: unknown } : unknown)
 }
 
 const MESSAGES: Table = {
-  write: {
-    code: 1,
-    request: {
-      bucket: BUCKET,
-      key: KEY,
-      partition: INTEGER,
-      intent: oneOf(INTENTS),
-      keyState: SPLIT_BINARY,
-      hintFor: nullable(textOf(NAME_BYTES_MAX)),
-      durable: BOOLEAN,
-      membersDigest: LABEL,
-      settingsVersion: AMOUNT,
-      mergedAway: OPTIONAL_BINARY,
-      relaxesLimits: optional(BOOLEAN),
-    },
-    reply: WRITTEN,
-  },
-  read: {
-    code: 2,
-    request: {
-      bucket: BUCKET,
-      key: KEY,
-      partition: INTEGER,
-      expectDigest: nullable(LABEL),
-      mustInclude: nullable(BINARY),
-      fallback: BOOLEAN,
-      membersDigest: LABEL,
-      settingsVersion: AMOUNT,
-      ownCopyOnly: optional(BOOLEAN),
-    },
-    reply: {
-      digest: LABEL,
-      keyState: nullable(SPLIT_BINARY),
-      missing: nullable(BINARY),
-      bootstrapping: BOOTSTRAPPING,
-      predatesMove: OPTIONAL_FLAG,
-    },
-  },
+  write: { code: 1, ...WRITE },
+  read: { code: 2, ...READ },
   list: {
     code: 3,
     request: { bucket: BUCKET, partition: INTEGER, ...LISTING },
@@ -249,29 +202,13 @@ const MESSAGES: Table = {
   removals: { code: 63, ...REMOVALS },
   vitals: { code: 64, ...VITALS },
   stalls: { code: 65, request: {}, reply: { warnings: listOf(textOf(3 * REASON_CHARS_MAX)) } },
-  'write-batch': {
-    code: 66,
-    request: { ...BATCH, durable: BOOLEAN, keyStates: listOf(BINARY), extension: optional(tuple<Traced>(TRACED)) },
-    reply: { results: listOf(nullable(indexOr(USUAL_WRITES, tuple(WRITTEN)))) },
-  },
-  'read-batch': {
-    code: 67,
-    request: {
-      ...BATCH,
-      expectDigests: listOf(nullable(LABEL)),
-      extension: optional(tuple<ReadExtension>({ ...TRACED, expectDots: BINARY, ofVotes: BOOLEAN })),
-    },
-    reply: { results: listOf(nullable(trueOr(tuple<BatchedRead>({ digest: LABEL, keyState: nullable(BINARY) })))) },
-  },
+  'write-batch': { code: 66, ...WRITE_BATCH },
+  'read-batch': { code: 67, ...READ_BATCH },
   prepare: { code: 70, ...PREPARE },
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },
   floor: { code: 73, ...FLOOR },
-  'atomic-batch': {
-    code: 74,
-    request: { requests: listOf(atomic<AtomicRequest>(() => REQUESTS)), extension: tuple<Traced>(TRACED) },
-    reply: { results: listOf(nullable(atomic<AtomicReply>(() => REPLIES))) },
-  },
+  'atomic-batch': { code: 74, ...ATOMIC_BATCH },
   script: {
     code: 75,
     request: { action: oneOf(['add', 'find', 'flush']), bytes: BINARY },
@@ -313,21 +250,25 @@ export interface MessageCodec<Message> {
 }
 
 function codecOf<Message extends Request | Reply>(direction: 'request' | 'reply'): MessageCodec<Message> {
-  const rows = Object.entries(MESSAGES).flatMap(([type, { code, [direction]: layout }]) =>
-    layout ? [{ type, code, slots: slotsOf(layout) }] : [],
-  )
+  const rows = Object.entries(MESSAGES).flatMap(([type, { code, [direction]: description }]) => {
+    if (description === undefined) return []
+    const { pack, parse } = formatOf<Message>(type, description)
+    return [{ type, code, pack, parse }]
+  })
   const byType = new Map(rows.map((row) => [row.type, row]))
-  const byCode = new Map(rows.map((row) => [row.code, row]))
+  const byCode: (typeof rows)[number][] = []
+  for (const row of rows) byCode[row.code] = row
   return {
     types: [...byType.keys()],
     pack(head, message) {
-      const { code, slots } = byType.get(message.type) ?? reject(head.length, `a known ${direction}`)
+      const { code, pack } = byType.get(message.type) ?? reject(head.length, `a known ${direction}`)
       head.push(code)
-      return packFields(slots, message, head)
+      pack(message, head)
+      return head
     },
     parse(fields, at) {
-      const { type, slots } = byCode.get(integer(fields, at)) ?? reject(at, `a known ${direction}`)
-      return parseFields(slots, fields, at + 1, { type }) as Message
+      const { parse } = byCode[integer(fields, at)] ?? reject(at, `a known ${direction}`)
+      return parse(fields, at + 1)
     },
   }
 }

@@ -24,6 +24,7 @@ import { SimulatedDisk } from './simulated-disk.ts'
 import { type ClockSettings, SimulatedProcess } from './simulated-process.ts'
 import { VirtualTime } from './virtual-clock.ts'
 import type { Latency } from './route.ts'
+import { withFrameCheck } from './wire-check.ts'
 
 export interface SimulatedClusterOptions {
   readonly seed: number | string
@@ -244,7 +245,7 @@ export class SimulatedCluster {
       dev: false,
       programs: new SimulatedPrograms(process.clock, this.random.fork(`programs ${label}`)),
       clock: process.clock,
-      transport: this.network.transport(host.name, process),
+      transport: withFrameCheck(this.network.transport(host.name, process)),
       disk: memory ? null : host.disk.attach(process),
       random: this.random.fork(`process ${label}`),
       logger: logger?.(host.name) ?? SILENT_LOGGER,

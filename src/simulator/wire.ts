@@ -11,7 +11,7 @@ import type { Route } from './route.ts'
 import type { Delivery } from './wiretap.ts'
 
 const HIGH_WATER_BYTES = 1 << 20
-const FRAME_BYTES_MAX = 1 << 28
+export const FRAME_BYTES_MAX: number = 1 << 28
 
 /**
  * Rates are probabilities from 0 to 1: per frame for the frame faults, per connection attempt for `refuse`, and

@@ -1,11 +1,12 @@
-// The decoder accepts whatever the encoder accepts, for every frame and field. A receiver closes the link on a frame
-// that it rejects, so one invalid request would otherwise fail all the others.
+// The decoder accepts whatever the encoder accepts, for every field that a client may choose. A receiver closes the link
+// on a frame that it rejects, so one invalid request would otherwise fail all the others.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { GET } from '../../src/core/atomic/steps.ts'
 import { Split, whole } from '../../src/core/bytes.ts'
 import { QuorateError } from '../../src/errors.ts'
-import { decodeFrame, encodeFrame, encodeFrameInPieces } from '../../src/protocol/codec.ts'
+import { decodeFrame, encodeFrame, packFrame } from '../../src/protocol/codec.ts'
 import type { ListRequest } from '../../src/protocol/listing-messages.ts'
 import type { Frame } from '../../src/protocol/messages.ts'
 import { frame } from './arbitrary-frames.ts'
@@ -45,11 +46,33 @@ const oddNumber = fc.constantFrom(
 
 type Path = readonly (string | number)[]
 
+/** The messages that every client operation causes, whose encoders trust the fields in `COMPUTED`. */
+const FREQUENT = /^(?:read|write|prepare|accept|command)$|-batch$/
+/** The fields that a node computes itself. The simulator checks them. */
+const COMPUTED = new Set([
+  ...['partition', 'partitions', 'membersDigest', 'settingsVersion', 'intent', 'hintFor', 'outcome', 'siblings'],
+  ...['digest', 'expectDigest', 'expectDigests', 'results', 'purpose', 'ballot', 'known', 'highest'],
+  ...['after', 'actor', 'counter', 'op', 'condition', 'id', 'fingerprint', 'verdict', 'status', 'revision', 'version'],
+  ...['writtenAtMs', 'node', 'answer', 'granted', 'durable'],
+])
+
 /** The paths of all strings and numbers in a value. */
 function leaves(value: unknown, path: Path = []): Path[] {
   if (typeof value === 'string' || typeof value === 'number') return path.at(-1) === 'type' ? [] : [path]
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return []
-  return Object.entries(value).flatMap(([name, inner]) => leaves(inner, [...path, name]))
+  return Object.entries(value).flatMap(([name, inner]) =>
+    leaves(inner, [...path, Array.isArray(value) ? Number(name) : name]),
+  )
+}
+
+function checkedLeaves(one: Frame): Path[] {
+  if (one.type !== 'request' && one.type !== 'reply') return []
+  const isFrequent = FREQUENT.test((one.type === 'request' ? one.request : one.reply).type)
+  return leaves(one).filter((path) => {
+    const name = String(path.findLast((step) => typeof step === 'string'))
+    if (name === 'bootstrapping') return false
+    return path.length === 1 ? one.type === 'request' && name !== 'id' : !(isFrequent && COMPUTED.has(name))
+  })
 }
 
 function replaced(value: unknown, path: Path, odd: (old: unknown) => unknown): unknown {
@@ -64,7 +87,7 @@ function replaced(value: unknown, path: Path, odd: (old: unknown) => unknown): u
 const oddFrame = fc
   .tuple(frame, fc.array(fc.tuple(fc.nat(), oddText, oddNumber), { maxLength: 2 }))
   .map(([good, changes]) => {
-    const paths = leaves(good)
+    const paths = checkedLeaves(good)
     return changes.reduce((odd, [which, text, number]) => {
       const path = paths[which % paths.length]
       return path === undefined
@@ -93,7 +116,7 @@ function encoded(odd: Frame): Buffer | null {
 const labelOf = (one: Frame): string =>
   one.type === 'request' ? `request ${one.request.type}` : one.type === 'reply' ? `reply ${one.reply.type}` : one.type
 
-test('every frame that encodes also decodes to the same frame', () => {
+test('whatever a client chooses, a frame that encodes also decodes to the same frame', () => {
   const accepted = new Set<string>()
   const refused = new Set<string>()
   fc.assert(
@@ -105,7 +128,7 @@ test('every frame that encodes also decodes to the same frame', () => {
     { numRuns: 20_000 },
   )
   const types = ['write', 'read', 'list', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
-  for (const type of [...types, 'read-batch', 'write-batch', 'atomic-batch']) {
+  for (const type of [...types, 'read-batch', 'write-batch', 'atomic-batch', 'prepare', 'accept', 'command']) {
     expect(accepted).toContain(`request ${type}`)
     expect(refused).toContain(`request ${type}`)
   }
@@ -125,9 +148,25 @@ test('a large value is referenced instead of copied, and arrives whole', () => {
   for (const more of [{}, { mergedAway: Buffer.of(1) }]) {
     const request = { ...write, keyState, membersDigest: 'm', settingsVersion: 2 ** 40, ...more }
     const sent = { type: 'request', id: 1, budgetMs: 0.5, time: 2 ** 50, trace: null, request } as const
-    expect(encodeFrameInPieces(sent)[1]).toBe(keyState.tail)
+    expect(packFrame(sent)[1]).toBe(keyState.tail)
     expect(decodeFrame(encodeFrame(sent))).toEqual({ ...sent, request: { ...request, keyState: whole(keyState) } })
   }
+})
+
+test('an increment beyond 64 bits is not encoded', () => {
+  const address = { bucket: 'b', key: 'k', partition: 3, membersDigest: 'm', settingsVersion: 1 }
+  const adding = (by: bigint): Frame => {
+    const request = {
+      type: 'command',
+      ...address,
+      steps: [{ ...GET, op: 'increment', by }],
+      token: null,
+      ageMs: 0,
+    } as const
+    return { type: 'request', id: 1, budgetMs: 5, time: 7, trace: null, request }
+  }
+  for (const by of [2n ** 63n - 1n, -(2n ** 63n)]) expect(decodeFrame(encodeFrame(adding(by)))).toEqual(adding(by))
+  for (const by of [2n ** 63n, -(2n ** 63n) - 1n]) expect(encoded(adding(by))).toBeNull()
 })
 
 const place = { bucket: 'b', partition: 3, after: null, limit: 10, membersDigest: '', settingsVersion: 0 }

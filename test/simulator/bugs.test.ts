@@ -2,6 +2,7 @@
 
 import { describe, expect, test, vi } from 'vitest'
 import { invariant, onBug, QuorateError, race, reportIfBug } from '../../src/errors.ts'
+import { REPLIES } from '../../src/protocol/message-table.ts'
 import { TombstoneGc } from '../../src/repair/tombstone-gc.ts'
 import { Judge, WORKLOADS } from '../../src/simulator/crash-points/sweep.ts'
 import { runSeed } from '../../src/simulator/run.ts'
@@ -69,6 +70,18 @@ test('a seed reports a broken invariant that a background loop catches, once', a
   expect(violations).toMatchObject([
     { guarantee: 'crash', what: expect.stringContaining('invariant broken: planted') as string },
   ])
+})
+
+test('a seed fails when a node sends a frame that its peer would reject', async () => {
+  const pack = REPLIES.pack.bind(REPLIES)
+  vi.spyOn(REPLIES, 'pack').mockImplementation((head, reply) =>
+    pack(head, reply.type === 'write' ? { ...reply, siblings: -1 } : reply),
+  )
+  const { violations } = await runSeed(1)
+  expect(violations[0]).toMatchObject({
+    guarantee: 'crash',
+    what: expect.stringMatching(/a node sent a frame that .+ would reject: malformed frame/) as string,
+  })
 })
 
 test('a crash point of the storage fails for a broken invariant that is caught', async () => {

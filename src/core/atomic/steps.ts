@@ -2,7 +2,7 @@
 // and with its own result: `[get, put]` returns the value that it replaces.
 //
 // To add an operation, append it to `OPS` and give it an entry in `CHANGES`. A new condition goes into `CONDITIONS` and
-// `HOLDS`. Operations, conditions and statuses travel as their positions in these lists (protocol/atomic-layouts.ts),
+// `HOLDS`. Operations, conditions and statuses travel as their positions in these lists (protocol/atomic-formats.ts),
 // so the lists are append-only. An operation's name is also hashed into the fingerprint of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'

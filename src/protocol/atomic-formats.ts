@@ -1,0 +1,279 @@
+// The wire formats of the messages in `atomic-messages.ts`, for `message-table.ts`.
+
+import { BALLOT_MAX } from '../core/atomic/paxos.ts'
+import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } from '../core/atomic/steps.ts'
+import type { Content, IdempotencyToken } from '../core/causality/version.ts'
+import type {
+  AcceptReply,
+  AcceptRequest,
+  AtomicAddress,
+  CommandReply,
+  CommandRequest,
+  FloorReply,
+  FloorRequest,
+  PrepareReply,
+  PrepareRequest,
+} from './atomic-messages.ts'
+import {
+  binary,
+  binaryOrNull,
+  boolean,
+  bucket,
+  checked,
+  enumValue,
+  exactly,
+  type Fields,
+  arrayOf,
+  hash,
+  integer,
+  key,
+  label,
+  listAt,
+  reject,
+  text,
+  tupleAt,
+} from './fields.ts'
+import { packName } from './key-formats.ts'
+import { BOOLEAN, type Field, type Formats, type Layouts, nullable, optional, OPTIONAL_FLAG } from './layout.ts'
+
+// Enumerations travel as their position in these lists: append only.
+const PURPOSES: readonly PrepareRequest['purpose'][] = ['read', 'propose', 'sweep']
+const VERDICTS: readonly CommandReply['verdict'][] = ['done', 'mismatch', 'too-old', 'no-quorum', 'storage-full']
+
+/** The service has stricter limits. */
+const TEXT_BYTES_MAX = 2 ** 24
+
+const WHOLE: Field<number> = { parse: whole }
+export const OPTIONAL_BALLOT: Field<number | undefined> = optional(WHOLE)
+
+export const FLOOR: Layouts<FloorRequest, FloorReply> = {
+  request: { bucket: nullable({ parse: bucket }), floor: nullable(WHOLE) },
+  reply: { highest: WHOLE, isKnown: BOOLEAN, isRebuilding: OPTIONAL_FLAG },
+}
+
+export const PREPARE: Formats<PrepareRequest, PrepareReply> = {
+  request: {
+    pack(prepare, to) {
+      packAddress(prepare, to)
+      to.push(PURPOSES.indexOf(prepare.purpose), prepare.ballot, prepare.known)
+    },
+    parse(fields, at) {
+      exactly(fields, at + 8)
+      return {
+        type: 'prepare',
+        bucket: bucket(fields, at),
+        key: key(fields, at + 1),
+        partition: integer(fields, at + 2),
+        membersDigest: label(fields, at + 3),
+        settingsVersion: integer(fields, at + 4, Number.MAX_SAFE_INTEGER),
+        purpose: enumValue(fields, at + 5, PURPOSES),
+        ballot: whole(fields, at + 6),
+        known: whole(fields, at + 7),
+      }
+    },
+  },
+  reply: {
+    pack: (reply, to) => to.push(reply.isGranted, reply.highest, reply.ballot, reply.isVote, reply.register),
+    parse(fields, at) {
+      exactly(fields, at + 5)
+      return {
+        type: 'prepare',
+        isGranted: boolean(fields, at),
+        highest: whole(fields, at + 1),
+        ballot: whole(fields, at + 2),
+        isVote: boolean(fields, at + 3),
+        register: binaryOrNull(fields, at + 4),
+      }
+    },
+  },
+}
+
+export const ACCEPT: Formats<AcceptRequest, AcceptReply> = {
+  request: {
+    pack(accept, to) {
+      packAddress(accept, to)
+      to.push(accept.ballot, accept.after, accept.actor, accept.counter, accept.addsData, accept.register)
+    },
+    parse(fields, at) {
+      exactly(fields, at + 11)
+      return {
+        type: 'accept',
+        bucket: bucket(fields, at),
+        key: key(fields, at + 1),
+        partition: integer(fields, at + 2),
+        membersDigest: label(fields, at + 3),
+        settingsVersion: integer(fields, at + 4, Number.MAX_SAFE_INTEGER),
+        ballot: whole(fields, at + 5),
+        after: wholeOrNull(fields, at + 6),
+        actor: hash(fields, at + 7),
+        counter: whole(fields, at + 8),
+        addsData: boolean(fields, at + 9),
+        register: binaryOrNull(fields, at + 10),
+      }
+    },
+  },
+  reply: {
+    pack: (reply, to) => to.push(reply.isGranted, reply.highest, reply.durable),
+    parse(fields, at) {
+      exactly(fields, at + 3)
+      return {
+        type: 'accept',
+        isGranted: boolean(fields, at),
+        highest: whole(fields, at + 1),
+        durable: boolean(fields, at + 2),
+      }
+    },
+  },
+}
+
+export const COMMAND: Formats<CommandRequest, CommandReply> = {
+  request: {
+    pack(command, to) {
+      const { steps, token, ageMs } = command
+      packAddress(command, to)
+      to.push(steps.map(packStep), token && [token.id, token.fingerprint])
+      milliseconds(to, to.push(ageMs) - 1)
+    },
+    parse(fields, at) {
+      exactly(fields, at + 8)
+      return {
+        type: 'command',
+        bucket: bucket(fields, at),
+        key: key(fields, at + 1),
+        partition: integer(fields, at + 2),
+        membersDigest: label(fields, at + 3),
+        settingsVersion: integer(fields, at + 4, Number.MAX_SAFE_INTEGER),
+        steps: listAt(fields, at + 5, step),
+        token: tokenOrNull(fields, at + 6),
+        ageMs: milliseconds(fields, at + 7),
+      }
+    },
+  },
+  reply: {
+    pack(reply, to) {
+      const answers = reply.answers.map(({ node, answer }) => [node, answer])
+      to.push(VERDICTS.indexOf(reply.verdict), reply.mayApply, reply.results.map(packStepResult), answers)
+      to.push(reply.granted, reply.durable)
+    },
+    parse(fields, at) {
+      exactly(fields, at + 6)
+      return {
+        type: 'command',
+        verdict: enumValue(fields, at, VERDICTS),
+        mayApply: boolean(fields, at + 1),
+        results: listAt(fields, at + 2, stepResult),
+        answers: listAt(fields, at + 3, acceptorAnswer),
+        granted: integer(fields, at + 4),
+        durable: integer(fields, at + 5),
+      }
+    },
+  },
+}
+
+function packAddress(address: AtomicAddress, to: unknown[]): void {
+  packName(address.bucket, address.key, to)
+  to.push(address.partition, address.membersDigest, address.settingsVersion)
+}
+
+function packStep({ op, condition, versions, content, ttlMs, expiresAtMs, by, needsString }: Step): Fields {
+  const to: unknown[] = [OPS.indexOf(op), CONDITIONS.indexOf(condition), checked(versions, whole), packContent(content)]
+  millisecondsOrNull(to, to.push(ttlMs) - 1)
+  millisecondsOrNull(to, to.push(expiresAtMs) - 1)
+  packInt64(by, to)
+  if (needsString) to.push(true)
+  return to
+}
+
+function step(list: Fields, at: number): Step {
+  const fields = arrayOf(list, at)
+  const needsString = fields[7] === true || undefined
+  exactly(fields, needsString ? 8 : 7)
+  return {
+    op: enumValue(fields, 0, OPS),
+    condition: enumValue(fields, 1, CONDITIONS),
+    versions: listAt(fields, 2, whole),
+    content: contentOrNull(fields, 3),
+    ttlMs: millisecondsOrNull(fields, 4),
+    expiresAtMs: millisecondsOrNull(fields, 5),
+    by: int64OrNull(fields, 6),
+    needsString,
+  }
+}
+
+function packStepResult(result: StepResult): Fields {
+  const to: unknown[] = [STATUSES.indexOf(result.status), result.existed, result.revision, result.version]
+  wholeOrNull(to, to.push(result.writtenAtMs, result.expiresAtMs) - 1)
+  to.push(packContent(result.content))
+  packInt64(result.sum, to)
+  return to
+}
+
+function stepResult(list: Fields, at: number): StepResult {
+  const fields = tupleAt(list, at, 8)
+  return {
+    status: enumValue(fields, 0, STATUSES),
+    existed: boolean(fields, 1),
+    revision: whole(fields, 2),
+    version: whole(fields, 3),
+    writtenAtMs: whole(fields, 4),
+    expiresAtMs: wholeOrNull(fields, 5),
+    content: contentOrNull(fields, 6),
+    sum: int64OrNull(fields, 7),
+  }
+}
+
+function packContent(content: Content | null): Fields | null {
+  if (content === null) return null
+  const fields = [content.contentType, checked(content.meta, pair), content.bytes]
+  text(fields, 0, TEXT_BYTES_MAX)
+  return fields
+}
+
+function contentOrNull(parent: Fields, at: number): Content | null {
+  if (parent[at] === null) return null
+  const fields = tupleAt(parent, at, 3)
+  return { contentType: text(fields, 0, TEXT_BYTES_MAX), meta: listAt(fields, 1, pair), bytes: binary(fields, 2) }
+}
+
+function pair(list: Fields, at: number): readonly [string, string] {
+  const fields = tupleAt(list, at, 2)
+  return [text(fields, 0, TEXT_BYTES_MAX), text(fields, 1, TEXT_BYTES_MAX)]
+}
+
+function tokenOrNull(parent: Fields, at: number): IdempotencyToken | null {
+  if (parent[at] === null) return null
+  const fields = tupleAt(parent, at, 2)
+  return { id: hash(fields, 0), fingerprint: label(fields, 1) }
+}
+
+function acceptorAnswer(list: Fields, at: number): CommandReply['answers'][number] {
+  const fields = tupleAt(list, at, 2)
+  return { node: label(fields, 0), answer: label(fields, 1) }
+}
+
+function packInt64(value: bigint | null, to: unknown[]): void {
+  if (value !== null && BigInt.asIntN(64, value) !== value) reject(to.length, 'a 64-bit integer')
+  to.push(value === null ? null : String(value))
+}
+
+function int64OrNull(fields: Fields, at: number): bigint | null {
+  return fields[at] === null ? null : (parseInt64(label(fields, at)) ?? reject(at, 'a 64-bit integer'))
+}
+
+/** A ballot, a revision, a counter or a time. The limit leaves room to increment it within the safe integers. */
+function whole(fields: Fields, at: number): number {
+  return integer(fields, at, BALLOT_MAX)
+}
+
+function wholeOrNull(fields: Fields, at: number): number | null {
+  return fields[at] === null ? null : whole(fields, at)
+}
+
+/** A duration or a point in time, small enough that the sum of two is a safe integer. */
+function milliseconds(fields: Fields, at: number): number {
+  return integer(fields, at, 2 ** 51)
+}
+
+function millisecondsOrNull(fields: Fields, at: number): number | null {
+  return fields[at] === null ? null : milliseconds(fields, at)
+}
