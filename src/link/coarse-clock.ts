@@ -2,6 +2,9 @@
 // Time readings are those of the underlying clock.
 // Invariant: a callback never runs early, and at most one tick late.
 //
+// All ticks share one timer of the underlying clock, which cancelling leaves alone. Otherwise requests that come one at
+// a time would each set and clear a timer.
+//
 // A tick is a plain array in which cancelling clears a slot. A Map or Set with this much turnover leaves behind old
 // hash tables that point to their successors, so their entries survive the young generation, and collecting them costs
 // more than the work itself.
@@ -9,23 +12,22 @@
 import type { Clock, Timer } from '../ports/clock.ts'
 
 const TICK_MS = 8
+/** The longest that the timer is set for, so that it does not keep a process alive for cancelled deadlines. */
+const SLEEP_MS_MAX = 128
 
 interface Tick {
-  readonly number: number
-  readonly timer: Timer
+  readonly dueAt: number
   readonly waiting: (Deadline | undefined)[]
   open: number
 }
 
 class Deadline implements Timer {
   readonly expire: () => void
-  readonly #clock: CoarseClock
   readonly #tick: Tick
   readonly #place: number
 
-  constructor(clock: CoarseClock, tick: Tick, expire: () => void) {
+  constructor(tick: Tick, expire: () => void) {
     this.expire = expire
-    this.#clock = clock
     this.#tick = tick
     this.#place = tick.waiting.push(this) - 1
     tick.open++
@@ -35,7 +37,7 @@ class Deadline implements Timer {
     const { waiting } = this.#tick
     if (waiting[this.#place] === undefined) return
     waiting[this.#place] = undefined
-    if (--this.#tick.open === 0) this.#clock.drop(this.#tick)
+    this.#tick.open--
   }
 }
 
@@ -44,6 +46,9 @@ export class CoarseClock implements Clock {
   readonly #ticks = new Map<number, Tick>()
   /** The most recently used tick. Most callers use the same delay, so it usually matches. */
   #recent: Tick | null = null
+  #timer: Timer | null = null
+  /** When the timer fires. No tick is due earlier. */
+  #wakeAt = Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -59,39 +64,42 @@ export class CoarseClock implements Clock {
 
   after(delayMs: number, expire: () => void): Timer {
     const now = this.#clock.monotonic()
-    const number = Math.ceil((now + Math.max(0, delayMs)) / TICK_MS)
-    if (this.#recent?.number !== number) this.#recent = this.#ticks.get(number) ?? this.#begin(number, now)
-    return new Deadline(this, this.#recent, expire)
+    const dueAt = Math.ceil((now + Math.max(0, delayMs)) / TICK_MS) * TICK_MS
+    if (this.#recent?.dueAt !== dueAt) this.#recent = this.#ticks.get(dueAt) ?? this.#begin(dueAt, now)
+    return new Deadline(this.#recent, expire)
   }
 
-  #begin(number: number, now: number): Tick {
-    const timer = this.#clock.after(number * TICK_MS - now, () => this.#expire(number))
-    const tick = { number, timer, waiting: [], open: 0 }
-    this.#ticks.set(number, tick)
+  #begin(dueAt: number, now: number): Tick {
+    const tick = { dueAt, waiting: [], open: 0 }
+    this.#ticks.set(dueAt, tick)
+    this.#wakeBy(dueAt, now)
     return tick
   }
 
-  /** Discards a tick whose deadlines have all been cancelled. */
-  drop(tick: Tick): void {
-    if (this.#ticks.get(tick.number) !== tick) return
-    tick.timer.cancel()
-    this.#forget(tick)
+  #wakeBy(dueAt: number, now: number): void {
+    const wakeAt = Math.min(dueAt, now + SLEEP_MS_MAX)
+    if (wakeAt >= this.#wakeAt) return
+    this.#timer?.cancel()
+    this.#wakeAt = wakeAt
+    this.#timer = this.#clock.after(wakeAt - now, () => this.#expire())
   }
 
-  #expire(number: number): void {
-    const tick = this.#ticks.get(number)
-    if (tick === undefined) return
-    this.#forget(tick)
-    for (let place = 0; place < tick.waiting.length; place++) {
-      const due = tick.waiting[place]
-      // A callback may cancel other deadlines of the same tick.
-      tick.waiting[place] = undefined
-      due?.expire()
+  /** Runs the ticks that are due, and discards those whose deadlines have all been cancelled. */
+  #expire(): void {
+    const now = Math.max(this.#wakeAt, this.#clock.monotonic())
+    this.#timer = this.#recent = null
+    this.#wakeAt = Infinity
+    const due: Tick[] = []
+    let next = Infinity
+    for (const tick of this.#ticks.values()) {
+      if (tick.open > 0 && tick.dueAt > now) next = Math.min(next, tick.dueAt)
+      else {
+        this.#ticks.delete(tick.dueAt)
+        due.push(tick)
+      }
     }
-  }
-
-  #forget(tick: Tick): void {
-    this.#ticks.delete(tick.number)
-    if (this.#recent === tick) this.#recent = null
+    if (next < Infinity) this.#wakeBy(next, now)
+    // A callback may cancel other deadlines, whose slots are then empty.
+    for (const { waiting } of due.sort((a, b) => a.dueAt - b.dueAt)) for (const deadline of waiting) deadline?.expire()
   }
 }
