@@ -294,7 +294,7 @@ class RealFile implements DiskFile {
 function writeChunks(fd: number, chunks: readonly Uint8Array[], position: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const done = (error: Error | null, bytes: number): void => (error ? reject(asNoSpace(error)) : resolve(bytes))
-    const [first] = chunks
+    const first = chunks[0]
     if (chunks.length === 1 && first) write(fd, first, 0, first.length, position, done)
     else writev(fd, chunks, position, done)
   })
@@ -307,6 +307,7 @@ function readInto(fd: number, buffer: Buffer, from: number, position: number): P
 }
 
 function gather(chunks: readonly Uint8Array[], length: number): readonly Uint8Array[] {
+  if (chunks.length === 1 && length > 0) return chunks
   const filled = chunks.filter((chunk) => chunk.length > 0)
   return filled.length > 1 && (length <= GATHER_BYTES_MAX || filled.length > VECTOR_MAX)
     ? [Buffer.concat(filled)]

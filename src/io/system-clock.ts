@@ -1,5 +1,6 @@
 // The Clock port, backed by the operating system's time and Node's timers.
 
+import { performance } from 'node:perf_hooks'
 import type { Clock, Timer } from '../ports/clock.ts'
 
 /** setTimeout fires immediately for a longer delay. */
@@ -37,14 +38,14 @@ export class SystemClock implements Clock {
   }
 }
 
-const waiting: (() => void)[] = []
+let waiting: (() => void)[] = []
 
 /** A flush may schedule another flush, which then runs in the same turn. */
 function flushAll(): void {
   try {
     for (const flush of waiting) flush()
   } finally {
-    waiting.length = 0
+    waiting = []
   }
 }
 

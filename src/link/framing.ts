@@ -200,9 +200,11 @@ export class FrameReader {
   }
 
   #dropFirst(): void {
-    this.#chunks.shift()
     this.#offset = 0
-    if (this.#chunks.length === 0) this.#coalesced = null
+    if (this.#chunks.length > 1) return void this.#chunks.shift()
+    // There is usually one chunk, and unlike `pop`, `shift` calls into V8's runtime.
+    this.#chunks.pop()
+    this.#coalesced = null
   }
 }
 

@@ -23,23 +23,25 @@ function malformed(detail: string): QuorateError {
   return new QuorateError('protocol', `malformed frame: ${detail}`)
 }
 
+/** For each depth, the items that are left of the enclosing array. */
+const enclosing = new Uint32Array(DEPTH_MAX)
+
 /** Throws `protocol` unless `bytes` is exactly one permitted array. */
 export function assertBounded(bytes: Uint8Array): void {
   const end = bytes.length
-  const left = new Array<number>(DEPTH_MAX + 1)
   let depth = 0
-  left[0] = 1
+  let left = 1
   let elements = 0
   let at = 0
   for (;;) {
-    while (left[depth] === 0) {
+    while (left === 0) {
       if (depth === 0) {
         if (at !== end) throw malformed('trailing bytes')
         return
       }
-      depth--
+      left = enclosing[--depth] as number
     }
-    left[depth] = (left[depth] as number) - 1
+    left--
     if (at >= end) throw malformed('truncated')
     const tag = bytes[at++] as number
     let skip = 0
@@ -68,8 +70,9 @@ export function assertBounded(bytes: Uint8Array): void {
     if (items >= 0) {
       elements += items
       if (items > end - at || elements > ELEMENTS_MAX) throw malformed('array exceeds its bounds')
-      if (++depth > DEPTH_MAX) throw malformed('nested too deeply')
-      left[depth] = items
+      if (depth === DEPTH_MAX) throw malformed('nested too deeply')
+      enclosing[depth++] = left
+      left = items
       continue
     }
     if (depth === 0) throw malformed('not an array')
