@@ -172,7 +172,8 @@ export const COMMAND: Formats<CommandRequest, CommandReply> = {
 
 function packAddress(address: AtomicAddress, to: unknown[]): void {
   packName(address.bucket, address.key, to)
-  to.push(address.partition, address.membersDigest, address.settingsVersion)
+  // A bucket that is not finalized has a negative settings version.
+  integer(to, to.push(address.partition, address.membersDigest, address.settingsVersion) - 1, Number.MAX_SAFE_INTEGER)
 }
 
 function packStep({ op, condition, versions, content, ttlMs, expiresAtMs, by, needsString }: Step): Fields {

@@ -50,12 +50,17 @@ export function packName(bucketName: string, keyName: string, to: unknown[]): vo
   key(to, to.push(keyName) - 1)
 }
 
+/** Checks the settings version, which is negative while a bucket is not finalized. */
+function packConfigVersion(membersDigest: string, settingsVersion: number, to: unknown[]): void {
+  amount(to, to.push(membersDigest, settingsVersion) - 1)
+}
+
 export const WRITE: Formats<WriteRequest, WriteReply> = {
   request: {
     pack(write, to) {
       packName(write.bucket, write.key, to)
       to.push(write.partition, INTENTS.indexOf(write.intent), write.keyState, write.hintFor, write.durable)
-      to.push(write.membersDigest, write.settingsVersion)
+      packConfigVersion(write.membersDigest, write.settingsVersion, to)
       if (write.relaxesLimits) to.push(write.mergedAway ?? null, true)
       else if (write.mergedAway) to.push(write.mergedAway)
     },
@@ -108,7 +113,7 @@ export const READ: Formats<ReadRequest, ReadReply> = {
     pack(read, to) {
       packName(read.bucket, read.key, to)
       to.push(read.partition, read.expectDigest, read.mustInclude, read.fallback)
-      to.push(read.membersDigest, read.settingsVersion)
+      packConfigVersion(read.membersDigest, read.settingsVersion, to)
       if (read.ownCopyOnly) to.push(true)
     },
     parse(fields, at) {
@@ -236,7 +241,8 @@ function batchedRead(fields: Fields, at: number): BatchedRead | true | null {
 
 function packBatchAddress(batch: ReadBatchRequest | WriteBatchRequest, to: unknown[]): void {
   bucket(to, to.push(batch.bucket) - 1)
-  to.push(batch.membersDigest, batch.settingsVersion, checked(batch.keys, key), batch.partitions)
+  packConfigVersion(batch.membersDigest, batch.settingsVersion, to)
+  to.push(checked(batch.keys, key), batch.partitions)
 }
 
 export function packTraced({ traces }: Traced): Fields {

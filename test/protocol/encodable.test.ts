@@ -50,7 +50,7 @@ type Path = readonly (string | number)[]
 const FREQUENT = /^(?:read|write|prepare|accept|command)$|-batch$/
 /** The fields that a node computes itself. The simulator checks them. */
 const COMPUTED = new Set([
-  ...['partition', 'partitions', 'membersDigest', 'settingsVersion', 'intent', 'hintFor', 'outcome', 'siblings'],
+  ...['partition', 'partitions', 'membersDigest', 'intent', 'hintFor', 'outcome', 'siblings'],
   ...['digest', 'expectDigest', 'expectDigests', 'results', 'purpose', 'ballot', 'known', 'highest'],
   ...['after', 'actor', 'counter', 'op', 'condition', 'id', 'fingerprint', 'verdict', 'status', 'revision', 'version'],
   ...['writtenAtMs', 'node', 'answer', 'granted', 'durable'],
