@@ -38,6 +38,8 @@ export class Endpoint {
   unbatchedUntil = 0
   /** Until then, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
   modelessUntil = 0
+  /** The operations that wait to be sent here, or for their result (`sender.ts`). */
+  unanswered = 0
   readonly clock: NodeClock = new NodeClock()
   readonly pace: Pace = new Pace()
   readonly #pool: ConnectionPool

@@ -1,5 +1,5 @@
-// Notices the keys that take a large share of this client's reads. A key's requests normally go to its first primary
-// replica, which saves a hop but lets one hot key overload that node, so the reads of such a key go to all nodes in turn.
+// Notices the keys that take a large share of this client's reads. A key's requests normally go to its primary
+// replicas, which saves a hop but lets one hot key overload them, so the reads of such a key go to all nodes in turn.
 //
 // The measure is a share and not a rate, because many slow clients overload a node as one fast client does.
 

@@ -82,8 +82,14 @@ class NodeQueue {
   }
 
   add(pending: Pending): void {
+    this.#endpoint.unanswered++
     this.#waiting.push(pending)
     this.#schedule()
+  }
+
+  #answer(pending: Pending, result: Result): void {
+    this.#endpoint.unanswered--
+    pending.resolve(result)
   }
 
   #schedule(): void {
@@ -109,7 +115,7 @@ class NodeQueue {
     const requests: Pending[][] = []
     let taken = 0
     for (const pending of this.#waiting) {
-      if (!isUsable || pending.call.stopped !== null) pending.resolve(NOT_SENT)
+      if (!isUsable || pending.call.stopped !== null) this.#answer(pending, NOT_SENT)
       else {
         const timeoutClass = pending.isAlone || !canBatch ? null : Math.clz32(pending.timeoutMs)
         let batch = timeoutClass === null ? undefined : open.get(timeoutClass)
@@ -164,7 +170,7 @@ class NodeQueue {
       const result = results === 'unsupported' ? 'alone' : (results[index] ?? 'alone')
       if (result === 'alone') pending.isAlone = true
       else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
-      else return pending.resolve(result)
+      else return this.#answer(pending, result)
       pending.call.isWriting = false
       this.#waiting.push(pending)
     })

@@ -12,7 +12,7 @@ import { KeyQueues } from './key-queues.ts'
 import type { Operation, Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
 import { Sender } from './sender.ts'
-import { SettingsCache } from './settings-cache.ts'
+import { type KnownSettings, SettingsCache } from './settings-cache.ts'
 import { Topology } from './topology.ts'
 import type { ClientOptions, WaitOptions } from './types.ts'
 
@@ -20,6 +20,8 @@ const TIMEOUT_MS_DEFAULT = 10_000
 const CONTEXT_BYTES_DEFAULT = 16 << 20
 /** `getMany` and `setMany` run this many calls at a time, each group under its own timeout. */
 const GROUP_SIZE = 1000
+/** Nodes send a larger value to each other alone, so its write gains nothing from joining others. */
+const JOINED_BYTES_MAX = 16 << 10
 
 export class Session {
   readonly topology: Topology
@@ -121,8 +123,9 @@ export class Session {
       const expectConflict = followsMode ? this.settings.modeOf(bucket) : undefined
       return this.#sender.send(endpoint, call, expectConflict ? { ...operation, expectConflict } : operation, timeoutMs)
     }
+    const settings = this.settings.known(bucket)
     const result = await withRetries<Success>(this.topology, call, {
-      route: isHot ? null : { bucket, key, n: this.settings.known(bucket)?.n },
+      route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings) },
       isWrite: op !== 'get',
       send: (endpoint, timeoutMs) =>
         write?.needsSettings === true
@@ -166,4 +169,14 @@ export class Session {
     })()
     return this.#closed
   }
+}
+
+/**
+ * Atomic writes, changes of data types and lease requests are cheapest if one node, the first primary replica, gets all
+ * of a key's. Only buckets with eviction have leases, and their other calls do not join either: a replica keeps the keys
+ * that are read through it, so a cache holds most if each key is read through one.
+ */
+function mayJoin({ op, content }: Operation, settings: KnownSettings | undefined): boolean {
+  if (settings === undefined || settings.evicts || (content?.bytes.length ?? 0) > JOINED_BYTES_MAX) return false
+  return op === 'get' || (op !== 'increment' && op !== 'update' && !settings.isAtomic)
 }

@@ -8,6 +8,7 @@
 // A slow address is used only when no other is left. The client's own measurements (`pace.ts`) find a stalled node or a
 // bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
 
+import { Affinity } from './affinity.ts'
 import { Endpoint } from './endpoint.ts'
 import { jsonReplyOf } from './http.ts'
 import {
@@ -35,6 +36,8 @@ export interface Route {
   readonly key: string
   /** The bucket's replication factor, if it is known. */
   readonly n: number | undefined
+  /** Whether any primary replica serves the operation equally well, so that it may join other calls (`affinity.ts`). */
+  readonly joins?: boolean
 }
 
 export class Topology {
@@ -54,6 +57,7 @@ export class Topology {
   /** By replication factor. An entry is kept while it is stale, because an old ring still routes most keys well. */
   readonly #rings = new Map<number, { ring: Ring | null; isStale: boolean; loading: Promise<void> | null }>()
   readonly #probes = new Map<Endpoint, Promise<void>>()
+  readonly #affinity = new Affinity()
   #refreshedAt = -Infinity
   #refreshAt = 0
   #turn = 0
@@ -82,8 +86,8 @@ export class Topology {
   }
 
   /**
-   * Returns the first usable primary replica of the key, or else any usable address, or null. Slow addresses come last.
-   * It starts a probe of each unusable address that it passes.
+   * Returns a usable primary replica of the key (the first, unless the route `joins`), or else any usable address, or
+   * null. Slow addresses come last. It starts a probe of each unusable address that it passes.
    */
   choose(route: Route | null, tried: readonly Endpoint[], now: number): Endpoint | null {
     const chosen = this.#primaryOf(route, tried, now) ?? this.#any(tried, now)
@@ -95,10 +99,16 @@ export class Topology {
     if (route?.n === undefined) return null
     const known = this.#rings.get(route.n)
     if (known === undefined || known.isStale) void this.loadRing(route.n)
-    for (const name of known?.ring?.primariesOf(route.bucket, route.key) ?? [])
-      for (const endpoint of this.addressesOf(name))
-        if (this.#offers(endpoint, tried, now) && !this.#passesOver(endpoint, now)) return endpoint
-    return null
+    const candidates: Endpoint[] = []
+    for (const name of known?.ring?.primariesOf(route.bucket, route.key) ?? []) {
+      const endpoint = this.addressesOf(name).find(
+        (one) => this.#offers(one, tried, now) && !this.#passesOver(one, now),
+      )
+      if (endpoint === undefined) continue
+      if (route.joins !== true) return endpoint
+      candidates.push(endpoint)
+    }
+    return this.#affinity.choose(candidates, now)
   }
 
   #any(tried: readonly Endpoint[], now: number): Endpoint | null {

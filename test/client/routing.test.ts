@@ -12,7 +12,8 @@ import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { ChildNode, loopbackFlags } from '../../src/cli/child-node.ts'
-import { type Client, type ClientOptions, connect } from '../../src/client/index.ts'
+import { type Bucket, type Client, type ClientOptions, connect } from '../../src/client/index.ts'
+import { Sender } from '../../src/client/sender.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000 })
@@ -25,7 +26,9 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop())
 
-const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`)
+/** So many that the calls of one tick overflow to every node. */
+const keys = Array.from({ length: 150 }, (_, index) => `key-${index}`)
+const fewKeys = keys.slice(0, 40)
 
 async function open(url: string | string[], options: ClientOptions = {}): Promise<Client> {
   const db = await connect(url, { timeout: '60s', ...options })
@@ -55,6 +58,19 @@ function watchRequests(): Seen[] {
 async function coordinators(db: Client, bucket: string): Promise<string[]> {
   const results = await db.bucket(bucket).setMany(keys.map((key) => [key, key]))
   return results.map(({ receipt }) => receipt.node)
+}
+
+function firstPrimaries(db: Client, bucket: string, some: readonly string[]): Promise<(string | undefined)[]> {
+  return Promise.all(
+    some.map(async (key) => /"(node-\d)"/.exec((await db.request('GET', `/v1/ring/${bucket}/${key}`)).text())?.[1]),
+  )
+}
+
+/** Returns a client that has found every node. */
+async function openAll(): Promise<Client> {
+  const db = await open(cluster.urls)
+  await expect.poll(async () => new Set(await coordinators(db, 'found')).size, patiently).toBe(3)
+  return db
 }
 
 test('the reads of a hot key go to all nodes, and the cluster reports the key', async () => {
@@ -94,27 +110,55 @@ test('nodes of the first release are discovered, and get single requests', async
 test('from one URL the client learns the ring, and sends each call to a primary of its key', async () => {
   const db = await open(cluster.urls[0])
   await db.createBucket('single', { n: 1 })
-  const primaries = await Promise.all(
-    keys.map(async (key) => /"(node-\d)"/.exec((await db.request('GET', `/v1/ring/single/${key}`)).text())?.[1]),
-  )
+  const primaries = await firstPrimaries(db, 'single', keys)
   expect(new Set(primaries).size).toBe(3)
   await expect.poll(() => coordinators(db, 'single'), patiently).toEqual(primaries)
   expect((await db.request('GET', '/readyz', { node: 'node-2' })).json()).toMatchObject({ node: 'node-2' })
 })
 
-test('the calls of one tick are one batch per node, and a lone call is a single request', async () => {
-  const db = await open(cluster.urls)
-  const bucket = db.bucket('ticks')
+test('the calls of one tick are one batch, and a lone call is a single request', async () => {
+  const bucket = (await openAll()).bucket('ticks')
   const seen = watchRequests()
   const pathsOfRound = async (): Promise<string[]> => {
     seen.length = 0
-    await Promise.all(keys.map((key, index) => (index % 2 === 0 ? bucket.get(key) : bucket.delete(key))))
+    await Promise.all(fewKeys.map((key, index) => (index % 2 === 0 ? bucket.get(key) : bucket.delete(key))))
     await bucket.get('lone')
-    const forKeys = seen.filter(({ path }) => /^\/v1\/(?:kv|batch)/.test(path))
-    return forKeys.map(({ origin, path }) => (path === '/v1/batch' ? origin + path : path)).sort()
+    return seen.map(({ path }) => path).filter((path) => /^\/v1\/(?:kv|batch)/.test(path))
   }
-  const batches = cluster.urls.map((url) => `${url}/v1/batch`).sort()
-  await expect.poll(pathsOfRound, patiently).toEqual(['/v1/kv/ticks/lone', ...batches])
+  await expect.poll(pathsOfRound, patiently).toEqual(['/v1/batch', '/v1/kv/ticks/lone'])
+})
+
+test('a busy client overflows to every node, and joins its calls again afterwards', async () => {
+  const db = await openAll()
+  const shares = async (some: readonly string[]): Promise<number[]> => {
+    const results = await db.bucket('found').setMany(some.map((key) => [key, key]))
+    return [...Map.groupBy(results, ({ receipt }) => receipt.node).values()].map(({ length }) => length).sort()
+  }
+  await expect.poll(() => shares(keys), patiently).toEqual([22, 64, 64])
+  await expect.poll(() => shares(fewKeys), patiently).toEqual([fewKeys.length])
+})
+
+test.each<[string, object, (bucket: Bucket<unknown>, key: string) => Promise<unknown>]>([
+  ['atomic writes', { conflict: 'atomic' }, (bucket, key) => bucket.set(key, 1)],
+  ['increments', { conflict: 'counter' }, (bucket, key) => bucket.increment(key)],
+  ['leases', { preset: 'cache' }, (bucket, key) => bucket.getOrCompute(key, () => 1)],
+  ['large writes', {}, (bucket, key) => bucket.set(key, 'v'.repeat(20_000))],
+  ['reads of a cache', { conflict: 'lww', eviction: true }, (bucket, key) => bucket.get(key)],
+])('%s go to the first primary of their key', async (what, settings, call) => {
+  const db = await openAll()
+  const name = what.replaceAll(' ', '-')
+  await db.createBucket(name, settings)
+  const send = vi.spyOn(Sender.prototype, 'send')
+  onTestFinished(() => send.mockRestore())
+  let rounds = 0
+  await vi.waitFor(async () => {
+    const fresh = fewKeys.map((key) => `${key}-${rounds}`)
+    rounds++
+    send.mockClear()
+    await Promise.all(fresh.map((key) => call(db.bucket(name), key)))
+    const sentTo = fresh.map((key) => new Set(send.mock.calls.flatMap(([to, , op]) => (op.key === key ? to.name : []))))
+    expect(sentTo).toEqual((await firstPrimaries(db, name, fresh)).map((primary) => new Set([primary])))
+  }, patiently)
 })
 
 test('behind a load balancer, with the advertised addresses out of reach, calls use the given URL', async () => {

@@ -1,0 +1,36 @@
+// Keeps a client's calls on few nodes. A request costs a node as much as several operations, and so does each of its
+// requests to a peer, so calls that each go to their key's first primary replica make many small, expensive batches.
+//
+// The client therefore ranks the addresses at random, and a call goes to the best-ranked one that can serve it. A rank
+// outlasts a turn of the event loop, so callers whose answers arrive at different times meet again at the same node.
+// Two limits keep the load even: the ranks are drawn again after a short time, and calls overflow from an address that
+// has many unanswered ones to the next, which then works in parallel.
+
+import type { Endpoint } from './endpoint.ts'
+
+const RANK_MS = 250
+/** Calls overflow at each multiple of this number. A larger batch is hardly cheaper per operation. */
+const OVERFLOW_OPERATIONS = 64
+
+export class Affinity {
+  readonly #ranks = new Map<Endpoint, number>()
+  #rankedAt = -Infinity
+
+  /** Returns the address for one more call, or null if there are no candidates. */
+  choose(candidates: readonly Endpoint[], now: number): Endpoint | null {
+    if (now - this.#rankedAt >= RANK_MS) {
+      this.#ranks.clear()
+      this.#rankedAt = now
+    }
+    let best: Endpoint | null = null
+    for (const endpoint of candidates) if (best === null || this.#costOf(endpoint) < this.#costOf(best)) best = endpoint
+    return best
+  }
+
+  /** A rank is below 1, so it decides only between addresses that have overflowed equally often. */
+  #costOf(endpoint: Endpoint): number {
+    const rank = this.#ranks.get(endpoint) ?? Math.random()
+    this.#ranks.set(endpoint, rank)
+    return rank + Math.floor(endpoint.unanswered / OVERFLOW_OPERATIONS)
+  }
+}
