@@ -26,7 +26,7 @@ export interface ReadRules {
   readonly quorum: number
   /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
   readonly ofVotes: boolean
-  onStart?(): void
+  onStart?(at: number): void
   /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
   conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
   inFull(at: number, inFlight: RequestsInFlight<ReadAnswer>): void
@@ -67,7 +67,7 @@ export class ReadFastPath implements FastPath<Item> {
     if (others !== null || this.#local === null) return false
     const own = readers.includes(self) ? this.#local(name, null) : undefined
     if (own === null || own === true) return false
-    this.rules.onStart?.()
+    this.rules.onStart?.(at)
     this.batch.fanOutOf(this.plan).run(new FastRead(this, name, readers, at, own))
     return true
   }

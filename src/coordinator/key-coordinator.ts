@@ -148,10 +148,10 @@ export class KeyCoordinator {
   #fastPathAfterRead(call: Call<'put'>, batch: RequestBatch, plan: KeyPlan): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call
-    if (call.items || policyOf(plan.settings).ordersByTimestamp) return null
-    let arrivedAt: HybridTime | undefined
+    if (policyOf(plan.settings).ordersByTimestamp) return null
+    const arrivals: HybridTime[] = []
     return new ReadFastPath(deps, batch, plan, call, {
-      onStart: () => (arrivedAt = this.#arrival()),
+      onStart: (at) => (arrivals[at] = this.#arrival()),
       quorum: plan.r,
       ofVotes: false,
       conclude: (at, keyState, nowMs, latestMs) => {
@@ -159,9 +159,10 @@ export class KeyCoordinator {
         if (found === null || preconditionFails(options.precondition, shown(found), keyState.versions)) return false
         const context = contextOf(keyState)
         if (needsPreparing(deps, context) || !deps.replicas.full.isEmpty) return false
-        return new WriteFastPath(deps, this.#reach, batch, plan, call, context).tryStart(options, at, arrivedAt)
+        const writing = new WriteFastPath(deps, this.#reach, batch, plan, call, context)
+        return writing.tryStart(call.items?.[at] ?? options, at, arrivals[at])
       },
-      inFull: (at, inFlight) => answer(call, this.put(options, inFlight, arrivedAt), at),
+      inFull: (at, inFlight) => answer(call, this.put(optionsAt(call, at), inFlight, arrivals[at]), at),
     })
   }
 

@@ -18,7 +18,7 @@ import type { Caller, Rejected } from './requests.ts'
 export type IntakeNode = Pick<NodeApi, 'coordinator' | 'endOfTurn' | 'readiness' | 'nowMs' | 'getBucket' | 'place'>
 
 /** The options that this file reads, from any kind of operation. */
-type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
+type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w' | 'ignoresContext'> & {
   readonly key?: string
   readonly content?: Content
   readonly steps?: readonly Step[]
@@ -132,8 +132,14 @@ class Operation implements Work, Call {
   split(): Work[] {
     return (this.items ?? []).map((item, at) => {
       const [options, receiver] = [withItem(this.options, item), receiverAt(this.#receiver, at)]
-      return new Operation(this.#intake, this.method, this.#request, options, undefined, receiver)
+      return new Operation(this.#intake, this.method, this.#requestAt(at), options, undefined, receiver)
     })
+  }
+
+  /** A context is sealed to its item's key. */
+  #requestAt(at = 0): RequestOf<Method> {
+    const item = this.options.ignoresContext ? undefined : this.items?.[at]
+    return item === undefined ? this.#request : withItem(this.#request, item)
   }
 
   /** Updates the retry age and timeout for the time spent waiting. Returns false if the deadline has passed. */
@@ -151,7 +157,7 @@ class Operation implements Work, Call {
   resolve(outcome: OutcomeOf<Method>, at?: number): void {
     const { resultOf } = METHODS[this.method] as MethodRules<Method>
     this.#release?.()
-    this.#receiver.resolve(resultOf(outcome, this.#request, this.#intake.deps), at)
+    this.#receiver.resolve(resultOf(outcome, this.#requestAt(at), this.#intake.deps), at)
   }
 
   reject(error: unknown, at?: number): void {

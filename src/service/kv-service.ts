@@ -52,15 +52,12 @@ export class KvService {
   /** Runs a request in one batch with the others of this turn of the event loop. A rejection may come at once. */
   run<M extends Method>(method: M, request: RequestOf<M>, receiver: Receiver<ResultOf<M>>): void {
     const { permission, operation, optionsOf } = METHODS[method]
-    const { items, ignoresContext } = request as KeyRequest
+    const { items } = request as KeyRequest
     const { principal, bucket } = request
     const options =
       this.access.authorize(principal, permission, { operation, bucket }) ?? optionsOf(request, this.#deps)
     const isRefused = 'type' in options
-    if (
-      items &&
-      (isRefused || !ignoresContext || !items.every((item) => isPlain(item, request as KeyRequest, this.#deps)))
-    ) {
+    if (items && (isRefused || !items.every((item) => isPlain(item, request as KeyRequest, this.#deps)))) {
       for (const [at, item] of items.entries())
         this.run(method, withItem({ ...request, items: undefined }, item), receiverAt(receiver, at))
     } else if (isRefused) receiver.resolve(options)

@@ -79,7 +79,10 @@ export interface KeyRequest extends BucketRequest {
   readonly arrivedBeforeDrain?: boolean | undefined
   /** The protocol has no contexts, so none is sealed: the outcome's token is empty. */
   readonly ignoresContext?: boolean | undefined
-  /** For `get` and `put` with `ignoresContext`: see `Call.items`. The request's own fields are those of any item. */
+  /**
+   * For `get` and `put`: see `Call.items`. The request's own fields are those of any item, and none may belong to one key
+   * or value, as a context token, a precondition, an idempotency key, a lease token or a content encoding does.
+   */
   readonly items?: readonly Item[] | undefined
   /** For a read: how many identical client reads it represents, so that all count towards the key's request rate. */
   readonly times?: number | undefined

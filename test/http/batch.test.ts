@@ -153,6 +153,50 @@ describe('results', () => {
   })
 })
 
+describe('plain operations', () => {
+  const KEYS = ['a', 'b', 'c']
+  /** Returns a function that gives the number of operations in each call to the coordinator since the last time. */
+  function watchCalls(): () => number[] {
+    const run = vi.spyOn(node.coordinator, 'run')
+    return () => run.mock.calls.splice(0).flatMap(([calls]) => calls.map(({ items }) => items?.length ?? 1))
+  }
+
+  test('they share one call, and each has its own value, expiry and context', async () => {
+    const sizes = watchCalls()
+    await batch(KEYS.map((key) => put(key, { text: 'old' })))
+    const own = [{ text: '0', ttl: 1 }, { text: '1' }, { text: '2', ttl: 2 }]
+    const written = await batch(KEYS.map((key, at) => put(key, { context: 'latest', ...own[at] })))
+    const read = await batch(KEYS.map((key) => get(key)))
+    expect(sizes()).toEqual([3, 3, 3])
+    expect(read).toMatchObject(written.map(({ version }, at) => ({ status: 200, version, text: String(at) })))
+    expect(read.map(({ expires }) => String(expires).slice(17))).toEqual(['06.678Z', '', '07.678Z'])
+    for (const results of [written, read]) {
+      const under = await batch(KEYS.map((key, at) => get(key, { context: results[at]?.['context'] })))
+      expect(statuses(under)).toEqual([200, 200, 200])
+    }
+  })
+
+  test('other options, a bad key or a large value affect no neighbour', async () => {
+    const ops = [
+      put('a'),
+      put('..'),
+      put('b', { text: 'v'.repeat(5000) }),
+      put('c', { w: 2 }),
+      put('d', { bucket: 'e' }),
+    ]
+    expect(statuses(await batch(ops))).toEqual([201, 400, 201, 400, 201])
+    const read = await batch([get('a'), get('b'), get('c'), get('d'), get('d', { bucket: 'e' })])
+    expect(read.map(({ text }) => (text as string | undefined)?.length)).toEqual([1, 5000, undefined, undefined, 1])
+  })
+
+  test('an option that belongs to one key or value is checked for each, even if it is equal', async () => {
+    const [{ context } = {}] = await batch([put('a')])
+    expect(statuses(await batch([get('a', { context }), get('b', { context })]))).toEqual([200, 400])
+    await batch(['x', 'y'].map((key) => put(key, { contentEncoding: 'gzip' })))
+    expect(await batch([get('x'), get('y')])).toMatchObject([{ contentEncoding: 'gzip' }, { contentEncoding: 'gzip' }])
+  })
+})
+
 describe('options', () => {
   test('the headers and the query are defaults that an operation overrides', async () => {
     const headers = { 'quorate-w': 'ALL', 'quorate-context': 'latest', 'quorate-meta-a': '1', 'quorate-meta-b': '2' }

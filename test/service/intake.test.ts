@@ -6,6 +6,7 @@ import { AccessControl, ANONYMOUS } from '../../src/service/access-control.ts'
 import { Admission } from '../../src/service/admission.ts'
 import { KvService } from '../../src/service/kv-service.ts'
 import { SERVICE_LIMITS } from '../../src/service/limits.ts'
+import type { PutResult, StoredResult } from '../../src/service/requests.ts'
 import { startNode, type TestNode } from '../http/in-memory-node.ts'
 
 const content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.from('v') }
@@ -33,6 +34,26 @@ test('an operation that throws gives its slot back', async () => {
   vi.spyOn(node.coordinator, 'get').mockRejectedValueOnce(new Error('a bug'))
   await expect(service.call('get', request)).rejects.toThrow('a bug')
   expect(admission.stats()).toMatchObject({ running: 0, waiting: 0 })
+})
+
+test('each item’s context is sealed to its own key, also if admission control splits the call', async () => {
+  const node = await startNode()
+  const one = { operations: 1, bytes: 1 }
+  const admission = new Admission(
+    { monotonic: () => 0, after: () => {}, nextTurn: () => {} },
+    { shared: one, lane: one },
+  )
+  const service = new KvService(node, SERVICE_LIMITS, new AccessControl(null), admission)
+  const items = ['k', 'l'].map((key) => ({ key, content }))
+  const stored: PutResult[] = []
+  service.run(
+    'put',
+    { ...request, content, items },
+    { resolve: (result, at = 0) => (stored[at] = result), reject() {} },
+  )
+  await expect.poll(() => stored[1]?.type).toBe('stored')
+  const context = (stored[1] as StoredResult).context ?? ''
+  expect(await service.call('get', { ...request, key: 'l', context })).toMatchObject({ type: 'found' })
 })
 
 test('an invalid item is refused alone', async () => {

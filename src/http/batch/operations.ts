@@ -85,10 +85,10 @@ export const OPERATIONS: readonly OperationKind[] = [
       }
       return {
         request,
-        run: async (service, scope, shared) =>
+        run: async (_service, scope, shared) =>
           scope.space.isExhausted
             ? problemResult(RESULT_TOO_LARGE)
-            : getResult(scope, asked, resolves, await (shared?.() ?? service.call('get', request))),
+            : getResult(scope, asked, resolves, await (shared?.() ?? scope.calls.call('get', request))),
       }
     },
   },
@@ -109,11 +109,11 @@ function write<M extends 'put' | 'delete' | 'touch' | 'increment'>(
     const request = read(fields, defaults, conditions)
     return {
       request,
-      run: async (service, scope, _shared, overrides) =>
+      run: async (_service, scope, _shared, overrides) =>
         format(
           scope,
           { request, conditions },
-          await service.call(name, overrides ? { ...request, ...overrides } : request),
+          await scope.calls.call(name, overrides ? { ...request, ...overrides } : request),
         ),
     }
   }

@@ -25,6 +25,7 @@ import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.
 import { type Problem, PROBLEMS } from '../problems.ts'
 import { explainOf, formatReceipt, type Receipted } from '../receipt.ts'
 import { describeSiblings, describeVersion, newestOf, onlyLive } from '../version-reply.ts'
+import type { PlainCalls } from './plain-calls.ts'
 import type { ResponseSpace } from './response-space.ts'
 import { UPDATED_VALUE_BYTES_MAX } from './limits.ts'
 
@@ -36,6 +37,7 @@ export interface Result {
 /** State shared by the operations of one batch. */
 export interface BatchScope {
   readonly node: NodeApi
+  readonly calls: PlainCalls
   readonly decoder: Decoder
   readonly space: ResponseSpace
 }

@@ -8,6 +8,7 @@ import { type Defaults, readDefaultConditions } from '../batch/fields.ts'
 import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../batch/limits.ts'
 import { type Entry, type Overrides, parseBatch, type SharedRead, type ValidEntry } from '../batch/operations.ts'
+import { PlainCalls } from '../batch/plain-calls.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
 import { problemResult, type Result, RESULT_TOO_LARGE } from '../batch/results.ts'
 import { type Attempt, retriableWrites } from '../batch/retries.ts'
@@ -71,7 +72,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     arrivedAt: number,
   ): Promise<Buffer> => {
     const space = new ResponseSpace(format, responses.openFor(reply.raw))
-    const scope = { node, decoder, space }
+    const scope = { node, calls: new PlainCalls(service), decoder, space }
     const startBy = arrivedAt + BATCH_START_MS_MAX
     const results = Array.from(entries, () => EMPTY_BODY)
     const finish = (index: number, { kind }: Entry, result: Result): void => {
