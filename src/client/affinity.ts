@@ -9,8 +9,8 @@
 import type { Endpoint } from './endpoint.ts'
 
 const RANK_MS = 250
-/** Calls overflow at each multiple of this number. A larger batch is hardly cheaper per operation. */
-const OVERFLOW_OPERATIONS = 64
+/** Calls overflow at each multiple of this number. A larger batch saves little, and its callers wait longer. */
+const OVERFLOW_OPERATIONS = 32
 
 export class Affinity {
   readonly #ranks = new Map<Endpoint, number>()

@@ -27,8 +27,8 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop())
 
 /** So many that the calls of one tick overflow to every node. */
-const keys = Array.from({ length: 150 }, (_, index) => `key-${index}`)
-const fewKeys = keys.slice(0, 40)
+const keys = Array.from({ length: 80 }, (_, index) => `key-${index}`)
+const fewKeys = keys.slice(0, 30)
 
 async function open(url: string | string[], options: ClientOptions = {}): Promise<Client> {
   const db = await connect(url, { timeout: '60s', ...options })
@@ -134,7 +134,7 @@ test('a busy client overflows to every node, and joins its calls again afterward
     const results = await db.bucket('found').setMany(some.map((key) => [key, key]))
     return [...Map.groupBy(results, ({ receipt }) => receipt.node).values()].map(({ length }) => length).sort()
   }
-  await expect.poll(() => shares(keys), patiently).toEqual([22, 64, 64])
+  await expect.poll(() => shares(keys), patiently).toEqual([16, 32, 32])
   await expect.poll(() => shares(fewKeys), patiently).toEqual([fewKeys.length])
 })
 
