@@ -320,7 +320,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       countOperation(operation, status)
       traffic.countBatchResult(status)
     }
-    batchRoute(scope, { node, service, limits, bodies, decoder, responses, scheduler, problemOf, onResult })
+    const shared = { node, service, limits, bodies, decoder, responses, scheduler }
+    batchRoute(scope, { ...shared, problemOf, onResult, onSent: record })
     done()
   })
   await app.register((scope, _options, done) => {

@@ -19,6 +19,7 @@ import { EMPTY_BODY, readBody } from '../body.ts'
 import { type Decoder, heapBytesOf } from '../decoder.ts'
 import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain, callerOf } from '../incoming-request.ts'
+import { sendKeyResponse } from '../key-responses.ts'
 import { OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../problems.ts'
 import { ageRetry, type OptionQuery, readCommonOptions, readMeta, readOption } from '../request-headers.ts'
@@ -40,6 +41,8 @@ export interface BatchRouteDeps {
   /** Maps an error that an operation threw to its problem, and logs a bug. */
   readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
   readonly onResult: (operation: string, status: number) => void
+  /** Called in place of the `onSend` hooks, which do not run for a response with results. */
+  readonly onSent: (request: FastifyRequest, route: string, status: number) => void
 }
 
 interface BatchRoute {
@@ -53,7 +56,7 @@ const NOT_STARTED: Problem = {
 }
 
 export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
-  const { node, service, limits, bodies, decoder, responses, scheduler, problemOf, onResult } = deps
+  const { node, service, limits, bodies, decoder, responses, scheduler, problemOf, onResult, onSent } = deps
   app.decorateRequest('reserveBody', null)
   // The schema of the body only documents it: one malformed operation must not fail the others.
   app.setValidatorCompiler<RequestSchema>((route) => (route.httpPart === 'body' ? () => true : compileValidator(route)))
@@ -74,7 +77,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     const space = new ResponseSpace(format, responses.openFor(reply.raw))
     const scope = { node, calls: new PlainCalls(service), decoder, space }
     const startBy = arrivedAt + BATCH_START_MS_MAX
-    const results = Array.from(entries, () => EMPTY_BODY)
+    const results = entries.map(() => EMPTY_BODY)
     const finish = (index: number, { kind }: Entry, result: Result): void => {
       if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
       const encoded = format.encodeResult(result)
@@ -159,7 +162,12 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       let heapBytes = entries.length * BATCH_OPERATION_BYTES
       for (const { operation } of entries) if (operation !== null) heapBytes += heapBytesOf(operation.request)
       const body = await decoder.holding(heapBytes, () => execute(request, reply, entries, format, arrivedAt))
-      return reply.header('cache-control', 'no-store').header('content-type', format.mediaType).send(body)
+      sendKeyResponse(reply, {
+        status: 200,
+        headers: ['cache-control', 'no-store', 'content-type', format.mediaType],
+        body,
+      })
+      onSent(request, BATCH_ROUTE, 200)
     },
   )
 }
