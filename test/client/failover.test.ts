@@ -29,7 +29,8 @@ test('calls fail over from a frozen node, and the writes that it reads later und
   const db = await open()
   await db.createBucket('frozen-lww', { conflict: 'lww' })
   const buckets = [db.bucket<number>('frozen'), db.bucket<number>('frozen-lww')]
-  const keys = range(30).map(String)
+  // So many calls overflow to every node, so some reach the frozen one.
+  const keys = range(40).map(String)
   const setAll = async (value: number): Promise<string[]> => {
     const results = await Promise.all(buckets.map((bucket) => bucket.setMany(keys.map((key) => [key, value]))))
     return results.flat().map(({ receipt }) => receipt.node)
