@@ -6,6 +6,7 @@ import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node
 import { type ErrorCode, QuorateError } from '../errors.ts'
 import { OVERLOADED } from '../service/admission.ts'
 import type { ChangesFailure, LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
+import { shortfallOf } from '../service/shortfall.ts'
 import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
 import { bucketCommand, quoted } from './wording.ts'
@@ -87,20 +88,23 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
     case 'bad-quorum':
       return { code: 'bad-quorum', detail: failure.detail }
     case 'quorum-not-met': {
-      const { operation, required, acknowledged, replicas, outcome } = failure
+      const { operation, required, replicas, outcome } = failure
+      const { counted: acknowledged, cause } = shortfallOf(failure)
       const wanted = operation === 'read' ? 'answers' : 'acknowledgements'
       const inReach = replicas.filter(({ answer }) => answer === 'not-asked').length
       // If no replica was left to ask, the operation failed at once and did not time out.
       const isLate = replicas.some(({ answer }) => answer === 'in-flight' || answer === 'failed')
-      const came = isLate ? 'came in time' : 'were received; no other replica is reachable'
+      const isRefused = replicas.some(({ answer }) => answer.startsWith('refused:') && answer !== 'refused:not-serving')
+      const others = isRefused ? 'the other replicas refused or are unreachable' : 'no other replica is reachable'
+      const came = isLate || inReach >= required ? 'came in time' : `were received; ${others}`
       const fate =
         operation === 'read' ? '' : outcome === 'unknown' ? '; the write may surface later' : '; nothing was written'
       return {
         code: 'quorum-not-met',
         detail:
-          inReach > 0 && inReach < required && outcome === 'not-applied'
+          inReach > 0 && inReach < required && failure.acknowledged === 0 && outcome === 'not-applied'
             ? `${required} ${wanted} are required, but only ${inReach} of ${replicas.length} replicas ${inReach === 1 ? 'is' : 'are'} reachable; nothing was sent`
-            : `${acknowledged} of ${required} required ${wanted} ${came}${fate}`,
+            : `${cause ?? `${acknowledged} of ${required} required ${wanted} ${came}`}${fate}`,
         fields: { operation, required, acknowledged, replicas, outcome },
         ...(outcome === 'not-applied' && { headers: RETRY }),
       }
@@ -231,10 +235,11 @@ export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 
     case 'bad-quorum':
       return { code: 'bad-quorum', detail: outcome.detail }
     case 'quorum-not-met': {
-      const { partition, required, acknowledged, cursor } = outcome
+      const { partition, required, cursor } = outcome
+      const { counted: acknowledged, cause } = shortfallOf(outcome)
       return {
         code: 'quorum-not-met',
-        detail: `partition ${partition}: ${acknowledged} of ${required} required answers came`,
+        detail: `partition ${partition}: ${cause ?? `${acknowledged} of ${required} required answers came`}`,
         fields: { operation: 'read', partition, required, acknowledged, cursor, outcome: 'not-applied' },
         headers: RETRY,
       }

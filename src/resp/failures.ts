@@ -4,6 +4,7 @@
 import type { Failure } from '../coordinator/operations.ts'
 import type { BucketOutcome } from '../node/api.ts'
 import type { ExecuteResult, ListResult, Rejected } from '../service/requests.ts'
+import { shortfallOf } from '../service/shortfall.ts'
 import { REPLY_BYTES_MAX } from './limits.ts'
 import { type Reply, ReplyError, ValueTooLarge } from './reply.ts'
 
@@ -68,7 +69,8 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
     case 'rejected':
       return errorOfRejected(outcome)
     case 'quorum-not-met': {
-      const why = `no quorum: ${outcome.acknowledged} of ${outcome.required} required replicas answered`
+      const { counted, cause } = shortfallOf(outcome)
+      const why = `no quorum: ${cause ?? `${counted} of ${outcome.required} required replicas answered`}`
       if ('outcome' in outcome && outcome.outcome === 'unknown') return new UnknownOutcome(why)
       return tryAgain(`${why}; nothing was written`)
     }
