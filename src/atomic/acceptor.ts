@@ -19,6 +19,7 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { NO_META, type Version } from '../core/causality/version.ts'
+import type { Eventually } from '../core/receiver.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
 import { invariant } from '../errors.ts'
 import type {
@@ -47,6 +48,14 @@ export interface AcceptorDeps {
 /** The promise rejects if the disk fails or is too slow for the request's budget. The request may still have taken effect. */
 type Answered<Reply> = Reply | Refused | Promise<Reply>
 
+/** What this node holds for a key. */
+export interface Stored extends Held {
+  /** It is durable once this is synced. */
+  readonly lsn: Lsn
+}
+
+const NOTHING_STORED: Stored = { ...NOTHING_HELD, lsn: 0 }
+
 export class Acceptor {
   /** The ids (`idOf`) of the keys for which this node's proposer has commands. */
   readonly proposing: Set<string> = new Set()
@@ -66,7 +75,7 @@ export class Acceptor {
   }
 
   /** The stored proposal, which may not be durable yet. Its bytes stay valid after later writes. */
-  held({ partition, bucket, key }: KeyName): Held {
+  held({ partition, bucket, key }: KeyName): Stored {
     return heldIn(this.#deps.storage.memtable.get(partition, bucket, key))
   }
 
@@ -76,9 +85,8 @@ export class Acceptor {
     const { storage, ballots, replica } = this.#deps
     const { partition, bucket, key, purpose, ballot, known } = request
     replica.noteServed()
-    const entry = storage.memtable.peek(partition, bucket, key)
-    const held = heldIn(entry)
-    let lsn = entry?.lsn ?? 0
+    const held = heldIn(storage.memtable.peek(partition, bucket, key))
+    let { lsn } = held
     let isGranted = true
     if (purpose !== 'read') {
       const id = idOf(request)
@@ -99,6 +107,15 @@ export class Acceptor {
       },
       budgetMs,
     )
+  }
+
+  /**
+   * Promises this node's proposer a ballot from `Ballots.next`. The caller must have checked `whyNot`, and read `own`
+   * and the ballot, without awaiting anything since.
+   */
+  promiseToSelf(id: string, own: Stored, ballot: Ballot, budgetMs: number): Eventually<true> {
+    invariant(mayPromise(this.#stateOf(id, own), ballot), 'a new ballot is above every promise')
+    return this.#onceSynced(Math.max(own.lsn, this.#promise(id, ballot)), true, budgetMs)
   }
 
   /** Throws `MalformedBytes`. */
@@ -158,15 +175,17 @@ export class Acceptor {
 
 const NO_TOKENS = [] as const
 
-function heldIn(entry: MemtableEntry | undefined): Held {
-  let held = NOTHING_HELD
-  if (entry === undefined) return held
+function heldIn(entry: MemtableEntry | undefined): Stored {
+  if (entry === undefined) return NOTHING_STORED
+  let ballot = NO_BALLOT
+  let register: Uint8Array | null = null
   // A record has several versions only if it was merged before this node knew the bucket's settings.
   for (const { timestamp, content } of decodeRecord(entry.bytes).versions) {
-    if (timestamp > held.ballot)
-      held = { ballot: timestamp, isVote: content === null || !isCopy(content.bytes), register: content?.bytes ?? null }
+    if (timestamp <= ballot) continue
+    ballot = timestamp
+    register = content?.bytes ?? null
   }
-  return held
+  return { ballot, isVote: register === null || !isCopy(register), register, lsn: entry.lsn }
 }
 
 function versionOf({ ballot, actor, counter, register }: AcceptRequest, decoded: Register | null): Version {

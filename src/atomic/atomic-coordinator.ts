@@ -4,7 +4,7 @@
 import { emptyResult } from '../coordinator/answers.ts'
 import type { RequestBatch } from '../coordinator/batch.ts'
 import { type Call, optionsAt } from '../coordinator/calls.ts'
-import { answer, type Item } from '../core/receiver.ts'
+import { answer, type Item, type Receiver } from '../core/receiver.ts'
 import type { FastPath } from '../coordinator/fast-path.ts'
 import { ReadFastPath } from '../coordinator/fast-read.ts'
 import type { ReadingDeps } from '../coordinator/reading.ts'
@@ -32,13 +32,14 @@ import type { Pauses } from '../coordinator/pauses.ts'
 import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
 import { defaultLifetimeMs, type KeyPlan, receiptOf, startPlan } from '../coordinator/plan.ts'
 import { BALLOT_MAX, majorityOf, newestOf } from '../core/atomic/paxos.ts'
-import { isReadOnly } from '../core/atomic/proposal.ts'
+import { type Command, isReadOnly } from '../core/atomic/proposal.ts'
 import { GET, PROGRAM_LEVEL, type Step, type StepResult, type Value } from '../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type Dot, formatDot, parseDot } from '../core/causality/dot.ts'
 import { hybridFromMs, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { type Content, type IdempotencyToken, NO_META, type Version } from '../core/causality/version.ts'
 import { NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import type { KeyName } from '../core/ring/partition.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
 import type { Router } from './router.ts'
 
@@ -60,7 +61,13 @@ export interface Executed {
   readonly diagnostics: Diagnostics
 }
 
-type Expiry = Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>
+interface Expiry {
+  readonly bucket: string
+  readonly ttlMs?: number | null | undefined
+  readonly expiresAtMs?: number | undefined
+}
+
+const NOBODY: readonly string[] = []
 
 export class AtomicCoordinator {
   readonly #deps: AtomicCoordinatorDeps
@@ -126,25 +133,33 @@ export class AtomicCoordinator {
     return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(value), revision, receipt }
   }
 
+  /** The call's writes share its plan, and each is answered without a promise. */
+  writeFastPath(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null {
+    const plan = batch.plan(call.options)
+    if ('type' in plan) return null
+    const { ring, settings, name } = plan
+    const { bucket } = name
+    return {
+      tryStart: (item, at) => {
+        const { key } = item
+        const own = key === name.key ? name : { partition: ring.partitionIdOf(bucket, key, settings.n), bucket, key }
+        const step = this.#putStep(call.options, item)
+        this.#start(plan, own, [step], call, at, (executed) => storedOf(call.options, step, executed))
+        return true
+      },
+    }
+  }
+
   put(options: PutOptions): Promise<PutOutcome> {
-    const { content, precondition } = options
-    const { ttlMs, expiresAtMs } = this.#expiryOf(options)
-    const step: Step = { ...GET, op: 'put', content, ttlMs, expiresAtMs }
-    return this.#one(
-      options,
-      precondition ? { ...step, ...conditionOf(precondition) } : step,
-      (result, diagnostics) => ({
-        type: 'stored',
-        created: !result.existed,
-        context: EMPTY_CONTEXT,
-        version: dotOf(result.version),
-        siblings: 1,
-        etag: etagOf(result),
-        revision: result.revision,
-        ...(options.returnRepresentation === true && { representation: [versionOf(result, content)] }),
-        ...diagnostics,
-      }),
-    )
+    const step = this.#putStep(options, options)
+    return this.#run(options, [step], (executed) => storedOf(options, step, executed))
+  }
+
+  #putStep({ bucket, precondition, expiresAtMs }: PutOptions, item: Item): Step {
+    const content = item.content ?? null
+    const expiry = this.#expiryOf({ bucket, ttlMs: item.ttlMs, expiresAtMs })
+    const { condition, versions } = conditionOf(precondition) ?? GET
+    return { op: 'put', condition, versions, content, ttlMs: expiry.ttlMs, expiresAtMs: expiry.expiresAtMs, by: null }
   }
 
   delete(options: DeleteOptions): Promise<DeleteOutcome> {
@@ -180,38 +195,59 @@ export class AtomicCoordinator {
   }
 
   /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single plain step can have an idempotency key. */
-  async execute(options: KeyOptions & RetryOptions, steps: readonly Step[]): Promise<Executed | Failure> {
-    const plan = startPlan(this.#deps, options)
-    if ('type' in plan) return plan
-    const isNew =
-      plan.settings.eviction || steps.some(({ op, condition }) => op === 'program' || condition === 'revision')
-    const members = isNew ? this.#olderMembers() : []
-    if (members.length > 0)
-      return { type: 'upgrade-required', feature: 'this command', members, ...emptyResult(plan, majorityOf(plan.n)) }
-    const token = steps.length === 1 && !isNew ? tokenOf(options, steps[0] as Step) : null
+  execute(call: Call<'execute'>, batch: RequestBatch): void {
+    const plan = batch.plan(call.options)
+    if ('type' in plan) call.resolve(plan)
+    else this.#start(plan, plan.name, call.options.steps, call, 0, (executed) => executed)
+  }
+
+  /** `plan` may be that of another key with the same options. */
+  #start<Outcome>(
+    plan: KeyPlan,
+    name: KeyName,
+    steps: readonly Step[],
+    receiver: Receiver<Outcome | Failure>,
+    at: number,
+    outcomeOf: (executed: Executed) => Outcome | Failure,
+  ): void {
+    const options: KeyOptions & RetryOptions = plan.options
+    const isNew = plan.settings.eviction || steps.some(needsProgramLevel)
+    const members = isNew ? this.#olderMembers() : NOBODY
+    if (members.length > 0) {
+      const nothing = emptyResult(plan, majorityOf(plan.n))
+      return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)
+    }
+    const token = steps.length === 1 && !isNew ? tokenOf(name, options, steps[0] as Step) : null
     const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
     const operation = isReadOnly(command) ? 'read' : 'write'
-    if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
-    if (operation === 'write') this.#deps.claim(options.bucket)
-    const held = (): number | null => heldSince(this.#deps.pauses, options)
-    const reply = await this.#deps.router.execute(plan, command, held)
-    const diagnostics = diagnosticsOf(plan, reply)
-    const outcome = reply.mayApply ? 'unknown' : 'not-applied'
-    switch (reply.verdict) {
-      case 'done':
-        return { type: 'executed', results: reply.results, diagnostics }
-      case 'mismatch':
-        return { type: 'idempotency-mismatch', ...diagnostics }
-      case 'too-old':
-        if (command.ageMs === 0 && !reply.mayApply && held() !== null) return heldUpRefusal(plan)
-        return { type: 'retry-too-old', ...diagnostics }
-      case 'storage-full':
-        return { type: 'storage-full', outcome, ...diagnostics }
-      case 'no-quorum': {
-        const counts = { required: diagnostics.receipt.required, acknowledged: reply.granted }
-        return { type: 'quorum-not-met', operation, ...counts, replicas: reply.answers, outcome, ...diagnostics }
-      }
+    if (plan.settingsVersion === NOT_FINALIZED) return receiver.resolve(notFinalized(plan, operation), at)
+    if (operation === 'write') this.#deps.claim(name.bucket)
+    this.#deps.router.execute(plan, name, command, {
+      resolve: (reply) => {
+        const diagnostics = diagnosticsOf(plan, reply)
+        const outcome =
+          reply.verdict === 'done'
+            ? outcomeOf({ type: 'executed', results: reply.results, diagnostics })
+            : this.#failureOf(plan, command, reply, diagnostics)
+        receiver.resolve(outcome, at)
+      },
+      reject: (error) => receiver.reject(error, at),
+    })
+  }
+
+  #failureOf(plan: KeyPlan, command: Command, reply: CommandReply, diagnostics: Diagnostics): Failure {
+    const options: KeyOptions & RetryOptions = plan.options
+    const { verdict, mayApply, granted, answers } = reply
+    const outcome = mayApply ? 'unknown' : 'not-applied'
+    if (verdict === 'mismatch') return { type: 'idempotency-mismatch', ...diagnostics }
+    if (verdict === 'storage-full') return { type: 'storage-full', outcome, ...diagnostics }
+    if (verdict === 'too-old') {
+      const isHeldUp = command.ageMs === 0 && !mayApply && heldSince(this.#deps.pauses, options) !== null
+      return isHeldUp ? heldUpRefusal(plan) : { type: 'retry-too-old', ...diagnostics }
     }
+    const operation = isReadOnly(command) ? 'read' : 'write'
+    const counts = { required: diagnostics.receipt.required, acknowledged: granted }
+    return { type: 'quorum-not-met', operation, ...counts, replicas: answers, outcome, ...diagnostics }
   }
 
   /**
@@ -223,26 +259,63 @@ export class AtomicCoordinator {
     return membersBelow(PROGRAM_LEVEL).filter((member) => !membersBelow(1).includes(member))
   }
 
-  async #one<Outcome>(
+  #one<Outcome>(
     options: KeyOptions & RetryOptions,
     step: Step,
     outcomeOf: (result: StepResult, diagnostics: Diagnostics) => Outcome,
   ): Promise<Outcome | Failure> {
-    const executed = await this.execute(options, [step])
-    if (executed.type !== 'executed') return executed
-    const { results, diagnostics } = executed
-    const result = results[0] as StepResult
-    if (result.status !== 'unmet') return outcomeOf(result, diagnostics)
-    return { type: 'precondition-failed', etag: result.version === 0 ? null : etagOf(result), ...diagnostics }
+    return this.#run(options, [step], ({ results, diagnostics }) => {
+      const result = results[0] as StepResult
+      return result.status === 'unmet' ? unmetOf(result, diagnostics) : outcomeOf(result, diagnostics)
+    })
   }
 
-  #expiryOf({ bucket, ttlMs, expiresAtMs }: KeyOptions & Expiry): Pick<Step, 'ttlMs' | 'expiresAtMs'> {
+  #run<Outcome>(
+    options: KeyOptions & RetryOptions,
+    steps: readonly Step[],
+    outcomeOf: (executed: Executed) => Outcome | Failure,
+  ): Promise<Outcome | Failure> {
+    return new Promise((resolve, reject) => {
+      const plan = startPlan(this.#deps, options)
+      if ('type' in plan) resolve(plan)
+      else this.#start(plan, plan.name, steps, { resolve, reject }, 0, outcomeOf)
+    })
+  }
+
+  #expiryOf({ bucket, ttlMs, expiresAtMs }: Expiry): Pick<Step, 'ttlMs' | 'expiresAtMs'> {
     if (expiresAtMs !== undefined) return { ttlMs: null, expiresAtMs }
     const { clusterView, random } = this.#deps
     const settings = ttlMs === undefined ? clusterView()?.settingsOf(bucket).settings : undefined
     const lifetimeMs = settings ? defaultLifetimeMs(settings, random) : (ttlMs ?? null)
     return { ttlMs: lifetimeMs === null ? null : Math.ceil(lifetimeMs), expiresAtMs: null }
   }
+}
+
+function needsProgramLevel({ op, condition }: Step): boolean {
+  return op === 'program' || condition === 'revision'
+}
+
+function unmetOf(result: StepResult, diagnostics: Diagnostics): Failure {
+  return { type: 'precondition-failed', etag: result.version === 0 ? null : etagOf(result), ...diagnostics }
+}
+
+function storedOf(options: PutOptions, { content }: Step, { results, diagnostics }: Executed): PutOutcome {
+  const result = results[0] as StepResult
+  if (result.status === 'unmet') return unmetOf(result, diagnostics)
+  const { receipt, explain } = diagnostics
+  const stored = {
+    type: 'stored',
+    created: !result.existed,
+    context: EMPTY_CONTEXT,
+    version: dotOf(result.version),
+    siblings: 1,
+    etag: options.ignoresContext ? null : etagOf(result),
+    revision: result.revision,
+    receipt,
+  } as const
+  if (explain === undefined && !options.returnRepresentation) return stored
+  const representation = options.returnRepresentation && content && [versionOf(result, content)]
+  return { ...stored, ...diagnostics, ...(representation && { representation }) }
 }
 
 /** The actor in the version ids that clients see. The counter of that dot is the revision that wrote the value. */
@@ -260,10 +333,10 @@ function versionOf({ version, writtenAtMs, expiresAtMs }: Omit<Value, 'content'>
   return { dot: dotOf(version), timestamp: hybridFromMs(writtenAtMs), expiresAtMs, token: null, content }
 }
 
-function conditionOf(precondition: Precondition | undefined): Partial<Step> | undefined {
+function conditionOf(precondition: Precondition | undefined): Pick<Step, 'condition' | 'versions'> | undefined {
   if (precondition === undefined) return undefined
-  if (precondition.type === 'none') return { condition: 'absent' }
-  if (precondition.etags === '*') return { condition: 'exists' }
+  if (precondition.type === 'none') return { condition: 'absent', versions: [] }
+  if (precondition.etags === '*') return { condition: 'exists', versions: [] }
   const versions = precondition.etags.flatMap((etag) => {
     const dot = parseDot(etag)
     return dot?.actor === ACTOR && dot.counter <= BALLOT_MAX ? [dot.counter] : []
@@ -274,7 +347,7 @@ function conditionOf(precondition: Precondition | undefined): Partial<Step> | un
 const NO_CONTENT: Content = { contentType: '', meta: NO_META, bytes: Buffer.alloc(0) }
 
 /** The fingerprint covers the operation and its operand. As in other buckets, it leaves out the TTL and the condition. */
-function tokenOf({ bucket, key, idempotencyKey }: KeyOptions & RetryOptions, step: Step): IdempotencyToken | null {
+function tokenOf({ bucket, key }: KeyName, { idempotencyKey }: RetryOptions, step: Step): IdempotencyToken | null {
   if (idempotencyKey === undefined) return null
   const content = step.content ?? NO_CONTENT
   const contentType = `${step.op} ${step.by ?? ''} ${content.contentType}`

@@ -15,20 +15,22 @@ import {
   type Proposal,
   propose,
 } from '../core/atomic/proposal.ts'
-import { decodeRegister, encodeRegister } from '../core/atomic/register.ts'
+import { decodeRegister, encodeRegister, type Register } from '../core/atomic/register.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { KeyName } from '../core/ring/partition.ts'
 import { invariant } from '../errors.ts'
-import { sleep } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
+import type { Stored } from './acceptor.ts'
+import type { Collisions } from './collisions.ts'
 import type { GenerationFloors } from './generation-floors.ts'
-import { type Offer, PaxosRound, type PaxosRoundDeps, type VoteTally } from './round.ts'
+import { PaxosRound, type PaxosRoundDeps, type VoteTally } from './round.ts'
 
 export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly clusterView: () => ClusterView
   readonly random: Random
   readonly floors: GenerationFloors
+  readonly collisions: Collisions
   readonly pauses: Pauses
   readonly clockBoundMs: number
   /** The monotonic time at which this node last found a result window, of any key, that another proposer had written last. */
@@ -37,6 +39,20 @@ export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly run: () => number
   /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
+  /** Keeps the node from stopping until the work has ended, and reports its error. */
+  readonly background: (work: Promise<void>) => void
+}
+
+/** What this node holds for a key, with its register decoded. It is valid until anything is awaited. */
+export interface OwnCopy {
+  readonly held: Stored
+  readonly register: Register | null
+}
+
+export interface BatchKey {
+  readonly name: KeyName
+  /** `idOf(name)`. */
+  readonly id: string
 }
 
 /** A command that waits for its result. A command without steps just forces a write of the register. */
@@ -56,7 +72,11 @@ export interface Job {
   end(reply: CommandReply): void
 }
 
-type Results = readonly (readonly [Job, CommandResult])[]
+/** The jobs of one proposal, and the result of each. */
+interface Results {
+  readonly jobs: readonly Job[]
+  readonly results: readonly CommandResult[]
+}
 
 /**
  * The timeout of a round. It is short, so that a lost message delays a key only briefly, and doubles after each round
@@ -69,113 +89,139 @@ const SETBACKS_MAX = 5
 
 export class ProposalBatch {
   readonly #deps: ProposalBatchDeps
-  readonly #name: KeyName
+  readonly #key: BatchKey
   #jobs: readonly Job[]
+  #done: (() => void) | null
   /** The results of each proposal that an acceptor may hold, in ballot order. */
   #proposed: Map<Ballot, Results> | null = null
   #round: PaxosRound | null = null
+  #roundStartedAt = 0
+  #roundMs = ROUND_MS
+  #rounds = 0
+  #setbacks = 0
+  /** That of the first round. */
+  #ringVersion = 0
 
-  constructor(deps: ProposalBatchDeps, name: KeyName, jobs: readonly Job[]) {
+  /** `done` is called once every job has been answered, or after an error, which leaves the jobs to time out. */
+  constructor(deps: ProposalBatchDeps, key: BatchKey, jobs: readonly Job[], done: () => void) {
     this.#deps = deps
-    this.#name = name
+    this.#key = key
     this.#jobs = jobs
+    this.#done = done
   }
 
   get tally(): VoteTally | null {
     return this.#round?.tally ?? null
   }
 
-  /** Resolves once every job has been answered. */
-  async run(): Promise<void> {
-    const { clock, random, clusterView, acceptor, floors } = this.#deps
-    const { bucket } = this.#name
-    if (!floors.isKnown(bucket) && !(await floors.learn(bucket))) return this.#fail()
-    const { version: ringVersion } = clusterView().ring
-    let roundMs = ROUND_MS
-    for (let attempt = 0, setbacks = 0; this.#hasJobs(); attempt++) {
+  /** Nearly every batch ends with its first round, which awaits no promise of its own. `own` saves it a lookup. */
+  start(own: OwnCopy | null): void {
+    const { floors } = this.#deps
+    const { bucket } = this.#key.name
+    if (floors.isKnown(bucket)) this.#startRound(own)
+    else this.#watch(floors.learn(bucket).then((isKnown) => (isKnown ? this.#startRound(null) : this.#fail())))
+  }
+
+  #startRound(own: OwnCopy | null): void {
+    if (!this.#hasJobs()) return this.#end()
+    const { clock, clusterView, acceptor } = this.#deps
+    let lastDeadlineAt = 0
+    let trace: string | null = null
+    for (const job of this.#jobs) {
+      lastDeadlineAt = Math.max(lastDeadlineAt, job.deadlineAt)
+      trace ??= job.trace
+    }
+    this.#roundStartedAt = clock.monotonic()
+    const deadlineAt = Math.min(lastDeadlineAt, this.#roundStartedAt + this.#roundMs)
+    const isFirst = this.#rounds++ === 0
+    try {
       const view = clusterView()
-      const lastDeadlineAt = this.#jobs.reduce((latest, job) => Math.max(latest, job.deadlineAt), 0)
-      const startedAt = clock.monotonic()
-      const deadlineAt = Math.min(lastDeadlineAt, startedAt + roundMs)
-      const trace = this.#jobs.find((job) => job.trace !== null)?.trace ?? null
-      const round = new PaxosRound(this.#deps, view, this.#name, deadlineAt, trace)
+      if (isFirst) this.#ringVersion = view.ring.version
+      const round = new PaxosRound(this.#deps, view, this.#key.name, deadlineAt, trace)
       // The register records which of this node's proposals were adopted. Only an acceptor can keep the sweeper from
       // removing it, so the batch fails if this node is no longer one.
-      const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.version <= ringVersion + 1
+      const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.version <= this.#ringVersion + 1
       const canStart = isAcceptor && round.isQuorumInReach
-      if (canStart || this.#round === null) this.#round = round
-      if (!canStart) return this.#fail()
-      if (await (attempt === 0 ? this.#firstRound(round) : this.#fullRound(round))) return
-      if (round.isFull) this.#refuseWrites()
-      if (clock.monotonic() - startedAt >= roundMs / 2) roundMs *= 2
-      setbacks = round.isContended ? 0 : setbacks + 1
-      if (setbacks > SETBACKS_MAX) return this.#fail()
-      if (attempt > 0) await sleep(clock, random.next() * Math.min(2 ** attempt, BACKOFF_MS_MAX))
+      if (canStart || isFirst) this.#round = round
+      if (!canStart) this.#fail()
+      else if (isFirst) this.#firstRound(round, own ?? ownCopyOf(acceptor.held(this.#key.name)))
+      else this.#watch(this.#fullRound(round))
+    } catch (error) {
+      this.#abort(error)
     }
+  }
+
+  /** Starts the next round after one that has not answered the jobs. */
+  #retry(round: PaxosRound): void {
+    const { clock, random, collisions } = this.#deps
+    if (round.isFull) this.#refuseWrites()
+    if (clock.monotonic() - this.#roundStartedAt >= this.#roundMs / 2) this.#roundMs *= 2
+    const { isContended } = round
+    if (isContended) collisions.add(this.#key.id)
+    this.#setbacks = isContended ? 0 : this.#setbacks + 1
+    if (this.#setbacks > SETBACKS_MAX) return this.#fail()
+    if (this.#rounds === 1) return this.#startRound(null)
+    clock.after(random.next() * Math.min(2 ** (this.#rounds - 1), BACKOFF_MS_MAX), () => this.#startRound(null))
   }
 
   #hasJobs(): boolean {
-    if (this.#jobs.some((job) => job.isOver)) this.#jobs = this.#jobs.filter((job) => !job.isOver)
+    if (this.#jobs.some(isOver)) this.#jobs = this.#jobs.filter((job) => !job.isOver)
     return this.#jobs.length > 0
   }
 
-  /**
-   * The fast path, which assumes that this node holds the newest register and so skips a phase where it can. Returns
-   * whether the jobs have been answered.
-   */
-  async #firstRound(round: PaxosRound): Promise<boolean> {
-    const { acceptor, ballots, clock } = this.#deps
-    const own = acceptor.held(this.#name)
-    const ballot = ballots.next(own.ballot, clock.now())
-    const jobs = this.#jobs
-    const proposal = this.#propose(own, ballot)
-    if (!this.#mustWrite(proposal)) {
-      const chosen = await round.read()
-      const confirmed = chosen && this.#propose(chosen, ballot)
-      return confirmed !== null && !this.#mustWrite(confirmed) && this.#succeed(resultsOf(jobs, confirmed))
-    }
-    if (!isPairQuorum(round.primaries)) return this.#fullRound(round)
-    const promised = round.prepareAlone(ballot, own)
-    if (!(promised instanceof Promise ? await promised : promised)) return false
-    // A job that timed out during the wait was answered `not-applied`, so this proposal must not be sent.
-    if (jobs.some((job) => job.isOver)) return false
-    return this.#offer(round, offerOf(proposal, ballot, own.ballot), resultsOf(jobs, proposal))
+  /** Assumes that this node holds the newest register, and so skips a phase where it can. */
+  #firstRound(round: PaxosRound, { held, register }: OwnCopy): void {
+    const { ballots, clock } = this.#deps
+    const ballot = ballots.next(held.ballot, clock.now())
+    const proposal = this.#propose(register, ballot)
+    if (!this.#mustWrite(proposal)) return this.#watch(this.#confirm(round, ballot))
+    if (!isPairQuorum(round.primaries)) return this.#watch(this.#fullRound(round))
+    const promised = round.prepareAlone(this.#key.id, ballot, held, round.deadlineAt - this.#roundStartedAt)
+    if (promised === true) return this.#offer(round, proposal, ballot, held.ballot)
+    this.#watch(
+      Promise.resolve(promised).then((hasPromised) => {
+        // A job that timed out during the wait was answered `not-applied`, so this proposal must not be sent.
+        if (!hasPromised || this.#jobs.some(isOver)) this.#retry(round)
+        else this.#offer(round, proposal, ballot, held.ballot)
+      }),
+    )
   }
 
-  async #fullRound(round: PaxosRound): Promise<boolean> {
+  /** Answers the jobs without a write, if they leave the chosen register unchanged. */
+  async #confirm(round: PaxosRound, ballot: Ballot): Promise<void> {
+    const chosen = await round.read()
+    const confirmed = chosen && this.#propose(registerOf(chosen), ballot)
+    if (confirmed === null || this.#mustWrite(confirmed)) this.#retry(round)
+    else this.#succeed({ jobs: this.#jobs, results: confirmed.results })
+  }
+
+  async #fullRound(round: PaxosRound): Promise<void> {
     const { acceptor, ballots, clock, run } = this.#deps
-    const own = acceptor.held(this.#name)
+    const own = acceptor.held(this.#key.name)
     const ballot = ballots.next(own.ballot, clock.now())
     const promised = await round.prepare('propose', ballot, own)
-    if (promised === null || !this.#hasJobs()) return false
+    if (promised === null || !this.#hasJobs()) return this.#retry(round)
     const base = newestOf(promised)
-    const adopted = adoptedOf(base.register && decodeRegister(base.register), run(), [
-      ...(this.#proposed?.keys() ?? []),
-    ])
-    if (adopted === 'unknown') {
-      this.#fail()
-      return true
-    }
+    const register = registerOf(base)
+    const adopted = adoptedOf(register, run(), [...(this.#proposed?.keys() ?? [])])
+    if (adopted === 'unknown') return this.#fail()
     const earlier = adopted === null ? undefined : this.#proposed?.get(adopted)
     invariant(adopted === null || earlier !== undefined, 'an adopted proposal is completed, and not applied again')
-    if (earlier !== undefined) {
-      const fate = await round.accept({ ballot, after: null, addsData: false, register: base.register })
-      return fate === 'chosen' && this.#succeed(earlier)
-    }
     // Even a batch that changes nothing writes the register, so that every proposal in flight is either completed or
     // overridden.
-    const proposal = this.#propose(base, ballot)
-    return this.#offer(round, offerOf(proposal, ballot, null), resultsOf(this.#jobs, proposal))
+    if (earlier === undefined) return this.#offer(round, this.#propose(register, ballot), ballot, null)
+    round.accept({ ballot, after: null, addsData: false, register: base.register }, (fate) =>
+      fate === 'chosen' ? this.#succeed(earlier) : this.#retry(round),
+    )
   }
 
   #mustWrite({ isChange }: Proposal): boolean {
     return isChange || this.#jobs.some(({ command }) => command.steps.length === 0)
   }
 
-  #propose({ register }: Held, ballot: Ballot): Proposal {
+  #propose(base: Register | null, ballot: Ballot): Proposal {
     const { clock, run, nowMs, takeover } = this.#deps
     const monotonicMs = clock.monotonic()
-    const base = register && decodeRegister(register)
     if (base?.results && base.writers.at(-1)?.run !== run()) takeover.at = monotonicMs
     const commands = this.#jobs.map((job) => (job.command.token === null ? job.command : this.#aged(job, monotonicMs)))
     return propose(base, commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs })
@@ -194,23 +240,26 @@ export class ProposalBatch {
     return since === Infinity ? aged(command, now - sentAt) : asRetry(command, now - Math.min(since, sentAt))
   }
 
-  async #offer(round: PaxosRound, offer: Offer, results: Results): Promise<boolean> {
-    for (const [job] of results) {
+  #offer(round: PaxosRound, { register, addsData, results }: Proposal, ballot: Ballot, after: Ballot | null): void {
+    const jobs = this.#jobs
+    for (const job of jobs) {
       invariant(!job.isOver, 'a command that has been answered is not proposed')
       job.exposures++
     }
-    const fate = await round.accept(offer)
-    if (fate === 'chosen') return this.#succeed(results)
-    if (fate === 'unknown') (this.#proposed ??= new Map()).set(offer.ballot, results)
-    else for (const [job] of results) job.exposures--
-    return false
+    round.accept({ ballot, after, addsData, register: encodeRegister(register) }, (fate) => {
+      if (fate === 'chosen') return this.#succeed({ jobs, results })
+      if (fate === 'unknown') (this.#proposed ??= new Map()).set(ballot, { jobs, results })
+      else for (const job of jobs) job.exposures--
+      this.#retry(round)
+    })
   }
 
-  #succeed(results: Results): true {
+  #succeed({ jobs, results }: Results): void {
     const { answers, granted, durable } = this.tally ?? NO_TALLY
-    for (const [job, result] of results) {
+    for (let at = 0; at < jobs.length; at++) {
+      const result = results[at] as CommandResult
       const isDone = typeof result !== 'string'
-      job.end({
+      jobs[at]?.end({
         type: 'command',
         verdict: isDone ? 'done' : result,
         mayApply: false,
@@ -220,7 +269,7 @@ export class ProposalBatch {
         durable,
       })
     }
-    return true
+    this.#end()
   }
 
   /** The reads of the batch go on, because they may need no space. */
@@ -232,6 +281,22 @@ export class ProposalBatch {
   #fail(): void {
     const { tally } = this
     for (const job of this.#jobs) job.end(failureOf(job, 'no-quorum', tally))
+    this.#end()
+  }
+
+  #watch(step: Promise<void>): void {
+    step.catch((error: unknown) => this.#abort(error))
+  }
+
+  #abort(error: unknown): void {
+    this.#deps.background(Promise.reject(error))
+    this.#end()
+  }
+
+  #end(): void {
+    const done = this.#done
+    this.#done = null
+    done?.()
   }
 }
 
@@ -241,10 +306,14 @@ export function failureOf(job: Job, verdict: 'no-quorum' | 'storage-full', tally
   return { type: 'command', verdict, mayApply: job.exposures > 0, results: [], ...(tally ?? NO_TALLY) }
 }
 
-function offerOf({ register, addsData }: Proposal, ballot: Ballot, after: Ballot | null): Offer {
-  return { ballot, after, addsData, register: encodeRegister(register) }
+export function ownCopyOf(held: Stored): OwnCopy {
+  return { held, register: registerOf(held) }
 }
 
-function resultsOf(jobs: readonly Job[], { results }: Proposal): Results {
-  return jobs.map((job, i) => [job, results[i] as CommandResult])
+function registerOf({ register }: Held): Register | null {
+  return register && decodeRegister(register)
+}
+
+function isOver(job: Job): boolean {
+  return job.isOver
 }

@@ -9,23 +9,25 @@ import { FanOut, type Timed } from '../coordinator/fan-out.ts'
 import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
-import { invariant } from '../errors.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
-import { ProposalBatch, type ProposalBatchDeps, failureOf, type Job } from './batch.ts'
+import { type BatchKey, failureOf, type Job, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './batch.ts'
 import { cacheStore, registerStore } from './cell-stores.ts'
 import { hasProgram, type Programs, SerialBatch } from './serial-batch.ts'
 
 export interface ProposerDeps extends ProposalBatchDeps {
   readonly keys: KeyCoordinator
   readonly programs: Programs | undefined
-  /** Keeps the node from stopping until the work has ended. */
-  readonly background: (work: Promise<void>) => void
+  /** Keeps the node from stopping until the returned function is called. */
+  readonly beginWork: () => () => void
 }
 
-interface Lane {
+interface Lane extends BatchKey {
   readonly waiting: Job[]
   batch: ProposalBatch | SerialBatch | null
+  readonly endWork: () => void
 }
+
+type Done = (reply: CommandReply) => void
 
 const BATCH_COMMANDS_MAX = 512
 /** A command may time out this much too early, so that commands with close deadlines can share a timer. */
@@ -40,26 +42,59 @@ export class Proposer {
     this.#deps = deps
   }
 
-  /** See `Job` for `transitMs` and `isOptimistic`. */
-  submit(
+  /** See `Job` for `transitMs`. */
+  propose(
     name: KeyName,
     command: Command,
     budgetMs: number,
     trace: string | null,
     transitMs: number | null = null,
-    isOptimistic: boolean = false,
   ): Promise<CommandReply> {
-    const id = idOf(name)
-    const known = this.#lanes.get(id)
-    const lane = known ?? { waiting: [], batch: null }
-    const job = this.#jobOf(lane, command, budgetMs, trace, transitMs)
-    job.isOptimistic = isOptimistic
-    lane.waiting.push(job)
-    if (known === undefined) this.#deps.background(this.#drain(id, name, lane))
-    return job.reply.promise
+    return new Promise((done) => {
+      const lane = this.#laneOf(name)
+      this.#enqueue(lane, this.#jobOf(lane, command, budgetMs, trace, transitMs, done), null)
+    })
   }
 
-  #jobOf(lane: Lane, command: Command, budgetMs: number, trace: string | null, transitMs: number | null): QueuedJob {
+  /** Proposes a command whose key seems uncontended by `own`. `done` runs once, possibly synchronously. */
+  proposeOptimistically(
+    name: KeyName,
+    command: Command,
+    budgetMs: number,
+    trace: string | null,
+    own: OwnCopy,
+    done: Done,
+  ): void {
+    const lane = this.#laneOf(name)
+    const job = this.#jobOf(lane, command, budgetMs, trace, null, done)
+    job.isOptimistic = true
+    this.#enqueue(lane, job, own)
+  }
+
+  #laneOf(name: KeyName): Lane {
+    const id = idOf(name)
+    const known = this.#lanes.get(id)
+    if (known !== undefined) return known
+    const { acceptor, beginWork } = this.#deps
+    const lane = { name, id, waiting: [], batch: null, endWork: beginWork() }
+    this.#lanes.set(id, lane)
+    acceptor.proposing.add(id)
+    return lane
+  }
+
+  #enqueue(lane: Lane, job: Job, own: OwnCopy | null): void {
+    lane.waiting.push(job)
+    if (lane.batch === null) this.#runNext(lane, own)
+  }
+
+  #jobOf(
+    lane: Lane,
+    command: Command,
+    budgetMs: number,
+    trace: string | null,
+    transitMs: number | null,
+    done: Done,
+  ): QueuedJob {
     const { clock } = this.#deps
     const arrivedAt = clock.monotonic()
     const deadlineAt = arrivedAt + budgetMs
@@ -71,46 +106,46 @@ export class Proposer {
       sharedAt < deadlineAt - DEADLINES_APART_MS
     )
       this.#fanOut = new FanOut(clock, deadlineAt - Math.min(DEADLINES_APART_MS, budgetMs / 100) / 2, Infinity)
-    const job = new QueuedJob(lane, command, arrivedAt, transitMs, trace, this.#fanOut)
+    const job = new QueuedJob(lane, command, arrivedAt, transitMs, trace, this.#fanOut, done)
     this.#fanOut.run(job)
     return job
   }
 
-  async #drain(id: string, name: KeyName, lane: Lane): Promise<void> {
-    const { proposing } = this.#deps.acceptor
-    invariant(!this.#lanes.has(id), 'one batch at a time runs for a key')
-    this.#lanes.set(id, lane)
-    proposing.add(id)
-    try {
-      while (lane.waiting.length > 0) {
-        lane.batch = this.#nextBatch(name, lane)
-        await lane.batch.run()
-      }
-    } finally {
-      this.#lanes.delete(id)
-      proposing.delete(id)
+  /** Runs the lane's next batch, or removes the lane if no job waits. */
+  #runNext(lane: Lane, own: OwnCopy | null): void {
+    const deps = this.#deps
+    if (lane.waiting.length === 0) {
+      this.#lanes.delete(lane.id)
+      deps.acceptor.proposing.delete(lane.id)
+      return lane.endWork()
     }
+    const next = (): void => this.#runNext(lane, null)
+    const batch = (lane.batch = this.#nextBatch(lane, next))
+    if (batch instanceof ProposalBatch) batch.start(own)
+    else deps.background(batch.run().finally(next))
   }
 
   /**
    * Takes the waiting jobs that need the same kind of batch as the first. Waiting jobs are concurrent, so they may be
    * reordered.
    */
-  #nextBatch(name: KeyName, lane: Lane): ProposalBatch | SerialBatch {
+  #nextBatch(lane: Lane, done: () => void): ProposalBatch | SerialBatch {
     const deps = this.#deps
     const { clock, keys, programs } = deps
-    const { settings } = deps.clusterView().settingsOf(name.bucket)
+    const { settings } = deps.clusterView().settingsOf(lane.name.bucket)
     const taken = lane.waiting.splice(0, BATCH_COMMANDS_MAX)
-    if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, name, settings), taken)
-    if (!taken.some(isSerial)) return new ProposalBatch(deps, name, taken)
+    if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, lane.name, settings), taken)
+    if (!taken.some(isSerial)) return new ProposalBatch(deps, lane, taken, done)
     const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
     const isSerialFirst = serial[0] === taken[0]
     lane.waiting.unshift(...(isSerialFirst ? plain : serial))
-    if (!isSerialFirst) return new ProposalBatch(deps, name, plain)
+    if (!isSerialFirst) return new ProposalBatch(deps, lane, plain, done)
     const store = registerStore(async (steps, deadlineAt) => {
-      const job = this.#jobOf(lane, { steps, token: null, ageMs: 0 }, deadlineAt - clock.monotonic(), null, null)
-      await new ProposalBatch(deps, name, [job]).run()
-      return job.reply.promise
+      const reply = Promise.withResolvers<CommandReply>()
+      const command = { steps, token: null, ageMs: 0 }
+      const job = this.#jobOf(lane, command, deadlineAt - clock.monotonic(), null, null, reply.resolve)
+      await new Promise<void>((ended) => new ProposalBatch(deps, lane, [job], ended).start(null))
+      return reply.promise
     })
     return new SerialBatch(deps, programs, store, serial)
   }
@@ -126,12 +161,12 @@ class QueuedJob implements Job, Timed {
   readonly transitMs: number | null
   readonly deadlineAt: number
   readonly trace: string | null
-  readonly reply: PromiseWithResolvers<CommandReply> = Promise.withResolvers()
   isOptimistic = false
   exposures = 0
   isOver = false
   readonly #lane: Lane
   readonly #fanOut: FanOut
+  readonly #done: Done
 
   constructor(
     lane: Lane,
@@ -140,6 +175,7 @@ class QueuedJob implements Job, Timed {
     transitMs: number | null,
     trace: string | null,
     fanOut: FanOut,
+    done: Done,
   ) {
     this.command = command
     this.arrivedAt = arrivedAt
@@ -148,6 +184,7 @@ class QueuedJob implements Job, Timed {
     this.trace = trace
     this.#lane = lane
     this.#fanOut = fanOut
+    this.#done = done
   }
 
   begin(): void {}
@@ -160,6 +197,6 @@ class QueuedJob implements Job, Timed {
     if (this.isOver) return
     this.isOver = true
     this.#fanOut.release()
-    this.reply.resolve(reply)
+    this.#done(reply)
   }
 }

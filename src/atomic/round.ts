@@ -4,10 +4,11 @@
 // promise or vote never counts across a membership change or the replacement of a storage.
 
 import type { DotAllocator } from '../coordinator/dot-allocator.ts'
-import { quorumCall } from '../coordinator/quorum-call.ts'
-import { failWith, type Loss, orLoss } from '../coordinator/replica-answers.ts'
+import { type QuorumCall, quorumCall } from '../coordinator/quorum-call.ts'
+import { failWith, type Loss, lossOf, orLoss } from '../coordinator/replica-answers.ts'
 import { slowLast } from '../coordinator/read-targets.ts'
-import type { Replicas } from '../coordinator/replicas.ts'
+import type { Queued } from '../coordinator/replica-batches.ts'
+import type { AtomicQuestion, Replicas } from '../coordinator/replicas.ts'
 import {
   type Ballot,
   chosenOf,
@@ -25,16 +26,10 @@ import type { KeyName } from '../core/ring/partition.ts'
 import type { Primaries } from '../core/ring/ring.ts'
 import { invariant } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
-import type {
-  AcceptReply,
-  AcceptRequest,
-  AtomicAddress,
-  CommandReply,
-  PrepareReply,
-  PrepareRequest,
-} from '../protocol/atomic-messages.ts'
-import type { Acceptor } from './acceptor.ts'
+import type { AcceptRequest, AtomicAddress, CommandReply, PrepareRequest } from '../protocol/atomic-messages.ts'
+import type { Acceptor, Stored } from './acceptor.ts'
 import type { Ballots } from './ballots.ts'
+import { type AcceptingRound, type Answer, FastAccept, isGranted, withoutBase } from './fast-accept.ts'
 
 export interface PaxosRoundDeps {
   readonly clock: Clock
@@ -49,8 +44,6 @@ export interface PaxosRoundDeps {
   readonly hedgeMs: number
 }
 
-type Answer = PrepareReply | AcceptReply | Loss
-
 /** The acceptors' answers in the last phase, for receipts and errors. */
 export type VoteTally = Pick<CommandReply, 'answers' | 'granted' | 'durable'>
 
@@ -61,18 +54,22 @@ export type Fate = 'chosen' | 'refused' | 'unknown'
 
 type Ask = (member: string, request: AcceptRequest, done: (answer: Answer) => void) => void
 
-const UNREACHABLE: Loss = { type: 'unreachable' }
+type Phase = Omit<QuorumCall<Answer>, 'clock' | 'hedgeMs'> & Required<Pick<QuorumCall<Answer>, 'judge'>>
 
-export class PaxosRound {
+const UNREACHABLE: Loss = { type: 'unreachable' }
+const NO_ANSWERS: ReadonlyMap<string, Answer> = new Map()
+
+export class PaxosRound implements AcceptingRound {
   readonly address: AtomicAddress
   readonly primaries: Primaries
   /** The primary replicas; during a membership change, both the old and the new ones. */
   readonly acceptors: readonly string[]
+  readonly self: string
+  readonly deadlineAt: number
+  readonly trace: string | null
   readonly #deps: PaxosRoundDeps
-  readonly #self: string
-  readonly #deadlineAt: number
-  readonly #trace: string | null
-  #answers: ReadonlyMap<string, Answer> | null = null
+  /** The answers in the last phase, which may still be running. */
+  #answers: Pick<ReadonlyMap<string, Answer>, 'get'> | null = null
   /** The acceptors that the last phase asked, if not all. */
   #asked: readonly string[] | null = null
   #addsData = false
@@ -81,9 +78,9 @@ export class PaxosRound {
     const { bucket, key, partition } = name
     const { ring, membersDigest } = view
     this.#deps = deps
-    this.#self = view.self
-    this.#deadlineAt = deadlineAt
-    this.#trace = trace
+    this.self = view.self
+    this.deadlineAt = deadlineAt
+    this.trace = trace
     this.address = { bucket, key, partition, membersDigest, settingsVersion: view.settingsOf(bucket).version }
     this.primaries = ring.quorumsOf(partition)
     this.acceptors = ring.primaries(partition)
@@ -95,20 +92,18 @@ export class PaxosRound {
 
   /** Returns the chosen proposal, or null if the acceptors that answer do not agree on one. It changes nothing. */
   async read(asksAll: boolean = false): Promise<Held | null> {
-    const { clock, hedgeMs, canAsk, acceptor, replicas } = this.#deps
+    const { canAsk, acceptor, replicas } = this.#deps
     const { primaries, acceptors } = this
-    const isAcceptor = acceptors.includes(this.#self)
+    const isAcceptor = acceptors.includes(this.self)
     const own = isAcceptor ? acceptor.held(this.address) : NOTHING_HELD
-    const others = slowLast(acceptors, replicas.slow).filter((member) => member !== this.#self && canAsk(member))
-    const inReach = isAcceptor ? [this.#self, ...others] : others
+    const others = slowLast(acceptors, replicas.slow).filter((member) => member !== this.self && canAsk(member))
+    const inReach = isAcceptor ? [this.self, ...others] : others
     const needed = primaries.others === null && own.isVote ? majorityOf(acceptors.length) : inReach.length
     const first = asksAll ? inReach : inReach.slice(0, needed)
     const request = this.#prepareRequest('read', NO_BALLOT, own)
-    const asked: string[] = (this.#asked = [])
+    const asked: string[] = []
     let chosen: Held | null = null
-    this.#answers = await quorumCall<Answer>({
-      clock,
-      hedgeMs,
+    await this.#phase(asked, {
       first,
       reserve: acceptors.filter((member) => !first.includes(member)),
       isSlow: (member) => replicas.slow.has(member),
@@ -130,7 +125,7 @@ export class PaxosRound {
   /** Returns what the reachable acceptors hold, chosen or not. This node's record counts even during a rebuild. */
   async salvage(): Promise<readonly Held[]> {
     const { clock, hedgeMs, canAsk, acceptor } = this.#deps
-    const own = this.acceptors.includes(this.#self) ? [acceptor.held(this.address)] : []
+    const own = this.acceptors.includes(this.self) ? [acceptor.held(this.address)] : []
     const request = this.#prepareRequest('read', NO_BALLOT, NOTHING_HELD)
     const heldIn = (answers: ReadonlyMap<string, Answer>): Held[] => [
       ...own,
@@ -139,46 +134,43 @@ export class PaxosRound {
     return await quorumCall<Answer>({
       clock,
       hedgeMs,
-      first: this.acceptors.filter((member) => member !== this.#self && canAsk(member)),
+      first: this.acceptors.filter((member) => member !== this.self && canAsk(member)),
       ask: (member, done) => this.#ask(member, request, done),
       judge: (answers) => (heldIn(answers).some(({ register }) => register !== null) ? 'doubtful' : 'open'),
     }).then(heldIn)
   }
 
   /**
-   * Runs the prepare phase on this node's acceptor only (see `mayVote`), and returns whether it promised. `own` is its
-   * stored proposal.
+   * Runs the prepare phase on this node's acceptor only (see `mayVote` and `Acceptor.promiseToSelf`), and returns
+   * whether it promised.
    */
-  prepareAlone(ballot: Ballot, own: Held): Eventually<boolean> {
-    let granted: boolean | undefined
-    let resolve: ((isGranted: boolean) => void) | undefined
-    this.#ask(this.#self, this.#prepareRequest('propose', ballot, own), (answer) => {
-      granted = isGranted(answer)
-      if (!granted) [this.#asked, this.#answers] = [[this.#self], new Map([[this.#self, answer]])]
-      resolve?.(granted)
-    })
-    return granted ?? new Promise((later) => (resolve = later))
+  prepareAlone(id: string, ballot: Ballot, own: Stored, budgetMs: number): Eventually<boolean> {
+    const promised = orLoss(() => this.#deps.acceptor.promiseToSelf(id, own, ballot, budgetMs))
+    if (promised === true) return true
+    const fail = (loss: Loss): false => {
+      this.#asked = [this.self]
+      this.#answers = new Map([[this.self, loss]])
+      return false
+    }
+    return promised instanceof Promise ? promised.catch((error: unknown) => fail(lossOf(error))) : fail(promised)
   }
 
   /** Returns what the acceptors that promised hold, or null if they are too few: `propose` needs a quorum, and `sweep` all. */
   async prepare(purpose: 'propose' | 'sweep', ballot: Ballot, own: Held): Promise<readonly Held[] | null> {
-    const { clock, hedgeMs, replicas } = this.#deps
+    const { replicas } = this.#deps
     const request = this.#prepareRequest(purpose, ballot, own)
     const first = this.acceptors
     const isEnough = (answers: ReadonlyMap<string, Answer>): boolean => {
       const hasPromised = (member: string): boolean => isGranted(answers.get(member))
       return purpose === 'propose' ? isQuorum(this.primaries, hasPromised) : first.every(hasPromised)
     }
-    this.#asked = first
-    const answers = (this.#answers = await quorumCall<Answer>({
-      clock,
-      hedgeMs,
+    const answers = await this.#phase(null, {
       first,
       ask: (member, done) => this.#ask(member, request, done),
       judge: (answers) => (isEnough(answers) ? 'enough' : doubtOf(answers)),
       isSlow: (member) => replicas.slow.has(member),
       asksAgain: isAway,
-    }))
+    })
     return isEnough(answers) ? [...reportsIn(answers, own).values()] : null
   }
 
@@ -186,12 +178,11 @@ export class PaxosRound {
    * With `after`, the proposal is valid only once another acceptor has voted for it, so this node votes after that one.
    * Two other votes choose it without waiting for the local fsync.
    */
-  async accept(offer: Offer): Promise<Fate> {
-    const { clock, hedgeMs, dotAllocator, inProgress, replicas } = this.#deps
-    const { acceptors, address } = this
-    const dot = dotAllocator.next(address.partition)
+  accept(offer: Offer, done: (fate: Fate) => void): void {
+    const { dotAllocator, inProgress, replicas, canAsk } = this.#deps
+    const dot = dotAllocator.next(this.address.partition)
     // The fields are copied one by one, because object spread would cost more than the rest of this method.
-    const { bucket, key, partition, membersDigest, settingsVersion } = address
+    const { bucket, key, partition, membersDigest, settingsVersion } = this.address
     const { ballot, after, addsData, register } = offer
     invariant(
       after === null || isPairQuorum(this.primaries),
@@ -212,49 +203,73 @@ export class PaxosRound {
       actor,
       counter,
     }
+    this.#addsData = addsData
+    const endWrite = inProgress(dot)
+    const end = (fate: Fate): void => {
+      endWrite()
+      done(fate)
+    }
+    if (after === null || !replicas.full.isEmpty || !this.acceptors.every(canAsk))
+      return void this.#acceptInFull(request, null).then(end)
+    const fast = new FastAccept(this, request, (isChosen) => {
+      if (isChosen) end('chosen')
+      else void this.#acceptInFull(request, fast).then(end)
+    })
+    this.#answers = fast
+    fast.begin()
+  }
+
+  async #acceptInFull(request: AcceptRequest, fast: FastAccept | null): Promise<Fate> {
+    const { dotAllocator, replicas } = this.#deps
+    const { acceptors } = this
     const isChosen = (answers: ReadonlyMap<string, Answer>): boolean =>
       isQuorum(this.primaries, (member) => isGranted(answers.get(member)))
-    this.#addsData = offer.addsData
-    const { isFull } = this
-    const ask: Ask = isFull ? this.#askingFullFirst() : (member, sent, done) => this.#ask(member, sent, done)
+    const isFull = fast === null && this.isFull
+    const adoptable = new Set(acceptors.filter((member) => fast?.hasAsked(member)))
+    const askOrAdopt: Ask = (member, sent, done) =>
+      adoptable.delete(member) ? fast?.adopt(member, done) : this.#ask(member, sent, done)
+    const ask = isFull ? this.#askingFullFirst() : askOrAdopt
     let othersLeft = acceptors.length - 1
     let unasked = othersLeft
     let wasLost = false
     let takeOwn: ((answer: Answer) => void) | null = null
     const askInPair = (member: string, done: (answer: Answer) => void): void => {
-      if (member === this.#self) return void (takeOwn = done)
+      if (member === this.self) return void (takeOwn = done)
       // An acceptor that is asked again has been counted off once.
       if (unasked-- <= 0) othersLeft++
       ask(member, request, (answer) => {
         const take = isGranted(answer) || --othersLeft === 0 ? takeOwn : null
         if (take !== null) {
           takeOwn = null
-          if (isGranted(answer)) this.#ask(this.#self, { ...request, after: null }, take)
+          if (isGranted(answer)) askOrAdopt(this.self, withoutBase(request), take)
           else take(NOT_ASKED)
         }
         done(answer)
       })
     }
-    const end = inProgress(dot)
-    this.#asked = null
-    const answers = (this.#answers = await quorumCall<Answer>({
-      clock,
-      hedgeMs,
-      first: [this.#self, ...acceptors.filter((member) => member !== this.#self)],
-      ask: offer.after === null ? (member, done) => ask(member, request, done) : askInPair,
+    const answers = await this.#phase(null, {
+      first: [this.self, ...acceptors.filter((member) => member !== this.self)],
+      ask: request.after === null ? (member, done) => ask(member, request, done) : askInPair,
       judge: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
-      isSlow: (member) => (member === this.#self ? takeOwn !== null : replicas.slow.has(member)),
+      isSlow: (member) => (member === this.self ? takeOwn !== null : replicas.slow.has(member)),
       asksAgain: (answer, member) => {
         // An acceptor whose reply was lost may have voted, whatever it answers next.
         wasLost ||= answer.type === 'failed'
-        return !isFull && member !== this.#self && isAway(answer)
+        return !isFull && member !== this.self && isAway(answer)
       },
-    }))
+    })
     takeOwn = null
-    end()
     if (isChosen(answers)) return 'chosen'
-    if (![...answers.values()].some(isGranted)) dotAllocator.abandon(address.partition, dot)
+    if (![...answers.values()].some(isGranted)) dotAllocator.abandon(request.partition, request)
     return wasLost || acceptors.some((member) => mayHold(answers.get(member))) ? 'unknown' : 'refused'
+  }
+
+  /** `asked` is filled while the phase runs, or null if the phase asks every acceptor. */
+  #phase(asked: readonly string[] | null, phase: Phase): Promise<ReadonlyMap<string, Answer>> {
+    const { clock, hedgeMs } = this.#deps
+    this.#asked = asked
+    this.#answers = NO_ANSWERS
+    return quorumCall<Answer>({ ...phase, clock, hedgeMs, judge: (answers) => phase.judge((this.#answers = answers)) })
   }
 
   /** Whether the last proposal cannot reach a quorum because too many acceptors are full. */
@@ -275,7 +290,7 @@ export class PaxosRound {
    * (`coordinator/full-replicas.ts`).
    */
   #askingFullFirst(): Ask {
-    const first = this.acceptors.filter((member) => member !== this.#self && this.#deps.replicas.full.has(member))
+    const first = this.acceptors.filter((member) => member !== this.self && this.#deps.replicas.full.has(member))
     const waiting: (() => void)[] = []
     let left = first.length
     let hasVote = false
@@ -295,7 +310,7 @@ export class PaxosRound {
 
   /** Whether an acceptor in the last phase had a higher ballot or a newer proposal. Another round is then likely to succeed. */
   get isContended(): boolean {
-    return this.#answers?.values().some((answer) => 'isGranted' in answer && !answer.isGranted) === true
+    return this.acceptors.some((member) => isOutvoted(this.#answers?.get(member)))
   }
 
   get tally(): VoteTally {
@@ -333,20 +348,36 @@ export class PaxosRound {
   }
 
   #ask(member: string, request: PrepareRequest | AcceptRequest, done: (answer: Answer) => void): void {
-    const { clock, acceptor, replicas, ballots, canAsk } = this.#deps
-    const budgetMs = this.#deadlineAt - clock.monotonic()
-    if (budgetMs <= 0 || !canAsk(member)) return done(UNREACHABLE)
-    if (member !== this.#self) {
-      // A batch is answered only when all its requests are. So reads and accepts are batched separately, and a prepare is
-      // sent alone, since it may wait for an fsync that the other keys do not need.
-      const group = request.type === 'accept' ? 'accept' : request.purpose === 'read' ? 'read' : null
-      const bytes = request.key.length + (request.type === 'accept' ? (request.register?.length ?? 0) : 0)
-      return replicas.callAtomic(member, { request, trace: this.#trace }, group, bytes, this.#deadlineAt, (answer) => {
-        if ('highest' in answer) ballots.promises.observe(answer.highest)
-        if (request.type === 'accept' && request.addsData) replicas.full.note(member, answer)
-        done(answer)
-      })
+    const { clock, canAsk } = this.#deps
+    const { deadlineAt, trace } = this
+    if (deadlineAt <= clock.monotonic() || !canAsk(member)) return done(UNREACHABLE)
+    if (member === this.self) return this.askSelf(request, done)
+    const take = (answer: Answer): void => {
+      this.observe(member, request, answer)
+      done(answer)
     }
+    this.send(member, { question: { request, trace }, deadlineAt, done: take })
+  }
+
+  send(member: string, queued: Queued<AtomicQuestion & { request: PrepareRequest | AcceptRequest }, Answer>): void {
+    const { request } = queued.question
+    // A batch is answered only when all its requests are. So reads and accepts are batched separately, and a prepare is
+    // sent alone, since it may wait for an fsync that the other keys do not need.
+    const group = request.type === 'accept' ? 'accept' : request.purpose === 'read' ? 'read' : null
+    const bytes = request.key.length + (request.type === 'accept' ? (request.register?.length ?? 0) : 0)
+    this.#deps.replicas.queueAtomic(member, group, bytes, queued)
+  }
+
+  observe(member: string, request: PrepareRequest | AcceptRequest, answer: Answer): void {
+    const { ballots, replicas } = this.#deps
+    if (answer.type === 'accept' || answer.type === 'prepare') ballots.promises.observe(answer.highest)
+    if (request.type === 'accept' && request.addsData) replicas.full.note(member, answer)
+  }
+
+  askSelf(request: PrepareRequest | AcceptRequest, done: (answer: Answer) => void): void {
+    const { clock, acceptor } = this.#deps
+    const budgetMs = this.deadlineAt - clock.monotonic()
+    if (budgetMs <= 0) return done(UNREACHABLE)
     const answer = orLoss(() =>
       request.type === 'prepare' ? acceptor.prepare(request, budgetMs) : acceptor.accept(request, budgetMs),
     )
@@ -358,8 +389,9 @@ export class PaxosRound {
 /** Stands for the answer of an acceptor that was not asked, because none of the full acceptors voted. */
 const NOT_ASKED: Loss = { type: 'unreachable' }
 
-function isGranted(answer: Answer | undefined): boolean {
-  return answer !== undefined && 'isGranted' in answer && answer.isGranted
+/** Whether the acceptor has a higher ballot or a newer proposal. */
+function isOutvoted(answer: Answer | undefined): boolean {
+  return answer !== undefined && 'isGranted' in answer && !answer.isGranted
 }
 
 /** Whether the acceptor was out of reach or starting, so that it may be back before a silent one answers. */
@@ -373,8 +405,7 @@ function mayHold(answer: Answer | undefined): boolean {
 
 function doubtOf(answers: ReadonlyMap<string, Answer>): 'doubtful' | 'open' {
   for (const answer of answers.values()) {
-    if ('isGranted' in answer ? !answer.isGranted : answer.type === 'refused' && answer.reason === 'stale-members')
-      return 'doubtful'
+    if (isOutvoted(answer) || (answer.type === 'refused' && answer.reason === 'stale-members')) return 'doubtful'
   }
   return 'open'
 }

@@ -7,7 +7,8 @@
 // forgotten.
 
 import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
-import type { Loss } from '../coordinator/replica-answers.ts'
+import { heldSince } from '../coordinator/held-up.ts'
+import { FAILED, type Loss } from '../coordinator/replica-answers.ts'
 import { slowLast } from '../coordinator/read-targets.ts'
 import { contentBytesOf } from '../coordinator/batch-requests.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
@@ -15,9 +16,13 @@ import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic
 import { decodeRegister } from '../core/atomic/register.ts'
 import { PROGRAM_LEVEL } from '../core/atomic/steps.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import type { Receiver } from '../core/receiver.ts'
+import { idOf, type KeyName } from '../core/ring/partition.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
+import type { KeyOptions, RetryOptions } from '../coordinator/operations.ts'
 import type { KeyPlan } from '../coordinator/plan.ts'
 import type { Refused } from '../replica/replica.ts'
+import { type OwnCopy, ownCopyOf } from './batch.ts'
 import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
 import { PaxosRound } from './round.ts'
 
@@ -33,12 +38,19 @@ export interface RouterDeps extends ProposerDeps {
  */
 const LINGER_MS = 250
 const AVOID_MS = 2000
-/** A key that another proposer has written within this time counts as contended. */
-const CONTENDED_MS = 1000
+/**
+ * A key that another proposer has written within this time counts as contended. A slow round or a skewed clock can make
+ * a hot key seem older, so after a collision the second time applies.
+ */
+const CONTENDED_MS = 50
+const CONTENDED_AFTER_COLLISION_MS = 1000
 /** The approximate encoded size of a step, without its value. */
 const STEP_BYTES = 32
 
-type Route = Pick<KeyPlan, 'name' | 'deadlineAt' | 'options' | 'primaries' | 'self' | 'settings'>
+/** A plan for any key of the bucket. */
+type Route = Pick<KeyPlan, 'deadlineAt' | 'ring' | 'self' | 'settings'> & {
+  readonly options: KeyOptions & RetryOptions
+}
 
 export class Router {
   readonly #deps: RouterDeps
@@ -54,43 +66,47 @@ export class Router {
     this.#forwarder = new Forwarder(deps.clock)
   }
 
-  /** `heldSince` returns the time since which a process pause may have delayed the command, or null if there was none. */
-  execute(route: Route, command: Command, heldSince: () => number | null): Promise<CommandReply> {
-    if (command.token !== null || isReadOnly(command) || !this.#mayPropose(route))
-      return this.#forward(route, command, heldSince)
+  execute(route: Route, name: KeyName, command: Command, receiver: Receiver<CommandReply>): void {
+    const own = command.token === null && !isReadOnly(command) ? this.#uncontended(route, name) : null
+    if (own === null) return this.#forward(route, name, command, receiver)
     const { clock } = this.#deps
-    const { name, deadlineAt, options } = route
+    const { deadlineAt, options } = route
     const budgetMs = deadlineAt - clock.monotonic()
-    return this.#proposer.submit(name, command, budgetMs, options.trace ?? null, null, true).then((reply) => {
+    this.#proposer.proposeOptimistically(name, command, budgetMs, options.trace ?? null, own, (reply) => {
       const isOver =
         reply.verdict !== 'no-quorum' || reply.mayApply || clock.monotonic() >= deadlineAt - DEADLINES_APART_MS
-      return isOver ? reply : this.#forward(route, command, heldSince)
+      if (isOver) receiver.resolve(reply)
+      else this.#forward(route, name, command, receiver)
     })
   }
 
   /**
-   * Whether this node may propose the command itself and save the hop to the first primary, because no other proposer
-   * has written the key recently. A key with a result window is always forwarded: the window ages only while one
-   * proposer keeps writing it.
+   * Returns this node's copy if it may propose the command itself and save the hop to the first primary, because no
+   * other proposer has written the key recently. A key with a result window is always forwarded: the window ages only
+   * while one proposer keeps writing it.
    */
-  #mayPropose({ name, primaries, self, settings }: Route): boolean {
-    const { acceptor, replicas, run, clock } = this.#deps
-    if (settings.eviction || !primaries.includes(self) || !replicas.full.isEmpty) return false
-    const { register } = acceptor.held(name)
-    if (register === null) return true
-    const { writers, results } = decodeRegister(register)
-    return (
-      results === null &&
-      writers.every((one) => one.run === run() || msFromHybrid(one.ballot) < clock.now() - CONTENDED_MS)
-    )
+  #uncontended({ ring, self, settings }: Route, name: KeyName): OwnCopy | null {
+    const { acceptor, replicas, run, clock, collisions } = this.#deps
+    if (settings.eviction || !ring.quorumsOf(name.partition).readers.includes(self) || !replicas.full.isEmpty)
+      return null
+    const own = ownCopyOf(acceptor.held(name))
+    if (own.register === null) return own
+    if (own.register.results !== null) return null
+    let latest = NO_BALLOT
+    for (const writer of own.register.writers) if (writer.run !== run()) latest = Math.max(latest, writer.ballot)
+    const quietMs = clock.now() - msFromHybrid(latest)
+    if (quietMs > CONTENDED_AFTER_COLLISION_MS) return own
+    return quietMs > CONTENDED_MS && !collisions.renew(idOf(name)) ? own : null
   }
 
-  async #forward(
-    { name, deadlineAt, settings, options: { trace = null, asksAll = false } }: Route,
+  #forward(
+    { deadlineAt, settings, options }: Route,
+    name: KeyName,
     command: Command,
-    heldSince: () => number | null,
-  ): Promise<CommandReply> {
-    const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs, replicas } = this.#deps
+    receiver: Receiver<CommandReply>,
+  ): void {
+    const { trace = null, asksAll = false } = options
+    const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs, replicas, pauses } = this.#deps
     const isRead = isReadOnly(command)
     const startedAt = clock.monotonic()
     let view = clusterView()
@@ -98,13 +114,14 @@ export class Router {
     let failedAt: number | undefined
     let wasSent = false
     const current = (mayApply: boolean): Command => {
-      const since = heldSince()
+      if (command.token === null) return command
+      const since = heldSince(pauses, options)
       const waitedMs = clock.monotonic() - (since ?? startedAt)
       // The proposer computes the transit time from two wall clocks, so add the clock bound.
       if (mayApply) return asRetry(command, waitedMs + clockBoundMs)
       return wasSent || since !== null ? asRetry(command, waitedMs) : aged(command, waitedMs)
     }
-    const { reply, losses, mayApply } = await this.#forwarder.run<CommandReply>({
+    const forwarded = this.#forwarder.run<CommandReply>({
       self: view.self,
       deadlineAt,
       effect: isRead ? 'none' : command.token === null ? 'not-idempotent' : 'idempotent',
@@ -144,11 +161,16 @@ export class Router {
           ? (failedAt ??= clock.monotonic()) + reachGraceMs
           : -Infinity,
     })
-    if (reply === null) return failureOf(round, losses, mayApply)
-    return mayApply || reply.verdict === 'no-quorum' ? { ...reply, mayApply } : reply
+    forwarded.then(
+      ({ reply, losses, mayApply }) => {
+        if (reply === null) receiver.resolve(failureOf(round, losses, mayApply))
+        else receiver.resolve(mayApply || reply.verdict === 'no-quorum' ? { ...reply, mayApply } : reply)
+      },
+      (error: unknown) => receiver.reject(error),
+    )
   }
 
-  salvage({ name, deadlineAt, options }: Route): ReturnType<PaxosRound['salvage']> {
+  salvage({ name, deadlineAt, options }: KeyPlan): ReturnType<PaxosRound['salvage']> {
     return new PaxosRound(this.#deps, this.#deps.clusterView(), name, deadlineAt, options.trace ?? null).salvage()
   }
 
@@ -175,7 +197,7 @@ export class Router {
     const { acceptor, clusterView } = this.#deps
     const reason = acceptor.whyNot(request, !clusterView().settingsOf(request.bucket).settings.eviction)
     return reason === null
-      ? this.#proposer.submit(request, request, budgetMs, trace, transitMs)
+      ? this.#proposer.propose(request, request, budgetMs, trace, transitMs)
       : { type: 'refused', reason }
   }
 
@@ -200,30 +222,38 @@ export class Router {
     return { type: 'command', verdict: 'done', mayApply: false, results: result, ...round.tally }
   }
 
-  async #send(
-    member: string,
-    request: CommandRequest,
-    budgetMs: number,
-    trace: string | null,
-  ): Promise<CommandReply | Loss> {
+  #send(member: string, request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply | Loss> {
     const { clock, replicas, clusterView } = this.#deps
     const { steps, partition, key } = request
+    let bytes = key.length
+    let isSmall = true
+    for (const { op, content } of steps) {
+      bytes += STEP_BYTES + (content ? contentBytesOf(content) : 0)
+      isSmall &&= op !== 'get' && op !== 'program' && !content?.meta.length
+    }
     // Commands are batched only if they wait for the same acceptors and their results are small.
-    const isSmall = steps.every(({ op, content }) => op !== 'get' && op !== 'program' && !content?.meta.length)
-    const group = isSmall ? `commands ${clusterView().ring.primaries(partition).toSorted().join()}` : null
-    const bytes = steps.reduce(
-      (sum, { content }) => sum + STEP_BYTES + (content ? contentBytesOf(content) : 0),
-      key.length,
-    )
-    const answer = await new Promise<CommandReply | Loss>((resolve) => {
-      replicas.callAtomic(member, { request, trace }, group, bytes, clock.monotonic() + budgetMs, resolve)
+    const group = isSmall ? groupOf(clusterView().ring.primaries(partition)) : null
+    return new Promise((resolve) => {
+      const done = (answer: CommandReply | Loss): void => {
+        if (answer.type === 'refused' && answer.reason === 'not-serving')
+          this.#avoided.set(member, clock.monotonic() + AVOID_MS)
+        const isMalformed =
+          answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== steps.length
+        resolve(isMalformed ? FAILED : answer)
+      }
+      const deadlineAt = clock.monotonic() + budgetMs
+      replicas.queueAtomic(member, group, bytes, { question: { request, trace }, deadlineAt, done })
     })
-    if (answer.type === 'refused' && answer.reason === 'not-serving')
-      this.#avoided.set(member, clock.monotonic() + AVOID_MS)
-    const isMalformed =
-      answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== request.steps.length
-    return isMalformed ? { type: 'failed' } : answer
   }
+}
+
+/** Partitions with the same primaries share their list, so few of these are computed. */
+const groups = new WeakMap<readonly string[], string>()
+
+function groupOf(primaries: readonly string[]): string {
+  let group = groups.get(primaries)
+  if (group === undefined) groups.set(primaries, (group = `commands ${primaries.toSorted().join()}`))
+  return group
 }
 
 /** The reply for a command that no proposer answered. It reports why the first one that was asked did not. */

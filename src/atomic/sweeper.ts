@@ -65,7 +65,7 @@ export class Sweeper {
 
   async #sweep(name: KeyName): Promise<void> {
     const { acceptor, ballots, clock, clusterView, canAsk } = this.#deps
-    if (this.#needsRewrite(name)) await this.#proposer.submit(name, REWRITE, BUDGET_MS, null)
+    if (this.#needsRewrite(name)) await this.#proposer.propose(name, REWRITE, BUDGET_MS, null)
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
     if (register === null || register.value !== null || register.results !== null) return
@@ -76,12 +76,8 @@ export class Sweeper {
     const promised = await round.prepare('sweep', ballot, own)
     if (promised === null) return
     const isEverywhere = promised.every((held) => held.isVote && held.ballot === own.ballot)
-    await round.accept({
-      ballot,
-      after: null,
-      addsData: false,
-      register: isEverywhere ? null : newestOf(promised).register,
-    })
+    const next = isEverywhere ? null : newestOf(promised).register
+    await new Promise((done) => round.accept({ ballot, after: null, addsData: false, register: next }, done))
   }
 
   /** Whether a round would remove the value or the results, or start the clock by which the results age. */

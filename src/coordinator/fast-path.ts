@@ -22,26 +22,17 @@ export interface FastPath<Item> {
   tryStart(item: Item, at: number): boolean
 }
 
-export abstract class FastOperation<Answer extends object> implements RequestsInFlight<Answer>, Timed {
-  readonly name: KeyName
+/** Keeps the answers of a key's primaries, so that a full round can adopt the requests at any time. */
+export abstract class AdoptableRequests<Answer extends object> {
   protected readonly primaries: readonly string[]
-  /** The index of this operation's item in the call. */
-  protected readonly at: number
-  /** Null once the fast path has ended or handed over. */
-  protected fanOut: FanOut | null = null
   /** Per primary: undefined if not asked, null if pending, the full round's callback if adopted, or the answer. */
   readonly #asked: (Answer | ((answer: Answer) => void) | null | undefined)[]
 
-  constructor(name: KeyName, primaries: readonly string[], at: number) {
-    this.name = name
+  constructor(primaries: readonly string[]) {
     this.primaries = primaries
-    this.at = at
     this.#asked = new Array<undefined>(primaries.length)
   }
 
-  abstract readonly batch: RequestBatch
-  abstract begin(fanOut: FanOut): void
-  abstract onTime(isHedge: boolean): void
   /** Receives each answer, unless a full round has adopted its request. */
   protected abstract take(answer: Answer, member: string): void
 
@@ -53,11 +44,6 @@ export abstract class FastOperation<Answer extends object> implements RequestsIn
   protected answerAt(position: number): Answer | null {
     const asked = this.#asked[position]
     return typeof asked === 'object' ? asked : null
-  }
-
-  protected end(): void {
-    this.fanOut?.release()
-    this.fanOut = null
   }
 
   done(answer: Answer, member: string): void {
@@ -78,5 +64,31 @@ export abstract class FastOperation<Answer extends object> implements RequestsIn
     const answer = this.answerAt(position)
     if (answer === null) this.#asked[position] = done
     else done(answer)
+  }
+}
+
+export abstract class FastOperation<Answer extends object>
+  extends AdoptableRequests<Answer>
+  implements RequestsInFlight<Answer>, Timed
+{
+  readonly name: KeyName
+  /** The index of this operation's item in the call. */
+  protected readonly at: number
+  /** Null once the fast path has ended or handed over. */
+  protected fanOut: FanOut | null = null
+
+  constructor(name: KeyName, primaries: readonly string[], at: number) {
+    super(primaries)
+    this.name = name
+    this.at = at
+  }
+
+  abstract readonly batch: RequestBatch
+  abstract begin(fanOut: FanOut): void
+  abstract onTime(isHedge: boolean): void
+
+  protected end(): void {
+    this.fanOut?.release()
+    this.fanOut = null
   }
 }

@@ -71,11 +71,14 @@ export class Forwarder {
       let reply: Reply | null = direct ? await direct : null
       if (reply !== null) return { reply, losses, mayApply }
       for (const member of primaries) {
-        const budgetMs = deadlineAt - clock.monotonic()
-        if (budgetMs <= 0 || !request.canAsk(member) || silent.includes(member)) continue
-        const answer: Reply | Loss = await (member === self
-          ? request.ask(member, budgetMs, mayApply)
-          : this.#forward(request, member, mayApply))
+        if (deadlineAt <= clock.monotonic() || !request.canAsk(member) || silent.includes(member)) continue
+        const isForwarded = member !== self
+        let answer: Reply | Loss = NOT_SENT
+        if (!isForwarded || this.#takeSlot() || (await this.#slot(deadlineAt))) {
+          const leftMs = deadlineAt - clock.monotonic()
+          if (leftMs > 0) answer = await request.ask(member, leftMs, mayApply)
+          if (isForwarded) this.#freeSlot()
+        }
         if (isLoss(answer)) losses.set(member, answer)
         else reply = answer
         const verdict = isLoss(answer) ? answer.type : request.verdictOf(answer)
@@ -91,15 +94,16 @@ export class Forwarder {
     }
   }
 
-  async #forward<Reply>(request: Forwardable<Reply>, member: string, mayApply: boolean): Promise<Reply | Loss> {
-    if (this.#freeSlots > 0) this.#freeSlots--
-    else if (!(await this.#slot(request.deadlineAt))) return NOT_SENT
-    const budgetMs = request.deadlineAt - this.#clock.monotonic()
-    const answer = await (budgetMs > 0 ? request.ask(member, budgetMs, mayApply) : NOT_SENT)
-    const [next] = this.#waiting
-    if (next === undefined) this.#freeSlots++
-    else next()
-    return answer
+  #takeSlot(): boolean {
+    if (this.#freeSlots === 0) return false
+    this.#freeSlots--
+    return true
+  }
+
+  /** Passes the slot to the oldest request that waits for one. */
+  #freeSlot(): void {
+    if (this.#waiting.size === 0) this.#freeSlots++
+    else this.#waiting.values().next().value?.()
   }
 
   /** Waits until a forwarded request has ended. False if the deadline comes first. */

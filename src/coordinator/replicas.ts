@@ -50,7 +50,7 @@ export interface ReplicasDeps extends Batching {
   readonly hybridNow: () => HybridTime
 }
 
-interface AtomicQuestion {
+export interface AtomicQuestion {
   readonly request: AtomicRequest
   readonly trace: string | null
 }
@@ -102,10 +102,11 @@ export class Replicas {
     })
     this.#atomic = new ReplicaBatches(deps, {
       level: BATCH_EXTENSION_LEVEL,
-      sendAlone: (member, { question: { request, trace }, deadlineAt, done }) => {
-        const budgetMs = deadlineAt - this.#deps.monotonic()
-        if (budgetMs > 0) this.call(member, request, { budgetMs, trace }, (answer) => done(answer, member))
-        else done(NOT_SENT, member)
+      sendAlone: (member, queued) => {
+        const { request, trace } = queued.question
+        const budgetMs = queued.deadlineAt - this.#deps.monotonic()
+        if (budgetMs > 0) this.call(member, request, { budgetMs, trace }, (answer) => queued.done(answer, member))
+        else queued.done(NOT_SENT, member)
       },
       sendAll: (member, questions, budgetMs, done) => {
         const requests = questions.map(({ request }) => request)
@@ -356,18 +357,15 @@ export class Replicas {
   }
 
   /**
-   * Like `call`, for a request of an atomic bucket. It shares a frame with those of the same type and `group`, and the
+   * Sends a request of an atomic bucket, without a retry. It shares a frame with those of the same `group`, and the
    * reply waits for all of them. With a `group` of null it travels alone.
    */
-  callAtomic<R extends AtomicRequest>(
+  queueAtomic<R extends AtomicRequest>(
     member: string,
-    question: { readonly request: R; readonly trace: string | null },
     group: string | null,
     bytes: number,
-    deadlineAt: number,
-    done: (answer: ReplyOf[R['type']] | Loss) => void,
+    queued: Queued<AtomicQuestion & { readonly request: R }, ReplyOf[R['type']]>,
   ): void {
-    const queued = { question, deadlineAt, done: done as (answer: AtomicReply | Loss) => void }
     this.#atomic.add(member, group ?? '', group === null ? Infinity : bytes, queued)
   }
 

@@ -3,6 +3,7 @@
 import { Acceptor } from '../atomic/acceptor.ts'
 import { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
 import { Ballots } from '../atomic/ballots.ts'
+import { Collisions } from '../atomic/collisions.ts'
 import { GenerationFloors } from '../atomic/generation-floors.ts'
 import { Proposer, type ProposerDeps } from '../atomic/proposer.ts'
 import { Router } from '../atomic/router.ts'
@@ -63,6 +64,7 @@ export function buildAtomicPlane(
     acceptor,
     ballots,
     floors,
+    collisions: new Collisions(clock),
     takeover: { at: -Infinity },
     clusterView,
     levelOf,
@@ -70,6 +72,7 @@ export function buildAtomicPlane(
     run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),
     background: lifecycle.background.own,
+    beginWork: () => lifecycle.background.begin(),
     isServing: () => lifecycle.whyNotServing() === null,
   }
   const proposer = new Proposer(deps)

@@ -107,10 +107,15 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
       return each(hotKeys.writing(call), () => engine.increment(call.options))
     case 'update':
       return each(hotKeys.writing(call), () => engines['data-types'].update(call.options))
-    case 'execute':
+    case 'execute': {
       if (conflict !== 'atomic' && !deps.buckets.settingsOf(call.options.bucket).settings.eviction)
         return call.resolve({ type: 'not-atomic', conflict })
-      return each(hotKeys.writing(call), () => engines.registers.execute(call.options, call.options.steps))
+      const writing = hotKeys.writing(call)
+      return each(writing, () => {
+        engines.registers.execute(writing, batch)
+        return null
+      })
+    }
     case 'leaseRead':
       return each(call, () => leases.read(call.options))
     case 'renewLease':

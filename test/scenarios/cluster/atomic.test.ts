@@ -50,9 +50,8 @@ test('the steps of a command run together, each with its own condition and resul
   const scenario = await beginAtomic({ nodes: 3 })
   await scenario.put(scenario.r0, '41')
   const steps = [GET, { ...GET, op: 'delete', condition: 'absent' }, { ...GET, op: 'increment', by: 1n }] as const
-  const { coordinator } = scenario.r2.node?.components?.atomic ?? {}
-  const executed = coordinator?.execute({ bucket: BUCKET, key: KEY, timeoutMs: 1000 }, steps)
-  expect(executed && (await scenario.cluster.time.runToCompletion(executed))).toMatchObject({
+  const executed = nodeOf(scenario.r2).coordinator.execute({ bucket: BUCKET, key: KEY, timeoutMs: 1000, steps })
+  expect(await scenario.cluster.time.runToCompletion(executed)).toMatchObject({
     results: [{ content: { bytes: Buffer.from('41') } }, { status: 'unmet' }, { sum: 42n }],
   })
 })
@@ -98,13 +97,34 @@ test('a primary proposes a write itself, unless another has just written the key
   const { r1, r2, cluster } = scenario
   const forwardedAfter = async (through: Host, options = {}): Promise<number> => {
     expect(await increment(scenario, through, options)).toMatchObject({ type: 'incremented' })
-    await cluster.time.runFor(100)
+    await cluster.time.runFor(10)
     return requestsSent(scenario, 'command')
   }
   expect([await forwardedAfter(r1), await forwardedAfter(r1), await forwardedAfter(r2)]).toEqual([0, 0, 1])
-  await cluster.time.runFor(1500)
+  await cluster.time.runFor(100)
   expect([await forwardedAfter(r2), await forwardedAfter(r2, { idempotencyKey: 'once' })]).toEqual([1, 2])
   expect(await scenario.shows(r1)).toEqual(['5'])
+})
+
+test('a hot key has one proposer even if its rounds are so slow that it seems quiet', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { hosts, network, time } = scenario.cluster
+  for (const from of hosts) for (const to of hosts) network.setDelay(from.name, to.name, 60)
+  const client = async (host: Host): Promise<void> => {
+    for (let i = 0; i < 60; i++) await beginIncrement(host)
+  }
+  await time.runToCompletion(Promise.all(hosts.map(client)))
+  // Only the first writes collide. Proposers that kept competing would need several prepares for each write.
+  expect(requestsSent(scenario, 'prepare')).toBeLessThan(180)
+})
+
+test('a write that times out reports the votes of its last phase, and not the promises before it', async () => {
+  const scenario = await beginAtomic({ nodes: 5, bucket: { n: 5 } })
+  const { r0, cluster } = scenario
+  await scenario.put(r0, 'one')
+  for (const { name } of cluster.hosts) cluster.network.setDelay(r0.name, name, 200)
+  const outcome = await scenario.put(r0, 'two', { timeoutMs: 300 })
+  expect(outcome).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown', required: 3, acknowledged: 1 })
 })
 
 test('an uncontended write and read each take one round trip, and a read writes nothing even after a restart', async () => {
