@@ -18,10 +18,11 @@ import { MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { decodeRecord } from '../core/causality/record.ts'
-import { NO_META, type Version } from '../core/causality/version.ts'
+import { greatestTimestamp, NO_META, type Version } from '../core/causality/version.ts'
+import { internedActor } from '../core/hex.ts'
 import type { Eventually } from '../core/receiver.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
-import { invariant } from '../errors.ts'
+import { invariant, QuorateError } from '../errors.ts'
 import type {
   AcceptReply,
   AcceptRequest,
@@ -120,6 +121,31 @@ export class Acceptor {
 
   /** Throws `MalformedBytes`. */
   accept(request: AcceptRequest, budgetMs: number): Answered<AcceptReply> {
+    const reply = this.#vote(request, request.addsData && this.#deps.storage.isFull)
+    return reply.type === 'accept' && reply.isGranted ? this.#onceWritten(request.bucket, reply, budgetMs) : reply
+  }
+
+  /** Like `accept`, with one wait for the disk. A reply is null where the request was refused. */
+  acceptAll(requests: readonly AcceptRequest[], budgetMs: number): Eventually<(AcceptReply | null)[]> {
+    const { isFull } = this.#deps.storage
+    let voted: AcceptRequest | undefined
+    const replies = requests.map((request) => {
+      try {
+        const reply = this.#vote(request, request.addsData && isFull)
+        if (reply.type === 'refused') return null
+        if (reply.isGranted) voted = request
+        return reply
+      } catch (error) {
+        // Nothing changed for this key. Throwing would refuse the whole batch, including the votes already stored.
+        if (error instanceof QuorateError) return null
+        throw error
+      }
+    })
+    return voted === undefined ? replies : this.#onceWritten(voted.bucket, replies, budgetMs)
+  }
+
+  /** A reply that grants the request may be sent only once the WAL is synced. */
+  #vote(request: AcceptRequest, lacksSpace: boolean): AcceptReply | Refused {
     const { storage, ballots, service, replica } = this.#deps
     const { partition, bucket, key, ballot, after, register } = request
     const decoded = register && decodeRegister(register)
@@ -128,15 +154,15 @@ export class Acceptor {
     const keyState = { versions: [version], seen, tokenTombstones: NO_TOKENS }
     const reason = this.whyNot(request) ?? (service.isTooLate(request, keyState) ? 'too-late' : null)
     if (reason !== null) return { type: 'refused', reason }
-    if (request.addsData && storage.isFull) return { type: 'refused', reason: 'storage-full' }
+    if (lacksSpace) return { type: 'refused', reason: 'storage-full' }
     replica.noteServed()
+    // Eviction moves records, so it comes before the lookup.
+    replica.evictor.makeRoom(undefined, key, keyState)
     const id = idOf(request)
-    const state = this.#stateOf(id, heldIn(storage.memtable.peek(partition, bucket, key)))
-    const reply = (isGranted: boolean): AcceptReply => {
-      const highest = Math.max(ballots.promises.highest, state.held)
-      return { type: 'accept', isGranted, highest, durable: isGranted && storage.durable }
-    }
-    if (!mayVote(state, ballot, after)) return reply(false)
+    const entry = storage.memtable.peek(partition, bucket, key)
+    const before = entry && decodeRecord(entry.bytes)
+    const state = { promised: ballots.promises.of(id), held: greatestTimestamp(before?.versions ?? NO_VERSIONS) }
+    if (!mayVote(state, ballot, after)) return this.#acceptReply(false, state)
     // A stored register also acts as a promise of its ballot. A tombstone is purged later, so it needs a separate promise
     // that keeps older proposals out.
     if (register === null) this.#promise(id, ballot)
@@ -144,16 +170,26 @@ export class Acceptor {
     // The revision can outgrow the ballot. Later ballots must exceed it, because a key in a new generation of the bucket
     // starts its revisions at its ballot.
     if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
-    const merged = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww', !request.addsData)
+    const merged = replica.storeVote({ partition, bucket, key }, entry, before, keyState, !request.addsData)
     if (merged === null) return { type: 'refused', reason: 'storage-full' }
     const { record } = merged
-    if (record === null || !holds(record.versions, version.dot)) return reply(false)
+    if (record === null || !holds(record.versions, version.dot)) return this.#acceptReply(false, state)
     // The promise for a tombstone may have raised the floor above this ballot, which binds only later votes.
     invariant(ballot >= state.promised && ballot > state.held, 'a vote breaks no promise')
     if (register !== null) ballots.promises.drop(id)
-    if (storage.checkpointLag)
-      return replica.whenWritten(bucket, storage.lastLsn, reply(true), { durable: true, budgetMs })
-    return this.#onceSynced(storage.lastLsn, reply(true), budgetMs)
+    return this.#acceptReply(true, state)
+  }
+
+  #acceptReply(isGranted: boolean, { held }: AcceptorState): AcceptReply {
+    const { ballots, storage } = this.#deps
+    const highest = Math.max(ballots.promises.highest, held)
+    return { type: 'accept', isGranted, highest, durable: isGranted && storage.durable }
+  }
+
+  #onceWritten<Reply>(bucket: string, reply: Reply, budgetMs: number): Eventually<Reply> {
+    const { storage, replica } = this.#deps
+    if (storage.checkpointLag) return replica.whenWritten(bucket, storage.lastLsn, reply, { durable: true, budgetMs })
+    return this.#onceSynced(storage.lastLsn, reply, budgetMs)
   }
 
   #stateOf(id: string, held: Held): AcceptorState {
@@ -174,6 +210,7 @@ export class Acceptor {
 }
 
 const NO_TOKENS = [] as const
+const NO_VERSIONS: readonly Version[] = []
 
 function heldIn(entry: MemtableEntry | undefined): Stored {
   if (entry === undefined) return NOTHING_STORED
@@ -191,7 +228,7 @@ function heldIn(entry: MemtableEntry | undefined): Stored {
 function versionOf({ ballot, actor, counter, register }: AcceptRequest, decoded: Register | null): Version {
   if (ballot === NO_BALLOT || counter === 0) throw new MalformedBytes('a proposal without a ballot or a dot')
   return {
-    dot: { actor, counter },
+    dot: { actor: internedActor(actor), counter },
     timestamp: ballot,
     expiresAtMs: decoded && storedExpiryOf(decoded),
     token: null,

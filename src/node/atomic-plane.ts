@@ -3,6 +3,7 @@
 import { Acceptor } from '../atomic/acceptor.ts'
 import { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
 import { Ballots } from '../atomic/ballots.ts'
+import { registerAtomicBatchHandler } from '../atomic/batch-handler.ts'
 import { Collisions } from '../atomic/collisions.ts'
 import { GenerationFloors } from '../atomic/generation-floors.ts'
 import { Proposer, type ProposerDeps } from '../atomic/proposer.ts'
@@ -84,6 +85,7 @@ export function buildAtomicPlane(
     isRefused(answer) ? requests.refuse(answer.reason) : answer
   requests.registerDirect('prepare', (_from, request, budgetMs) => corrected(acceptor.prepare(request, budgetMs)))
   requests.registerDirect('accept', (_from, request, budgetMs) => corrected(acceptor.accept(request, budgetMs)))
+  registerAtomicBatchHandler(requests, acceptor)
   requests.registerDirect('command', (_from, request, budgetMs, sentAt) => {
     // A node that is draining, or whose clock is wrong, leaves proposing to the next primary replica. A node that is
     // leaving the cluster still proposes, because it may be the only primary.

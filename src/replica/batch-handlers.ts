@@ -1,29 +1,26 @@
-// Answers the batches of requests that coordinators send (protocol/batch-messages.ts).
+// Answers the batches of reads and writes that coordinators send (protocol/batch-messages.ts).
 //
 // Invariants: a key whose result is null was left unchanged. No key waits for another, except that a batch shares one
-// fsync or its loads from disk, and that the commands for an atomic bucket share one reply.
+// fsync or its loads from disk.
 
 import { ByteReader, MalformedBytes, Split } from '../core/bytes.ts'
 import { decodeKeyState, splitKeyState } from '../core/causality/key-state.ts'
 import type { KeyName } from '../core/ring/partition.ts'
 import {
-  type AtomicReply,
-  type AtomicRequest,
   BATCH_KEYS_MAX,
   type ReadBatchReply,
   type ReadBatchRequest,
   type WriteBatchReply,
   type WriteBatchRequest,
 } from '../protocol/batch-messages.ts'
-import type { Reply } from '../protocol/messages.ts'
-import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
+import type { PeerRequests } from '../protocol/peer-requests.ts'
 import { acknowledgementOf, digestOfRead } from './replies.ts'
 import type { LocalRead } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Written } from './written.ts'
 
 /** Once a reply has this size, no more key states are added to it. */
-const REPLY_BYTES_MAX = 1 << 20
+export const REPLY_BYTES_MAX: number = 1 << 20
 
 type ReadResult = ReadBatchReply['results'][number]
 
@@ -76,32 +73,6 @@ export function registerBatchHandlers(
       results: all.map(resultOf),
     })
     return written instanceof Promise ? written.then(replyOf) : replyOf(written)
-  })
-
-  requests.registerDirect('atomic-batch', async (from, batch, budgetMs, time) => {
-    if (batch.requests.length > BATCH_KEYS_MAX) return refusalFor(new MalformedBytes('a batch is too long'))
-    const context = { budgetMs, time }
-    const replyTo = (request: AtomicRequest): Reply | Promise<Reply> => {
-      try {
-        return requests.handle(from, request, context)
-      } catch (error) {
-        // Throwing would leave the promises of the earlier requests without a handler.
-        return Promise.reject(error)
-      }
-    }
-    const started = batch.requests.map(replyTo)
-    const replies = started.some((reply) => reply instanceof Promise)
-      ? await Promise.all(started.map((reply) => Promise.resolve(reply)))
-      : (started as Reply[])
-    let bytes = 0
-    const results = replies.map((reply, at) => {
-      const request = batch.requests[at]
-      const isRead = request?.type === 'prepare' && request.purpose === 'read'
-      if (isRead && reply.type === 'prepare' && reply.register && (bytes += reply.register.length) > REPLY_BYTES_MAX)
-        return null
-      return reply.type === 'refused' ? null : (reply as AtomicReply)
-    })
-    return { type: 'atomic-batch', results }
   })
 }
 

@@ -471,6 +471,23 @@ export class Replica {
   }
 
   /**
+   * Stores an acceptor's vote in place of `before`, the record of the `entry` that the caller has just looked up.
+   * Returns null, and leaves the record as it is, if the disk has no room.
+   */
+  storeVote(
+    name: KeyName,
+    entry: MemtableEntry | undefined,
+    before: KeyRecord | undefined,
+    vote: KeyState,
+    isRemoval: boolean,
+  ): Merged | null {
+    const merged = mergeIntoRecord(before, this.#storage.clockOf(name.partition), vote, 'lww')
+    if (!this.#fitsOnDisk(before, merged, isRemoval)) return null
+    if (merged.changed) this.#commit(name, entry, before, merged, undefined)
+    return merged
+  }
+
+  /**
    * Reconciles one record in a Merkle leaf that differs from a complete peer's, regardless of the clocks. `keyState` is
    * empty if the peer has no record. Returns whether the local record changed, or undefined if the disk has no room.
    *

@@ -395,7 +395,9 @@ export function ownDotOf(bytes: Uint8Array | Split): Dot | null {
 
 /** Reads one counter per actor in the table. 0 marks an actor that only a version refers to. */
 function decodeSpan(reader: ByteReader, actors: ActorList): Span {
-  const tops = actors.map(() => reader.varint())
+  // `map` would change the kind of its result's elements, which is a call into V8's runtime.
+  const tops: number[] = []
+  while (tops.length < actors.length) tops.push(reader.varint())
   if (!tops.includes(0)) return new Span(actors, tops)
   return new Span(
     actors.filter((_, i) => tops[i] !== 0),
