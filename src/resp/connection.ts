@@ -319,7 +319,9 @@ export class Connection implements Caller, QueuedReader {
     const charged = output.length + WRITE_OVERHEAD_BYTES
     this.#socket.write(output, () => {
       this.#bytes -= charged
-      this.#schedule()
+      const isIdle = this.#state === 'open' && this.#waiting === null && !this.#parser.hasUnreadInput
+      if (isIdle) this.#report()
+      else this.#schedule()
     })
     return true
   }
