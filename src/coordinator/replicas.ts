@@ -366,7 +366,8 @@ export class Replicas {
     bytes: number,
     queued: Queued<AtomicQuestion & { readonly request: R }, ReplyOf[R['type']]>,
   ): void {
-    this.#atomic.add(member, group ?? '', group === null ? Infinity : bytes, queued)
+    if (queued.question.request.settingsVersion === NOT_FINALIZED) queued.done(NOT_FINAL, member)
+    else this.#atomic.add(member, group ?? '', group === null ? Infinity : bytes, queued)
   }
 
   /** Sends one request to another member, without a retry. `done` runs once, possibly synchronously. */
