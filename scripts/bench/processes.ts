@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { BUCKET, HttpDialect, RedisDialect } from '../harness/load/dialects.ts'
 import { socketCallers } from '../harness/load/socket-caller.ts'
+import { median } from '../harness/statistics.ts'
 import { until } from '../harness/waiting.ts'
 import { PROJECT_ROOT } from '../release/checkout.ts'
 import { startCluster } from './parts/cluster.ts'
@@ -12,14 +13,20 @@ import { machineLine, markdown, whole } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { measure } from './requests/measure.ts'
 import { clientCallers } from './requests/quorate.ts'
-import { type Scenario, selected } from './requests/rows.ts'
+import { rowsOf, type Scenario } from './requests/rows.ts'
 import { loadedStore, type Store } from './requests/store.ts'
 
 const USAGE = 'npm run bench -- processes [--rounds 7]'
 const options = { rounds: { type: 'string', default: '7' } } as const
 const { values: flags } = readArguments({ options }, USAGE)
-const schedule = { rounds: wholeNumber('rounds', flags.rounds, 1, USAGE), seconds: 1, warmUpOperations: 200_000 }
+const schedule = { rounds: wholeNumber('rounds', flags.rounds, 1, USAGE), warmUp: { operations: 200_000, seconds: 20 } }
 const SETTLED_WITHIN_MS = 60_000
+const LWW = { operations: ['get', 'put'], bucket: { conflict: 'lww' }, keys: 10_000, depth: 1, turnSeconds: 1 } as const
+const SCENARIOS: readonly Scenario[] = [
+  { ...LWW, name: 'RESP × 16', via: 'resp', callers: [64], keys: 100_000, depth: 16 },
+  { ...LWW, name: 'HTTP', via: 'http', callers: [64] },
+  { ...LWW, name: 'Client', via: 'client', callers: [256] },
+]
 
 async function startHost(session: Session, count: number, scenario: Scenario): Promise<Store> {
   const args = ['--processes', String(count), '--resp-databases', `1=${BUCKET}`]
@@ -30,32 +37,33 @@ async function startHost(session: Session, count: number, scenario: Scenario): P
   await cluster.configure(BUCKET, { ...scenario.bucket, n: 1, r: 1, w: 1 })
   const log = readFileSync(node.plan.logFile, 'utf8')
   const pids = [...log.matchAll(/"pid":(\d+),"msg":"started a member"/g)].map(([, pid]) => Number(pid))
-  const pace = { connections: scenario.callers, depth: scenario.depth }
+  const pace = { connections: Math.max(...scenario.callers), depth: scenario.depth }
   const callers =
     scenario.via === 'resp'
       ? socketCallers([node.respPort], new RedisDialect(1), pace)
       : scenario.via === 'client'
         ? await clientCallers(session, [node.url], BUCKET, scenario, PROJECT_ROOT)
         : socketCallers([node.plan.clientPort], new HttpDialect({ context: 'none' }), pace)
-  return loadedStore(count === 1 ? cluster.pids : pids, callers, scenario)
+  return loadedStore(`${count} processes`, count === 1 ? cluster.pids : pids, callers, scenario)
 }
 
 await inSession(async (run) => {
   const rows: string[][] = []
-  for (const scenario of selected(['resp', 'http-lww', 'client-lww'])) {
+  for (const scenario of SCENARIOS) {
     await run.scoped(async (session) => {
       const stores = [await startHost(session, 1, scenario), await startHost(session, 2, scenario)]
-      for (const operation of scenario.operations) {
-        const [one, several] = await measure(stores, operation, false, schedule)
-        if (!one || !several || one.failed + several.failed > 0)
-          throw new Error(`requests failed: ${one?.firstFailure ?? several?.firstFailure}`)
-        const rates = [one.perSecond, several.perSecond].map(whole)
-        const perCpuSecond = [one, several].map(({ cpuMicroseconds }) => whole(1e6 / cpuMicroseconds))
+      const contests = rowsOf(scenario).map((row) => ({ row, stores }))
+      for (const { row, sides } of await measure(contests, schedule)) {
+        const failure = sides.flatMap(({ failures }) => failures)[0]
+        if (failure !== undefined) throw new Error(`requests failed: ${failure}`)
+        const [one = 0, several = 0] = sides.map(({ turns }) => median(turns.map(({ perSecond }) => perSecond)))
+        const perCpuSecond = sides.map(({ turns }) => whole(1e6 / median(turns.map((turn) => turn.cpuMicroseconds))))
         rows.push([
-          scenario.title,
-          operation,
-          ...rates,
-          (several.perSecond / one.perSecond).toFixed(2),
+          scenario.name,
+          row.operation,
+          whole(one),
+          whole(several),
+          (several / one).toFixed(2),
           ...perCpuSecond,
         ])
       }

@@ -1,6 +1,6 @@
-// The requests benchmark: the servers' CPU time and heap allocation per operation for each Quorate interface, compared
-// with a release, etcd and Redis. Scenarios share their nodes where they can, because V8 needs tens of thousands of
-// requests to optimize a new process.
+// The requests benchmark: the CPU time, rate and latency of each Quorate interface, in turns with a release, etcd and
+// Redis. Scenarios share their nodes where they can, because V8 needs tens of thousands of requests to optimize a new
+// process.
 
 import { resolve } from 'node:path'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
@@ -10,116 +10,122 @@ import { machineLine, printStatus } from './parts/report.ts'
 import { redisVersion } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { etcdVersion, startEtcd } from './requests/etcd.ts'
-import { type Footprint, footprintOf } from './requests/footprint.ts'
-import { measure, profile } from './requests/measure.ts'
-import { type OpenStore, startQuorate } from './requests/quorate.ts'
+import { BUILD_PATHS, footprintsOf } from './requests/footprint.ts'
+import { type Contest, measure, profile, type Result } from './requests/measure.ts'
+import { publishBlock, publishFootprints, publishPlans, publishTable } from './requests/publish.ts'
+import { startQuorate, type Tree } from './requests/quorate.ts'
 import { startRedis } from './requests/redis.ts'
-import { GROUPS, rowName, type Scenario, selected } from './requests/rows.ts'
+import { type Row, selected, type Stage, STAGES } from './requests/rows.ts'
 import type { Store } from './requests/store.ts'
-import { comparisonOf, footprintTable, plannerRowsOf, progressOf, type Result, tablesOf } from './requests/tables.ts'
+import { footprintTable, rowsTable } from './requests/tables.ts'
 
-const NAMES = Object.entries(GROUPS).map(([group, scenarios]) => {
-  const rows = scenarios.map(({ name, operations }) => `${name}[-${operations.join('|-')}]`)
-  return `  ${group}: ${rows.join(' ')}`
-})
-const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 5] [--seconds 1] [--warm-up 40000]
-  [--keys COUNT] [--profile DIRECTORY]
+const ROWS = STAGES.flatMap((stage) => selected(stage, ['all']))
+const NAMES = [...Map.groupBy(ROWS, ({ scenario }) => scenario).values()].map(
+  (rows) => `  ${rows.map(({ name }) => name).join(' ')}`,
+)
+const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 9] [--warm-up 20000] [--keys COUNT]
+  [--profile DIRECTORY] [--write]
 
-A name is a row, a scenario, a group, "footprint" or "all". The default is "paths".
+A name is "all", "footprint", a row, or the first words of a row. The default is "resp http client". The rows are:
 ${NAMES.join('\n')}`
 const { values: flags, positionals } = readArguments(
   {
     allowPositionals: true,
     options: {
-      against: { type: 'string', default: releaseOf().commit.slice(0, 7) },
-      rounds: { type: 'string', default: '5' },
-      seconds: { type: 'string', default: '1' },
-      'warm-up': { type: 'string', default: '40000' },
+      against: { type: 'string' },
+      rounds: { type: 'string', default: '9' },
+      'warm-up': { type: 'string', default: '20000' },
       /** An upper limit on each scenario's number of keys, which shortens their loading. */
       keys: { type: 'string', default: '1000000' },
       profile: { type: 'string' },
+      write: { type: 'boolean', default: false },
     },
   },
   USAGE,
 )
 /** More than the writes that any scenario has in flight. */
 const KEYS_MIN = 2000
-const OTHER_STORES = { etcd: etcdVersion, redis: () => redisVersion()?.replace(/ server v=(\S+).*/, ' $1') }
-
-const schedule = {
-  rounds: wholeNumber('rounds', flags.rounds, 1, USAGE),
-  seconds: wholeNumber('seconds', flags.seconds, 1, USAGE),
-  warmUpOperations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE),
+const WARM_UP_SECONDS_MAX = 4
+const RIVALS = {
+  etcd: { start: startEtcd, version: etcdVersion() },
+  redis: { start: startRedis, version: redisVersion()?.replace(/ server v=(\S+).*/, ' $1') },
 }
+
+const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const warmUp = { operations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE), seconds: WARM_UP_SECONDS_MAX }
 const keysMax = wholeNumber('keys', flags.keys, KEYS_MIN, USAGE)
-const names = positionals.length === 0 ? ['paths'] : positionals
+const names = positionals.length === 0 ? ['resp', 'http', 'client'] : positionals
 for (const name of names)
-  if (name !== 'footprint' && selected([name]).length === 0)
-    refuse(`there is no row, scenario or group "${name}"`, USAGE)
-const unavailable = flags.against === 'none' ? null : whyUnavailable(flags.against)
+  if (name !== 'footprint' && STAGES.every((stage) => selected(stage, [name]).length === 0))
+    refuse(`no row's name begins with "${name}"`, USAGE)
+const { commit, version: release } = flags.against ? { commit: flags.against, version: flags.against } : releaseOf()
+const unavailable = commit === 'none' ? null : whyUnavailable(commit)
 if (unavailable !== null) refuse(unavailable, USAGE)
+const hasFootprint = names.includes('footprint') || names.includes('all')
+const chosen = STAGES.flatMap((stage) => selected(stage, names))
+const rivals = [...new Set(chosen.flatMap(({ scenario }) => scenario.rival ?? []))]
+for (const rival of rivals.filter((one) => !RIVALS[one].version)) {
+  const missing = `${rival} is not on the PATH (Debian: ${rival}-server)`
+  if (flags.write) refuse(`--write needs every store that the manual compares with, but ${missing}`, USAGE)
+  printStatus(`${rival}: skipped, because ${missing}`)
+}
+const split = ROWS.find(
+  ({ name, scenario }) =>
+    chosen.some((row) => row.scenario.table === scenario.table) && !chosen.some((row) => row.name === name),
+)
+if (flags.write && split) refuse(`--write replaces whole tables, so it also needs the row ${split.name}`, USAGE)
 
 await inSession(async (session) => {
-  const roots = [PROJECT_ROOT, ...(flags.against === 'none' ? [] : [checkOut(flags.against).root])]
-  let shared: Promise<OpenStore[]> | undefined
-  const sharedNodes = (): Promise<OpenStore[]> =>
-    (shared ??= Promise.all(roots.map((root) => startQuorate(session, root, {}))))
-  const versions = new Set([machineLine()])
-  const results: Result[] = []
-  for (const scenario of selected(names)) {
-    const { via, name } = scenario
-    const version = via === 'etcd' || via === 'redis' ? OTHER_STORES[via]() : machineLine()
-    if (!version) printStatus(`${name}: skipped, because ${via} is not on the PATH (Debian: ${via}-server)`)
-    else {
-      versions.add(version)
-      await session.scoped(async (scope) => {
-        const stores = await storesOf(scope, scenario, roots, sharedNodes)
-        results.push(...(await resultsOf(stores, scenario)))
-      })
-    }
+  const trees: Tree[] = [{ name: 'Quorate', root: PROJECT_ROOT, isProfiled: flags.profile !== undefined }]
+  if (commit !== 'none') trees.push({ name: release, root: checkOut(commit, hasFootprint ? BUILD_PATHS : []).root })
+  const machine = `${[machineLine(), ...rivals.flatMap((rival) => RIVALS[rival].version ?? [])].join(', ')}.`
+  process.stdout.write(`${machine}\n`)
+  if (flags.write && names.includes('all')) publishBlock('machine', machine)
+  // A stage that fails does not take the others' results with it.
+  for (const stage of STAGES) {
+    const rows = selected(stage, names)
+    if (rows.length > 0) await session.scoped((scope) => resultsOf(scope, stage, rows, trees)).then(report, fail)
   }
-  const footprints: Footprint[] = []
-  if (names.includes('footprint') || names.includes('all')) {
-    for (const root of roots) footprints.push(await session.scoped((scope) => footprintOf(scope, root)))
+  if (hasFootprint) {
+    const footprints = await footprintsOf(session, trees)
+    process.stdout.write(`\n${footprintTable(footprints)}\n`)
+    if (flags.write) publishFootprints(footprints)
   }
-  const settings = `${[...versions].join(', ')}; medians of ${schedule.rounds} × ${schedule.seconds} s.`
-  const parts = [
-    tablesOf(results),
-    comparisonOf(results, flags.against),
-    footprintTable(footprints),
-    plannerRowsOf(results),
-  ]
-  process.stdout.write(`${[settings, ...parts.flat()].join('\n\n')}\n`)
+  if (flags.write) publishPlans()
 })
 
-async function resultsOf(stores: readonly Store[], scenario: Scenario): Promise<Result[]> {
-  const results: Result[] = []
-  for (const operation of scenario.operations) {
-    const name = rowName(scenario, operation)
-    const sides = await measure(stores, operation, scenario.isPaced === true, schedule)
-    for (const [at, side] of sides.entries()) printStatus(progressOf(at === 0 ? name : `${name}, baseline`, side))
-    if (sides.some(({ failed }) => failed > 0)) process.exitCode = 1
-    const [[figures, baseline], [store]] = [sides, stores]
-    if (figures) results.push({ scenario, operation, figures, baseline })
-    if (flags.profile !== undefined && store?.nodes.length)
-      printStatus(await profile(store, operation, schedule.rounds * schedule.seconds, resolve(flags.profile, name)))
+async function resultsOf(session: Session, stage: Stage, rows: readonly Row[], trees: Tree[]): Promise<Result[]> {
+  const endAt = performance.now() + stage.secondsMax * 1000
+  const measured = stage.hasBaseline ? trees : trees.slice(0, 1)
+  const clusters = await Promise.all(measured.map((tree) => startQuorate(session, tree, stage.nodes)))
+  const contests: Contest[] = []
+  for (const [scenario, own] of Map.groupBy(rows, (row) => row.scenario)) {
+    printStatus(`Loading the keys of ${scenario.name}.`)
+    const sized = { ...scenario, keys: Math.min(scenario.keys, keysMax) }
+    const stores: Store[] = []
+    for (const open of clusters) stores.push(await open(sized))
+    const rival = scenario.rival && RIVALS[scenario.rival]
+    if (rival?.version) stores.push(await rival.start(session, sized, stage.nodes))
+    contests.push(...own.map((row) => ({ row, stores })))
   }
+  const results = await measure(contests, { rounds, endAt, warmUp })
+  for (const { row, stores } of contests)
+    if (flags.profile !== undefined && stores[0])
+      printStatus(await profile(stores[0], row, resolve(flags.profile, row.name)))
   return results
 }
 
-/** The store under test, and then its baseline if it has one. */
-async function storesOf(
-  session: Session,
-  scenario: Scenario,
-  roots: readonly string[],
-  sharedNodes: () => Promise<OpenStore[]>,
-): Promise<Store[]> {
-  const sized = (one: Scenario): Scenario => ({ ...one, keys: Math.min(one.keys, keysMax) })
-  if (scenario.via === 'etcd') return [await startEtcd(session, sized(scenario))]
-  if (scenario.via === 'redis') return [await startRedis(session, sized(scenario))]
-  const alone = async (root: string, one: Scenario): Promise<Store> =>
-    (await startQuorate(session, root, one))(session, sized(one))
-  if (scenario.control) return Promise.all([alone(PROJECT_ROOT, scenario), alone(PROJECT_ROOT, scenario.control)])
-  if (scenario.isAlone) return Promise.all(roots.map((root) => alone(root, scenario)))
-  return Promise.all((await sharedNodes()).map((open) => open(session, sized(scenario))))
+function report(results: readonly Result[]): void {
+  for (const [name = '', own] of Map.groupBy(results, ({ row }) => row.scenario.table)) {
+    const table = rowsTable(own, release)
+    process.stdout.write(`\n${table}\n`)
+    if (flags.write) publishTable(name, table, own, release)
+  }
+  for (const { row, sides } of results)
+    for (const failure of sides.flatMap(({ failures }) => failures)) fail(`${row.name}: ${failure}`)
+}
+
+function fail(reason: unknown): void {
+  printStatus(String(reason))
+  process.exitCode = 1
 }

@@ -27,6 +27,8 @@ export interface ClusterOptions {
   readonly runtimeFlags?: (name: string, folder: string) => readonly string[]
   /** Whether nodes start at low CPU priority. See `NodePlan.startsAtLowPriority`. */
   readonly startsAtLowPriority?: boolean
+  /** Whether nodes choose their own V8 flags. See `ChildNodePlan.isStandalone`. */
+  readonly isStandalone?: boolean
   /** The entry point that the nodes run; by default that of this working tree. */
   readonly main?: string
   /** A fixed address for each node, instead of free ports on 127.0.0.1. */
@@ -129,10 +131,11 @@ export class Cluster {
   }
 
   #planOf(name: string, logName: string): Partial<NodePlan> {
-    const { main, startsAtLowPriority, startedBy, runtimeFlags } = this.#options
+    const { main, isStandalone = false, startsAtLowPriority, startedBy, runtimeFlags } = this.#options
     const logFile = join(this.folder, `${logName}.log`)
     return {
       main,
+      isStandalone,
       startsAtLowPriority,
       logFile,
       startedBy: startedBy?.(name),

@@ -137,10 +137,11 @@ export class NodeProcess {
     const { plan, main: script, runtimeFlags } = this
     const args = [...plan.args, ...moreArgs]
     const run = new ChildNode({ ...plan, script, runtimeFlags, args }, WITHOUT_SETTINGS, null)
-    // Resume the node when this process exits, because a stopped node cannot notice that its parent is gone.
-    const wake = (): void => void run.child.kill('SIGCONT')
-    process.setMaxListeners(0).once('exit', wake)
-    void run.exited.then(() => process.off('exit', wake))
+    // Resume the node when this process exits, because a stopped node cannot notice that its parent is gone. A
+    // standalone node never notices it.
+    const onExit = (): void => void run.child.kill(plan.isStandalone ? 'SIGKILL' : 'SIGCONT')
+    process.setMaxListeners(0).once('exit', onExit)
+    void run.exited.then(() => process.off('exit', onExit))
     if (plan.startsAtLowPriority && setPriorityOf(run.pid, constants.priority.PRIORITY_LOW))
       void this.#restorePriority(run)
     this.#run = run

@@ -1,6 +1,6 @@
 // Reads a process's CPU time and resident memory from /proc.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
 /** USER_HZ, which is 100 on every Linux platform that Node.js supports. */
 const TICKS_PER_SECOND = 100
@@ -15,6 +15,25 @@ export function cpuSeconds(pids: readonly number[]): number {
     for (const field of fields.slice(11, 15)) ticks += Number(field)
   }
   return ticks / TICKS_PER_SECOND
+}
+
+/**
+ * The CPU time of these processes' live threads, which the scheduler counts in nanoseconds. `cpuSeconds` has steps of
+ * 10 ms, which are too coarse for a fraction of a second.
+ */
+export function threadCpuSeconds(pids: readonly number[]): number {
+  let nanoseconds = 0
+  for (const pid of pids) {
+    for (const thread of readdirSync(`/proc/${pid}/task`)) {
+      try {
+        nanoseconds += Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1'), 10)
+      } catch (error) {
+        // A thread may exit after it was listed.
+        if (existsSync(`/proc/${pid}/task/${thread}`)) throw error
+      }
+    }
+  }
+  return nanoseconds / 1e9
 }
 
 export function residentBytes(pid: number): number {

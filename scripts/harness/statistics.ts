@@ -1,12 +1,22 @@
-// Statistics for the benchmarks: medians, and windows and percentiles of cumulative histograms.
+// Statistics for the benchmarks: medians and spreads, and windows and percentiles of cumulative histograms.
 
 import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 
 export function median(values: readonly number[]): number {
+  return quantile(values, 0.5)
+}
+
+/** Half the interquartile range, as a fraction of the median. */
+export function spreadOf(values: readonly number[]): number {
+  return (quantile(values, 0.75) - quantile(values, 0.25)) / 2 / median(values)
+}
+
+/** Interpolates between the two nearest values. */
+function quantile(values: readonly number[], fraction: number): number {
   const sorted = values.toSorted((a, b) => a - b)
-  const middle = sorted.length >> 1
-  const upper = sorted[middle] ?? Number.NaN
-  return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2
+  const at = (sorted.length - 1) * fraction
+  const [below = Number.NaN, above = Number.NaN] = [sorted[Math.floor(at)], sorted[Math.ceil(at)]]
+  return below === above ? below : below + (above - below) * (at % 1)
 }
 
 /** The samples recorded between two readings of a cumulative histogram. */

@@ -39,7 +39,8 @@ export function featureLevelOf(main: string): number {
   return existsSync(file) ? Number(/FEATURE_LEVEL = (\d+)/.exec(readFileSync(file, 'utf8'))?.[1]) : 0
 }
 
-export function checkOut(commit: string): Checkout {
+/** `morePaths` are extracted besides those that running the sources needs. */
+export function checkOut(commit: string, morePaths: readonly string[] = []): Checkout {
   const why = whyUnavailable(commit)
   if (why !== null) throw new Error(why)
   const root = mkdtempSync(join(tmpdir(), 'quorate-release-'))
@@ -50,7 +51,7 @@ export function checkOut(commit: string): Checkout {
   process.once('exit', remove)
   try {
     const archive = join(root, 'release.tar')
-    const paths = ['src', 'package.json', 'package-lock.json', '.npmrc']
+    const paths = ['src', 'package.json', 'package-lock.json', '.npmrc', ...morePaths]
     execFileSync('git', ['archive', '--output', archive, resolveCommit(commit), ...paths], { cwd: PROJECT_ROOT })
     execFileSync('tar', ['-xf', archive, '-C', root])
     if (hasSameDependencies(root)) symlinkSync(join(PROJECT_ROOT, 'node_modules'), join(root, 'node_modules'))

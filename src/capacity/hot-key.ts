@@ -69,8 +69,8 @@ export function hotKeyLoad(hotKey: HotKey, demand: Demand, placement: Placement,
   const coordinated = readsPerSecond / placement.serving
   const rounds = Math.min(coordinated, roundsPerSecondMax(hotKey, demand))
   const answered = replicaReads.cached ?? replicaReads.coalesced
-  const shared = MEASURED_ROWS[replicaReads.cached === null ? 'hot-get' : 'hot-cached-get']
-  const speedup = MEASURED_ROWS['spread-get'].cpuMicroseconds / shared.cpuMicroseconds
+  const sharedMicroseconds = MEASURED_ROWS[replicaReads.cached === null ? 'hot-get' : 'hot-cached-get']
+  const speedup = MEASURED_ROWS['http-get-64'] / sharedMicroseconds
   const sharedCost = requestCost(readCpu, MEASURED_COPIES.read, itemBytes) / speedup
   const write = hotWriteCost(itemBytes, placement.copies, costModel)
   return {

@@ -1,6 +1,6 @@
-// The measured cost of a record and of a request. `npm run bench -- requests` measures the requests and the process
-// overhead, and `npm run bench -- sizing` the rest. A test holds these figures equal to those of
-// `docs/reference/performance.md`.
+// The measured cost of a record and of a request. `npm run bench -- requests all --write` measures the requests and the
+// process overhead, and rewrites their figures in this file. `npm run bench -- sizing` measures the rest. A test holds
+// these figures equal to those of `docs/reference/performance.md`.
 
 import { READ_ALL_RATE } from './traffic.ts'
 
@@ -37,16 +37,21 @@ export interface CostModel {
   readonly processBytes: number
 }
 
-/** The cost of one operation, summed over three nodes, by benchmark row. The benchmark prints this declaration. */
+/** The CPU microseconds of one operation, summed over three nodes, by benchmark row. */
 export const MEASURED_ROWS = {
-  'resp-get': { cpuMicroseconds: 30.7, clientBytes: 139, peerBytes: 28 },
-  'resp-spread-put': { cpuMicroseconds: 134, clientBytes: 144, peerBytes: 294 },
-  'spread-get': { cpuMicroseconds: 180, clientBytes: 794, peerBytes: 42 },
-  'spread-put': { cpuMicroseconds: 447, clientBytes: 730, peerBytes: 355 },
-  'large-get': { cpuMicroseconds: 196, clientBytes: 8887, peerBytes: 44 },
-  'large-put': { cpuMicroseconds: 1025, clientBytes: 8812, peerBytes: 16552 },
-  'hot-get': { cpuMicroseconds: 209, clientBytes: 795, peerBytes: 24 },
-  'hot-cached-get': { cpuMicroseconds: 115, clientBytes: 808, peerBytes: 0 },
+  'http-get-64': 191,
+  'http-put-64': 427,
+  'pipelined-lww-get': 49.7,
+  'pipelined-lww-put': 111,
+  'large-get': 201,
+  'large-put': 689,
+  'hot-get': 218,
+  'hot-cached-get': 97.1,
+}
+/** The bytes of one operation between the client and its node, and between the nodes. */
+export const MEASURED_TRAFFIC = {
+  'http-get-64': { clientBytes: 791, peerBytes: 49.6 },
+  'http-put-64': { clientBytes: 698, peerBytes: 334 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
@@ -56,21 +61,21 @@ type RowName = keyof typeof MEASURED_ROWS
 
 /** A pipelined command costs about the replicas' work alone. What HTTP costs beyond that is the coordinator's. */
 function cpuOf(single: RowName, large: RowName, pipelined: RowName, copies: number): RequestCost {
-  const seconds = (row: RowName): number => MEASURED_ROWS[row].cpuMicroseconds / 1e6
+  const seconds = (row: RowName): number => MEASURED_ROWS[row] / 1e6
   const perByte = Math.max(0, seconds(large) - seconds(single)) / (BYTES.largeValue - BYTES.value) / copies
   const once = { each: seconds(single) - seconds(pipelined), perByte: 0 }
   return { once, copy: { each: seconds(pipelined) / copies, perByte } }
 }
 
-const { 'spread-get': read, 'spread-put': write } = MEASURED_ROWS
+const { 'http-get-64': read, 'http-put-64': write } = MEASURED_TRAFFIC
 
 /** Measured on an AMD EPYC with 2 cores and Node 24. */
 export const MEASURED: CostModel = {
   memory: { each: 32, perByte: 1.1 },
   diskFactor: 1.85,
   diskWriteFactor: 3.3,
-  writeCpu: cpuOf('spread-put', 'large-put', 'resp-spread-put', MEASURED_COPIES.write),
-  readCpu: cpuOf('spread-get', 'large-get', 'resp-get', MEASURED_COPIES.read),
+  writeCpu: cpuOf('http-put-64', 'large-put', 'pipelined-lww-put', MEASURED_COPIES.write),
+  readCpu: cpuOf('http-get-64', 'large-get', 'pipelined-lww-get', MEASURED_COPIES.read),
   // The coordinator was one of three replicas: it sent each write to two others, and asked for digests instead of
   // values.
   frameBytes: {
@@ -80,7 +85,7 @@ export const MEASURED: CostModel = {
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 4.8e-6, perByte: 13e-9 },
   rebuild: { each: 13e-6, perByte: 16e-9 },
-  processBytes: 180e6,
+  processBytes: 188e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {

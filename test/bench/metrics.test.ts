@@ -1,7 +1,12 @@
 // Checks the benchmarks' statistics, so that no result is reported as better than it is.
 
 import { expect, test } from 'vitest'
-import { median, percentileOf, windowOf } from '../../scripts/harness/statistics.ts'
+import { median, percentileOf, spreadOf, windowOf } from '../../scripts/harness/statistics.ts'
+
+test('the spread is half the interquartile range, which one outlier does not change', () => {
+  expect(spreadOf([110, 80, 100, 90, 5000])).toBeCloseTo(0.1)
+  expect(spreadOf([90, 110])).toBeCloseTo(0.05)
+})
 
 test('computes the median of odd, even and empty lists', () => {
   expect(median([3, 1, 2])).toBe(2)

@@ -16,10 +16,10 @@ function requests(args: string, path = process.env['PATH']): Promise<{ stdout: s
 test('a run prints the costs of a row and its profiles, and skips a store that is not installed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-profiles-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
-  const args = `resp-put etcd --against none --rounds 1 --warm-up 0 --keys 2000 --profile ${folder}`
+  const args = `resp-put-1 --against none --rounds 2 --warm-up 100 --keys 2000 --profile ${folder}`
   const { stdout, stderr } = await requests(args, '')
-  expect(stdout).toMatch(/^\| `resp-put` \| RESP × 16, `lww` (\| [1-9][\d,.]* )+\|/m)
-  expect(stdout).not.toContain('resp-get')
+  expect(stdout).toMatch(/^\| `resp-put-1` (\| [\d,.]+ ±\d+% ){4}\|$/m)
+  expect(stdout).not.toContain('resp-put-16')
   expect(stderr).toMatch(
     /By function, of [\d.]+ µs per operation:[^]* src\/[^]*By function, of \d+ bytes per operation/,
   )
@@ -28,9 +28,12 @@ test('a run prints the costs of a row and its profiles, and skips a store that i
 }, 180_000)
 
 test.each([
-  ['memcached', 'no row, scenario or group "memcached"'],
+  ['memcached', `no row's name begins with "memcached"`],
+  ['hot-get --against none --write', 'it also needs the row hot-cached-get'],
+  ['latency --against none --write', 'etcd is not on the PATH'],
   ['--against no-such-commit', 'cannot take commit no-such-commit'],
 ])('%s is a usage error', async (args, message) => {
   const stderr: unknown = expect.stringContaining(message)
-  await expect(requests(args)).rejects.toMatchObject({ code: 2, stderr })
+  const path = args.includes('--write') ? '' : undefined
+  await expect(requests(args, path)).rejects.toMatchObject({ code: 2, stderr })
 })

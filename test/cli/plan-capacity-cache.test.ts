@@ -82,9 +82,11 @@ describe('a plan with a hot key', () => {
   })
 
   it('recommends the fewest nodes that pass the check', async () => {
-    const { nodes } = (await planOf(READS)).fleet
-    expect((await run(`${READS} --nodes ${nodes}`)).status).toBe(0)
-    expect((await run(`${READS} --nodes ${nodes - 1}`)).status).toBe(1)
+    // Some number of nodes serves this rate even if the costs were measured on a slow machine.
+    const reads = `${READS} --reads 50k`
+    const { nodes } = (await planOf(reads)).fleet
+    expect((await run(`${reads} --nodes ${nodes}`)).status).toBe(0)
+    expect((await run(`${reads} --nodes ${nodes - 1}`)).status).toBe(1)
   })
 
   it('does not spread the writes of one key over more nodes', async () => {

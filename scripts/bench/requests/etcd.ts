@@ -1,5 +1,5 @@
-// Three etcd members with default durability, and callers that use gRPC. etcd's JSON gateway would be easier to call, but
-// it translates each request inside the server, and that CPU time would count against etcd.
+// An etcd cluster with default durability and linearizable reads, and callers that use gRPC. etcd's JSON gateway would be
+// easier to call, but it translates each request inside the server, and that CPU time would count against etcd.
 
 import { spawnSync } from 'node:child_process'
 import { type ClientHttp2Session, connect } from 'node:http2'
@@ -24,9 +24,9 @@ export function etcdVersion(): string | null {
   return status === 0 ? (stdout.split('\n')[0] ?? '').replace(' Version:', '') : null
 }
 
-export async function startEtcd(session: Session, scenario: Scenario): Promise<Store> {
+export async function startEtcd(session: Session, scenario: Scenario, size: number): Promise<Store> {
   const folder = session.folder()
-  const members = (await freePorts(3)).map(({ client, peer }, at) => ({
+  const members = (await freePorts(size)).map(({ client, peer }, at) => ({
     name: `etcd-${at}`,
     clientUrl: `http://127.0.0.1:${client}`,
     peerUrl: `http://127.0.0.1:${peer}`,
@@ -50,10 +50,10 @@ export async function startEtcd(session: Session, scenario: Scenario): Promise<S
   // Like etcd's own client, all callers of a member share one connection. Its errors reach them through their streams.
   const connections = members.map(({ clientUrl }) => connect(clientUrl).on('error', () => {}))
   session.onEnd(() => connections.forEach((connection) => connection.destroy()))
-  const callers = Array.from({ length: scenario.callers }, (_, at) =>
-    callerOf(connections[at % 3] as ClientHttp2Session),
+  const callers = Array.from({ length: Math.max(...scenario.callers) }, (_, at) =>
+    callerOf(connections[at % size] as ClientHttp2Session),
   )
-  return loadedStore(pids, callers, scenario)
+  return loadedStore('etcd', pids, callers, scenario)
 }
 
 function callerOf(connection: ClientHttp2Session): Caller {

@@ -1,142 +1,122 @@
-// Measures one operation on several stores, which take turns, so that a slow period of the machine affects them alike.
+// Measures rows on several stores.
 //
-// A cost is the median over the rounds, which leaves out work that comes in bursts: checkpoints, and the passes of
-// anti-entropy and tombstone GC. A second figure counts all CPU time from the first round until the store is idle after
-// the last, including the time between its rounds. It reveals deferred work, provided that the run spans a whole period
-// of those passes.
+// A shared machine's speed drifts by tens of percent within a minute, so long runs one after another cannot be
+// compared. Instead, a round gives every store one short turn at every row. A slow period then affects all stores and
+// all rows alike, and shows as spread between the rounds.
 
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { MEASURED_TRAFFIC } from '../../../src/capacity/measured.ts'
 import type { RunResult } from '../../harness/load/driver.ts'
-import { cpuSeconds } from '../../harness/proc.ts'
-import { median } from '../../harness/statistics.ts'
+import { threadCpuSeconds } from '../../harness/proc.ts'
 import { summaryOf } from '../parts/profiles.ts'
+import { printStatus } from '../parts/report.ts'
 import type { Question } from './probe.ts'
-import type { Operation } from './rows.ts'
-import type { Store } from './store.ts'
+import type { Row } from './rows.ts'
+import type { Store, Traffic } from './store.ts'
 
 export interface Schedule {
   readonly rounds: number
-  /** The length of a round. */
-  readonly seconds: number
-  /** V8 optimizes a function by the number of its calls, so the warm-up is counted in operations. */
-  readonly warmUpOperations: number
+  /** After `ROUNDS_MIN`, no round starts that would end later than this, as `performance.now()`. */
+  readonly endAt?: number
+  /** V8 optimizes a function by the number of its calls, so the warm-up is counted in operations, within a time limit. */
+  readonly warmUp: { readonly operations: number; readonly seconds: number }
 }
 
-/** Costs are those of all server processes for one operation that succeeded. NaN stands for a cost that is not known. */
-export interface Figures {
-  readonly cpuMicroseconds: number
-  readonly cpuMicrosecondsByRound: readonly number[]
-  /** The mean with all background work. The other costs, and the latency, are medians over the rounds. */
-  readonly totalCpuMicroseconds: number
-  readonly heapBytes: number
-  readonly clientBytes: number
-  readonly peerBytes: number
-  readonly perSecond: number
-  readonly p99Ms: number
-  /** Includes the warm-up. */
-  readonly failed: number
-  readonly firstFailure: string | null
+export interface Contest {
+  readonly row: Row
+  readonly stores: readonly Store[]
 }
 
-/** A store is quiet once it uses less than this share of a core during one poll. */
-const QUIET_SHARE = 0.15
-const QUIET_POLL_MS = 250
-const QUIET_POLLS_MAX = 20
-/** Ends the warm-up of a slow operation. */
-const WARM_UP_SECONDS_MAX = 20
+/** Costs are those of all server processes for one operation that succeeded. NaN stands for a figure that is not known. */
+export type Turn = Traffic & Readonly<Record<'cpuMicroseconds' | 'perSecond' | 'p50Ms' | 'p99Ms', number>>
+
+/** One store's results in one row. */
+export interface Side {
+  readonly store: Store
+  readonly turns: Turn[]
+  /** A description for each run in which operations failed, including the warm-up. */
+  readonly failures: string[]
+}
+
+export interface Result {
+  readonly row: Row
+  /** In the order of the contest's stores. */
+  readonly sides: readonly Side[]
+}
+
+const ROUNDS_MIN = 3
+/** A turn is charged for the work of replicas that its last operations did not wait for. */
+const SETTLE_MS = 25
+const UNCOUNTED: Traffic = { clientBytes: Number.NaN, peerBytes: Number.NaN }
+const PROFILE_SECONDS = 3
 const PROFILE_LINES = 40
 
-export async function measure(
-  stores: readonly Store[],
-  operation: Operation,
-  isPaced: boolean,
-  { rounds, seconds, warmUpOperations }: Schedule,
-): Promise<Figures[]> {
-  const entries = stores.map((store) => ({ store, warmUp: [] as RunResult[], runs: [] as MeasuredRound[] }))
-  for (let second = 0; second < WARM_UP_SECONDS_MAX; second++) {
-    for (const { store, warmUp } of entries)
-      if (second === 0 || store.served(operation) < warmUpOperations) warmUp.push(await store.run(operation, 1))
+export async function measure(contests: readonly Contest[], schedule: Schedule): Promise<Result[]> {
+  const { rounds, endAt = Infinity, warmUp } = schedule
+  const results = contests.map(({ row, stores }) => ({
+    row,
+    sides: stores.map((store): Side => ({ store, turns: [], failures: [] })),
+  }))
+  // Rows that run the same code share the warm-up of the first.
+  for (const [first] of Map.groupBy(results, ({ row }) => codePathOf(row)).values()) {
+    if (first === undefined || warmUp.operations === 0) continue
+    const { row, sides } = first
+    const busiest = { ...row, callers: Math.max(...row.scenario.callers), ratePerSecond: undefined }
+    for (const side of sides) noteFailures(side, await side.store.run(busiest, warmUp.seconds, warmUp.operations))
   }
-  await Promise.all(stores.map(untilQuiet))
-  const cpuBefore = stores.map(({ pids }) => cpuSeconds(pids))
-  for (let round = 0; round < rounds; round++) {
-    for (const { store, warmUp, runs } of entries) {
-      const ratePerSecond = isPaced ? rateOf(warmUp.slice(-1)) / 2 : undefined
-      runs.push(await roundOf(store, () => store.run(operation, seconds, ratePerSecond)))
-    }
+  for (let round = 1; round <= rounds; round++) {
+    const from = performance.now()
+    for (const { row, sides } of results)
+      for (const side of round % 2 === 0 ? sides.toReversed() : sides) side.turns.push(await turnOf(side, row))
+    const roundMs = performance.now() - from
+    printStatus(`Round ${round} of ${results.length} rows took ${(roundMs / 1000).toFixed(1)} s.`)
+    if (round >= ROUNDS_MIN && performance.now() + roundMs > endAt) break
   }
-  await Promise.all(stores.map(untilQuiet))
+  return results
+}
 
-  return entries.map(({ store, warmUp, runs }, at) => {
-    const each = (cost: Exclude<keyof MeasuredRound, keyof RunResult>): number =>
-      median(runs.map((run) => run[cost] / run.operations))
-    const all = [...warmUp, ...runs]
-    return {
-      cpuMicroseconds: each('cpuSeconds') * 1e6,
-      cpuMicrosecondsByRound: runs.map((run) => (run.cpuSeconds * 1e6) / run.operations),
-      totalCpuMicroseconds: ((cpuSeconds(store.pids) - (cpuBefore[at] ?? 0)) * 1e6) / sumOf(runs, 'operations'),
-      heapBytes: each('heapBytes'),
-      clientBytes: each('clientBytes'),
-      peerBytes: each('peerBytes'),
-      perSecond: rateOf(runs),
-      p99Ms: median(runs.map(({ p99Ms }) => p99Ms)),
-      failed: sumOf(all, 'failed'),
-      firstFailure: all.find(({ failed }) => failed > 0)?.firstFailure ?? null,
-    }
-  })
+function codePathOf({ operation, scenario: { via, depth, bucket } }: Row): string {
+  return [operation, via, depth, bucket.conflict === 'atomic'].join()
+}
+
+async function turnOf(side: Side, row: Row): Promise<Turn> {
+  const { store } = side
+  const traffic = async (): Promise<Traffic> => (row.name in MEASURED_TRAFFIC && (await store.traffic?.())) || UNCOUNTED
+  const before = await traffic()
+  const cpuBefore = threadCpuSeconds(store.pids)
+  const run = await store.run(row, row.scenario.turnSeconds)
+  await delay(SETTLE_MS)
+  const cpu = threadCpuSeconds(store.pids) - cpuBefore
+  const after = await traffic()
+  noteFailures(side, run)
+  const { operations, seconds, p50Ms, p99Ms } = run
+  return {
+    ...{ cpuMicroseconds: (cpu * 1e6) / operations, perSecond: operations / seconds, p50Ms, p99Ms },
+    clientBytes: (after.clientBytes - before.clientBytes) / operations,
+    peerBytes: (after.peerBytes - before.peerBytes) / operations,
+  }
+}
+
+function noteFailures({ store, failures }: Side, { failed, firstFailure }: RunResult): void {
+  if (failed > 0) failures.push(`${failed} operations FAILED on ${store.name}, first ${firstFailure}`)
 }
 
 /**
- * Runs the operation once more under each profiler, so that neither distorts the other or the measured rounds. Writes a
+ * Runs the row once more under each profiler, so that neither distorts the other or the measured rounds. Writes a
  * profile of each node to a file whose name begins with `prefix`, and returns their summaries.
  */
-export async function profile(store: Store, operation: Operation, seconds: number, prefix: string): Promise<string> {
+export async function profile(store: Store, row: Row, prefix: string): Promise<string> {
+  const { nodes = [] } = store
   mkdirSync(dirname(prefix), { recursive: true })
   let summaries = ''
   for (const kind of ['cpuprofile', 'heapprofile'] as const) {
-    const files = store.nodes.map(({ name }) => `${prefix}-${name}.${kind}`)
-    await Promise.all(store.nodes.map((node) => node.ask({ start: kind } satisfies Question)))
-    const { operations } = await store.run(operation, seconds)
-    await Promise.all(store.nodes.map((node, at) => node.ask({ stop: kind, file: files[at] ?? '' } satisfies Question)))
+    const files = nodes.map(({ name }) => `${prefix}-${name}.${kind}`)
+    await Promise.all(nodes.map((node) => node.ask({ start: kind } satisfies Question)))
+    const { operations } = await store.run(row, PROFILE_SECONDS)
+    await Promise.all(nodes.map((node, at) => node.ask({ stop: kind, file: files[at] ?? '' } satisfies Question)))
     summaries += `${prefix}-*.${kind}\n${summaryOf(files, { top: PROFILE_LINES, operations })}`
   }
   return summaries
-}
-
-type MeasuredRound = RunResult & Readonly<Record<'cpuSeconds' | 'heapBytes' | 'clientBytes' | 'peerBytes', number>>
-
-/** The readings are nested so that none includes the cost of taking another. */
-async function roundOf(store: Store, run: () => Promise<RunResult>): Promise<MeasuredRound> {
-  const [peer, heap, client] = [await store.peerBytes(), await heapBytesOf(store), store.clientBytes()]
-  const cpu = cpuSeconds(store.pids)
-  return {
-    ...(await run()),
-    cpuSeconds: cpuSeconds(store.pids) - cpu,
-    clientBytes: store.clientBytes() - client,
-    heapBytes: (await heapBytesOf(store)) - heap,
-    peerBytes: (await store.peerBytes()) - peer,
-  }
-}
-
-async function heapBytesOf({ nodes }: Store): Promise<number> {
-  const allocated = await Promise.all(nodes.map(async (node) => Number(await node.ask({}))))
-  return nodes.length === 0 ? Number.NaN : allocated.reduce((sum, bytes) => sum + bytes)
-}
-
-async function untilQuiet({ pids }: Store): Promise<void> {
-  for (let poll = 0; poll < QUIET_POLLS_MAX; poll++) {
-    const before = cpuSeconds(pids)
-    await delay(QUIET_POLL_MS)
-    if ((cpuSeconds(pids) - before) * 1000 < QUIET_SHARE * QUIET_POLL_MS) return
-  }
-}
-
-function sumOf(runs: readonly RunResult[], field: 'operations' | 'failed' | 'seconds'): number {
-  return runs.reduce((sum, run) => sum + run[field], 0)
-}
-
-function rateOf(runs: readonly RunResult[]): number {
-  return sumOf(runs, 'operations') / sumOf(runs, 'seconds')
 }

@@ -1,30 +1,17 @@
-// Preloaded into each node under test, of any release. It answers the benchmark's questions over the IPC channel: how
-// many heap bytes the node has allocated, and what V8's profilers recorded. Until a profiler starts, it costs only one
-// reading of the heap statistics around each garbage collection.
+// Preloaded into each node of a run with `--profile`. It starts and stops V8's profilers when the benchmark asks for that
+// over the IPC channel.
 
 import { writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector/promises'
-import { GCProfiler, getHeapStatistics } from 'node:v8'
 
 export type ProfileKind = 'cpuprofile' | 'heapprofile'
-/** Every question is answered with the bytes allocated so far. */
 export type Question = { readonly start?: ProfileKind; readonly stop?: ProfileKind; readonly file?: string }
 
 const CPU_SAMPLING_MICROSECONDS = 500
 /** Without these options V8 reports only the objects that are still alive. */
 const HEAP_SAMPLING = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true }
 
-const collections = new GCProfiler()
 const inspector = new Session()
-let freedBytes = 0
-
-/** Whatever was allocated is either still on the heap or was freed by a collection. */
-function allocatedBytes(): number {
-  for (const { beforeGC, afterGC } of collections.stop().statistics)
-    freedBytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
-  collections.start()
-  return freedBytes + getHeapStatistics().used_heap_size
-}
 
 async function answer({ start, stop, file = '' }: Question): Promise<void> {
   if (start !== undefined) inspector.connect()
@@ -39,8 +26,7 @@ async function answer({ start, stop, file = '' }: Question): Promise<void> {
     writeFileSync(file, JSON.stringify((await stopping).profile))
     inspector.disconnect()
   }
-  process.send?.(allocatedBytes())
+  process.send?.('done')
 }
 
-collections.start()
 process.on('message', (question) => void answer(question as Question))

@@ -1,10 +1,8 @@
-// Three Quorate nodes of one source tree as stores under test, with a bucket for each. The tree's own client, command
-// line and V8 flags are used with its nodes, so that a release is measured as it was shipped.
+// The Quorate nodes of one source tree as stores under test, with a bucket for each. The tree's own client, command line
+// and V8 flags are used with its nodes, so that a release is measured as it was shipped.
 
-import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { formatAuthFile, hashToken, newToken } from '../../../src/cli/auth-file.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { runCommand, writeRecords } from '../../harness/command.ts'
 import { HttpDialect, RedisDialect, type Task } from '../../harness/load/dialects.ts'
@@ -14,78 +12,61 @@ import { socketCallers } from '../../harness/load/socket-caller.ts'
 import { startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
 import type { Scenario } from './rows.ts'
-import { loadedStore, type Store } from './store.ts'
-import type * as Runtime from '../../../src/cli/runtime.ts'
+import { loadedStore, type Store, type Traffic } from './store.ts'
 import type * as Client from '../../../src/client/index.ts'
 
 const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
-/** An import cannot be stopped after a given time, so it gets this many records per second of the round. */
-const IMPORTED_PER_SECOND = 10_000
+/** An import cannot be stopped after a given time, so every run has this many records. */
+const IMPORTED_RECORDS = 10_000
 /** Each scenario takes the next bucket, which is also the Redis database of that number. There are enough for all. */
-const BUCKETS = Array.from({ length: 64 }, (_, database) => `bench-${database}`)
+const BUCKETS = Array.from({ length: 16 }, (_, database) => `bench-${database}`)
 const DATABASES = ['--resp-databases', BUCKETS.map((name, database) => `${database}=${name}`).join()]
 
-/** Adds a scenario's bucket to running nodes, and loads it. The session is that of the scenario's clients. */
-export type OpenStore = (session: Session, scenario: Scenario) => Promise<Store>
-
-/** A scenario's bucket, and the cluster and token to reach it with. */
-interface Target {
-  readonly cluster: Cluster
-  readonly bucket: string
-  readonly token: string | null
+export interface Tree {
+  readonly name: string
+  readonly root: string
+  readonly isProfiled?: boolean
 }
 
+/** Starts the nodes, and returns a function that adds a scenario's bucket to them and loads it. */
 export async function startQuorate(
   session: Session,
-  root: string,
-  { args = [], hasToken }: Pick<Scenario, 'args' | 'hasToken'>,
-): Promise<OpenStore> {
-  const { serverFlags } = await importFrom<typeof Runtime>(root, 'src/cli/runtime.ts')
-  const token = hasToken ? newToken() : null
-  const auth = token === null ? [] : ['--auth-file', authFileOf(session, token)]
-  const options = { main: join(root, 'src/main.ts'), runtimeFlags: () => [...serverFlags({}), PROBE] }
-  const cluster = await startCluster(session, { ...options, args: [...args, ...auth, ...DATABASES] }, true)
-  const headers = token === null ? {} : { authorization: `Bearer ${token}` }
+  { name, root, isProfiled }: Tree,
+  nodes: number,
+): Promise<(scenario: Scenario) => Promise<Store>> {
+  // The probe needs an IPC channel, and a node that has one gets the V8 flags of the working tree.
+  const runtime = isProfiled ? { runtimeFlags: () => [PROBE] } : { isStandalone: true }
+  const options = { ...runtime, nodes, main: join(root, 'src/main.ts'), args: DATABASES }
+  const cluster = await startCluster(session, options, true)
   const urls = cluster.nodes.map(({ url }) => url)
-  const served = new Map<string, number>()
   // Database 0 is not used, because nodes reserve a mode for it.
   let database = 0
-  return async (clients, scenario) => {
-    const target = { cluster, bucket: BUCKETS[++database] as string, token }
-    await cluster.configure(target.bucket, scenario.bucket, headers)
+  return async (scenario) => {
+    const bucket = BUCKETS[++database] as string
+    await cluster.configure(bucket, scenario.bucket)
     const callers =
       scenario.via === 'client'
-        ? await clientCallers(clients, urls, target.bucket, scenario, root)
-        : callersOf(target, scenario)
-    const store = { ...(await loadedStore(cluster.pids, callers, scenario, served)), nodes: cluster.nodes }
-    if (!scenario.operations.includes('import')) return { ...store, peerBytes: () => peerBytesOf(cluster, headers) }
-    // One import has enough records to warm the nodes up.
-    return { ...store, run: importer(target), served: () => Infinity, clientBytes: () => Number.NaN }
+        ? await clientCallers(session, urls, bucket, scenario, root)
+        : callersOf(cluster, bucket, scenario)
+    return {
+      ...(await loadedStore(name, cluster.pids, callers, scenario)),
+      ...(scenario.operations.includes('import') && { run: importer(cluster, bucket) }),
+      nodes: cluster.nodes,
+      traffic: () => trafficOf(cluster, callers),
+    }
   }
 }
 
-function importFrom<Module>(root: string, path: string): Promise<Module> {
-  return import(pathToFileURL(join(root, path)).href) as Promise<Module>
-}
-
-function authFileOf(session: Session, token: string): string {
-  const file = join(session.folder(), 'auth.json')
-  writeFileSync(file, formatAuthFile([{ name: 'bench', hash: hashToken(token), scopes: ['admin'], createdAt: null }]))
-  return file
-}
-
-function callersOf({ cluster, bucket, token }: Target, scenario: Scenario): Caller[] {
-  const { via, bucket: settings, isSpread, hasIdempotencyKeys = false, valueBytes = VALUE_BYTES } = scenario
-  const nodes = isSpread ? cluster.nodes : [cluster.node(0)]
+function callersOf({ nodes }: Cluster, bucket: string, scenario: Scenario): Caller[] {
+  const { via, bucket: settings, valueBytes = VALUE_BYTES } = scenario
   const ports = nodes.map((node) => (via === 'resp' ? node.respPort : node.plan.clientPort))
   const http = new HttpDialect({
     context: settings.conflict === 'siblings' ? 'carried' : 'none',
     // A read at R=1 is not strict.
     ...(settings['r'] === undefined && { guarantee: settings.conflict === 'atomic' ? 'linearizable' : 'strict' }),
-    headers: token === null ? '' : `Authorization: Bearer ${token}\r\n`,
-    ...{ bucket, hasIdempotencyKeys, valueBytes },
+    ...{ bucket, valueBytes },
   })
-  const pace = { connections: scenario.callers, depth: scenario.depth }
+  const pace = { connections: Math.max(...scenario.callers), depth: scenario.depth }
   return socketCallers(ports, via === 'resp' ? new RedisDialect(BUCKETS.indexOf(bucket)) : http, pace)
 }
 
@@ -97,7 +78,7 @@ export async function clientCallers(
   scenario: Scenario,
   root: string,
 ): Promise<Caller[]> {
-  const { connect } = await importFrom<typeof Client>(root, 'src/client/index.ts')
+  const { connect } = (await import(pathToFileURL(join(root, 'src/client/index.ts')).href)) as typeof Client
   const db = await connect(urls, { timeout: '30s' })
   session.onEnd(() => db.close())
   const bucket = db.bucket(name, { codec: 'bytes' })
@@ -106,29 +87,31 @@ export async function clientCallers(
     if (kind === 'put') return (await bucket.set(key, value)).siblings === 1 ? null : 'the key has siblings'
     return value.equals((await bucket.get(key)) ?? Buffer.alloc(0)) ? null : 'the value is wrong'
   }
-  return Array<Caller>(scenario.callers).fill({ depth: 1, call: (tasks) => Promise.all(tasks.map(failureOf)) })
+  return Array<Caller>(Math.max(...scenario.callers)).fill({
+    depth: 1,
+    call: (tasks) => Promise.all(tasks.map(failureOf)),
+  })
 }
 
-function importer({ cluster, bucket }: Target): Store['run'] {
+function importer(cluster: Cluster, bucket: string): Store['run'] {
   const file = join(cluster.folder, 'records')
   let imported = 0
-  return async (_operation, seconds) => {
-    const count = seconds * IMPORTED_PER_SECOND
-    writeRecords(file, imported, count)
-    imported += count
+  return async () => {
+    writeRecords(file, imported, IMPORTED_RECORDS)
+    imported += IMPORTED_RECORDS
     const { summary } = await runCommand(cluster.node(0), 'import', file, '--bucket', bucket)
-    const { created: operations = 0, seconds: taken = Number.NaN } = summary
-    const firstFailure = operations === count ? null : JSON.stringify(summary)
-    return { operations, failed: count - operations, firstFailure, seconds: taken, p99Ms: Number.NaN }
+    const { created: operations = 0, seconds = Number.NaN } = summary
+    const failed = IMPORTED_RECORDS - operations
+    const firstFailure = failed === 0 ? null : JSON.stringify(summary)
+    return { operations, failed, firstFailure, seconds, p50Ms: Number.NaN, p99Ms: Number.NaN }
   }
 }
 
-async function peerBytesOf(cluster: Cluster, headers: Readonly<Record<string, string>>): Promise<number> {
-  let sum = 0
-  for (const { url } of cluster.nodes) {
-    const { body } = await cluster.http.call(url, 'GET', '/v1/stats', { headers })
-    const { traffic } = JSON.parse(body.toString()) as { traffic: { sent: Record<string, { bytes: number }> } }
-    for (const { bytes } of Object.values(traffic.sent)) sum += bytes
+async function trafficOf(cluster: Cluster, callers: readonly Caller[]): Promise<Traffic> {
+  let peerBytes = 0
+  for (const node of cluster.nodes) {
+    const { traffic } = await cluster.json<{ traffic: { sent: Record<string, { bytes: number }> } }>(node, '/v1/stats')
+    for (const { bytes } of Object.values(traffic.sent)) peerBytes += bytes
   }
-  return sum
+  return { clientBytes: callers.reduce((sum, { bytes = Number.NaN }) => sum + bytes, 0), peerBytes }
 }

@@ -1,108 +1,98 @@
-// What the requests benchmark measures. A scenario is a bucket with its keys and its clients. Each of its
-// operations is a row, named `<scenario>-<operation>`.
+// What the requests benchmark measures. A scenario is a bucket with its keys and its callers, which use all nodes. It
+// has a row for each operation and each number of callers or rate, such as `resp-put-16`.
 
 import type { Task } from '../../harness/load/dialects.ts'
 
 export type Operation = Exclude<Task['kind'], 'delete'> | 'import'
+export type Rival = 'etcd' | 'redis'
 
 export interface Scenario {
   readonly name: string
-  readonly title: string
-  /** Reads come first, so that they are not charged for work that writes cause later. */
+  /** The table of docs/reference/performance.md that has its rows. */
+  readonly table?: string
   readonly operations: readonly Operation[]
-  /** The Quorate interface to use, or another store. */
-  readonly via: 'resp' | 'http' | 'client' | 'etcd' | 'redis'
+  readonly via: 'resp' | 'http' | 'client'
   /** The bucket's settings. The defaults are N=3, R=W=2 and durable writes. */
-  readonly bucket: { readonly conflict?: string; readonly [setting: string]: unknown }
+  readonly bucket: { readonly conflict: string; readonly [setting: string]: unknown }
   readonly keys: number
   /** Each caller has one call in flight, of `depth` operations. */
-  readonly callers: number
+  readonly callers: readonly number[]
   readonly depth: number
-  /** Whether the callers use all three nodes. Otherwise they all use the first. */
-  readonly isSpread?: boolean
-  /** Whether the load is held at half of the highest rate, to measure latency. */
-  readonly isPaced?: boolean
-  readonly ttlSeconds?: number
+  readonly turnSeconds: number
+  /** The rates of an open loop, in operations per second. By default the loop is closed. */
+  readonly rates?: Readonly<Partial<Record<Operation, readonly number[]>>>
   readonly valueBytes?: number
-  readonly hasIdempotencyKeys?: boolean
-  readonly hasToken?: boolean
-  /** Whether it needs nodes that hold no other keys. */
-  readonly isAlone?: boolean
-  /** Further server arguments. For Quorate they apply only in a scenario with a `control`, and so does a token. */
-  readonly args?: readonly string[]
-  /** What the scenario is compared with, in place of a release: the working tree without the feature under test. */
-  readonly control?: Scenario
+  /** Another store that gets the same load. */
+  readonly rival?: Rival
 }
 
-type Template = Omit<Scenario, 'name' | 'title'>
+export interface Row {
+  readonly name: string
+  readonly scenario: Scenario
+  readonly operation: Operation
+  readonly callers: number
+  readonly ratePerSecond: number | undefined
+}
 
-const BOTH = ['get', 'put'] as const
+/** Scenarios that share their nodes and their rounds. */
+export interface Stage {
+  readonly nodes: number
+  /** No round starts that would end later than this after the stage's start. */
+  readonly secondsMax: number
+  readonly hasBaseline: boolean
+  readonly scenarios: readonly Scenario[]
+}
+
 const [LWW, SIBLINGS, ATOMIC] = [{ conflict: 'lww' }, { conflict: 'siblings' }, { conflict: 'atomic' }]
-const RESP: Template = { via: 'resp', operations: BOTH, bucket: LWW, keys: 100_000, callers: 64, depth: 16 }
-const HTTP: Template = { via: 'http', operations: BOTH, bucket: SIBLINGS, keys: 10_000, callers: 64, depth: 1 }
-const CLIENT: Template = { ...HTTP, via: 'client', callers: 256, isSpread: true }
-const SPREAD: Template = { ...HTTP, isSpread: true }
-const HOT: Template = { ...SPREAD, operations: ['get'], keys: 1 }
-const COUNTER: Template = { ...HOT, operations: ['increment'], bucket: ATOMIC }
-const ENCRYPTED = ['--secret', 'a secret that only this benchmark uses', '--peer-encryption', 'required']
+const SINGLE = { operations: ['get', 'put'], keys: 10_000, callers: [1, 16, 64], depth: 1, turnSeconds: 0.25 } as const
+const RESP: Scenario = { ...SINGLE, name: 'resp', table: 'atomic', via: 'resp', bucket: ATOMIC, rival: 'etcd' }
+const HTTP: Scenario = { ...SINGLE, name: 'http', table: 'siblings', via: 'http', bucket: SIBLINGS }
+const EVERYDAY: readonly Scenario[] = [RESP, HTTP, { ...HTTP, name: 'client', via: 'client' }]
+const OTHER = { ...HTTP, table: 'other', callers: [64] }
+const HOT = { ...OTHER, table: 'hot', operations: ['get'], keys: 1 } as const
+const PIPELINED = { ...OTHER, table: 'pipelined', via: 'resp', keys: 50_000, depth: 16, turnSeconds: 0.5 } as const
+const RATES = { get: [500, 1000, 2000, 4000, 8000], put: [250, 500, 1000, 2000, 4000] }
 
-function scenario(name: string, title: string, template: Template, changes: Partial<Template> = {}): Scenario {
-  return { name, title, ...template, ...changes }
-}
+export const STAGES: readonly Stage[] = [
+  {
+    ...{ nodes: 3, secondsMax: 310, hasBaseline: true },
+    // The planner subtracts some of these rows from others, so the machine must be as fast for all of them.
+    scenarios: [
+      ...EVERYDAY,
+      { ...PIPELINED, name: 'pipelined-lww', bucket: LWW, rival: 'redis' },
+      { ...PIPELINED, name: 'pipelined-atomic', bucket: ATOMIC },
+      { ...OTHER, name: 'large', valueBytes: 8192, keys: 2000 },
+      { ...HOT, name: 'hot' },
+      { ...HOT, name: 'hot-cached', bucket: { ...LWW, r: 1, localCacheMs: 100 } },
+      { ...HOT, name: 'hot-atomic', operations: ['increment'], bucket: ATOMIC },
+      { ...OTHER, name: 'command', operations: ['import'], keys: 0 },
+    ],
+  },
+  {
+    ...{ nodes: 5, secondsMax: 165, hasBaseline: true },
+    scenarios: EVERYDAY.map((one) => ({ ...one, name: `five-${one.name}`, table: `five-${one.table}` })),
+  },
+  {
+    // The background work of a release's nodes would show in the others' latency.
+    ...{ nodes: 3, secondsMax: 130, hasBaseline: false },
+    scenarios: [{ ...RESP, name: 'latency', table: 'latency', callers: [64], rates: RATES, turnSeconds: 0.75 }],
+  },
+]
 
-const resp = scenario('resp', 'RESP × 16, `lww`', RESP)
-const http = scenario('http', 'HTTP, `siblings`', HTTP)
-
-/** Scenarios with servers of their own come last, because a release's shared nodes can be slow after a pause. */
-export const GROUPS: Readonly<Record<string, readonly Scenario[]>> = {
-  paths: [
-    resp,
-    scenario('resp-ttl', 'RESP × 16, `lww`, with a TTL', RESP, { ttlSeconds: 3600 }),
-    scenario('resp-cache', 'RESP × 16, cache', RESP, { bucket: { preset: 'cache' } }),
-    scenario('resp-atomic', 'RESP × 16, `atomic`', RESP, { bucket: ATOMIC }),
-    scenario('http-lww', 'HTTP, `lww`', HTTP, { bucket: LWW }),
-    http,
-    scenario('client-lww', 'Client, `lww`', CLIENT, { bucket: LWW }),
-    scenario('client', 'Client, `siblings`', CLIENT),
-    // It comes last, because its writes cause the most work later.
-    scenario('resp-spread', 'RESP × 16, `lww`, all nodes', RESP, { operations: ['put'], isSpread: true }),
-  ],
-  planner: [
-    scenario('spread', 'HTTP, `siblings`, all nodes', SPREAD),
-    scenario('large', 'HTTP, `siblings`, all nodes, 8 KiB values', SPREAD, { valueBytes: 8192, keys: 2000 }),
-    scenario('hot', 'HTTP, one key', HOT),
-    scenario('hot-cached', 'HTTP, one key, R=1, local cache', HOT, { bucket: { ...LWW, r: 1, localCacheMs: 100 } }),
-  ],
-  features: [
-    scenario('latency', 'HTTP, `siblings`, at half the peak rate', HTTP, { isPaced: true }),
-    scenario('counter', 'HTTP, `atomic`, one key', COUNTER),
-    scenario('counter-once', 'HTTP, `atomic`, one key, idempotency keys', COUNTER, { hasIdempotencyKeys: true }),
-    scenario('command', 'Command line', HTTP, { operations: ['import'], keys: 0 }),
-    scenario('empty', 'HTTP, empty bucket', HTTP, { operations: ['list'], keys: 0, callers: 1, isAlone: true }),
-    scenario('encrypted', 'HTTP, `siblings`, encrypted peer links', HTTP, { args: ENCRYPTED, control: http }),
-    scenario('token', 'HTTP, `siblings`, with a token', HTTP, { operations: ['get'], hasToken: true, control: http }),
-  ],
-  others: [
-    scenario('etcd', 'etcd, gRPC', SPREAD, { via: 'etcd' }),
-    scenario('redis', 'Redis × 16', RESP, { via: 'redis' }),
-    scenario('redis-synced', 'Redis × 16, `appendfsync always`', RESP, {
-      ...{ via: 'redis', operations: ['put'] },
-      args: ['--appendonly', 'yes', '--appendfsync', 'always'],
-    }),
-  ],
-}
-
-export function rowName({ name }: Scenario, operation: Operation): string {
-  return `${name}-${operation}`
-}
-
-/** The scenarios with only those operations that `names` select: rows, scenarios, groups or `all`. */
-export function selected(names: readonly string[]): Scenario[] {
-  return Object.entries(GROUPS).flatMap(([group, scenarios]) =>
-    scenarios.flatMap((one) => {
-      const isWhole = ['all', group, one.name].some((name) => names.includes(name))
-      const operations = one.operations.filter((operation) => isWhole || names.includes(rowName(one, operation)))
-      return operations.length === 0 ? [] : [{ ...one, operations }]
-    }),
+export function rowsOf(scenario: Scenario): Row[] {
+  return scenario.operations.flatMap((operation) =>
+    scenario.callers.flatMap((callers) =>
+      (scenario.rates?.[operation] ?? [undefined]).map((ratePerSecond) => {
+        const level = ratePerSecond ?? (scenario.callers.length > 1 ? callers : undefined)
+        const name = [scenario.name, operation, level].filter((part) => part !== undefined).join('-')
+        return { name, scenario, operation, callers, ratePerSecond }
+      }),
+    ),
   )
+}
+
+/** A name is `all`, a row's name, or the first words of one, as in `resp` or `resp-put`. */
+export function selected({ scenarios }: Stage, names: readonly string[]): Row[] {
+  const isNamed = (row: Row): boolean => names.some((name) => name === 'all' || `${row.name}-`.startsWith(`${name}-`))
+  return scenarios.flatMap(rowsOf).filter(isNamed)
 }

@@ -5,55 +5,69 @@ import { type Caller, checked, drive, type RunResult } from '../../harness/load/
 import { loading } from '../../harness/load/tasks.ts'
 import { Versions } from '../../harness/load/versions.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
-import type { Operation, Scenario } from './rows.ts'
+import { printStatus } from '../parts/report.ts'
+import type { Row, Scenario } from './rows.ts'
+
+/** The bytes between clients and servers, and between the servers. */
+export type Traffic = Readonly<Record<'clientBytes' | 'peerBytes', number>>
 
 export interface Store {
+  readonly name: string
   /** All server processes. */
   readonly pids: readonly number[]
-  /** The same processes if they are Quorate's, which have the probe; otherwise none. */
-  readonly nodes: readonly NodeProcess[]
-  run(operation: Operation, seconds: number, ratePerSecond?: number): Promise<RunResult>
-  /** How many operations of this kind the servers have run, which tells how far V8 has optimized them. */
-  served(operation: Operation): number
-  /** The traffic so far between clients and servers, and between the servers. It is NaN where it is not known. */
-  clientBytes(): number
-  peerBytes(): Promise<number>
+  /** The same processes if they are Quorate's. */
+  readonly nodes?: readonly NodeProcess[]
+  /** Runs the row's load for this time, or until it has sent `operationsMax`. */
+  run(row: Row, seconds: number, operationsMax?: number): Promise<RunResult>
+  /** The traffic so far, if the store counts it. */
+  traffic?(): Promise<Traffic>
 }
 
 /**
- * Writes every key of the scenario once. The store's runs then use random keys. Stores that share servers also share
- * `served`, the number of operations on each code path.
+ * Writes every key of the scenario once. The store's runs then use random keys. Consecutive callers must use different
+ * servers, so that the first few reach all of them.
  */
 export async function loadedStore(
+  name: string,
   pids: readonly number[],
   callers: readonly Caller[],
-  scenario: Scenario,
-  served: Map<string, number> = new Map(),
+  { keys, operations }: Scenario,
 ): Promise<Store> {
-  const { keys, ttlSeconds = null, operations, via, isSpread, bucket } = scenario
-  const pathOf = (operation: Operation): string => `${via} ${isSpread} ${bucket.conflict === 'atomic'} ${operation}`
-  const counted = (operation: Operation, result: RunResult): RunResult => {
-    served.set(pathOf(operation), (served.get(pathOf(operation)) ?? 0) + result.operations)
-    return result
+  if (!operations.includes('increment')) await load(name, callers, keys)
+  const versions = new Versions(keys, null)
+  const run: Store['run'] = async ({ operation, callers: count, ratePerSecond }, seconds, operationsMax = Infinity) => {
+    if (operation === 'import') throw new Error('only Quorate can import')
+    // A run at a constant rate sends all that was due, however late, so that a stall shows in its latency.
+    let left = ratePerSecond ? ratePerSecond * seconds : operationsMax
+    const from = performance.now()
+    const endAt = ratePerSecond ? Infinity : from + seconds * 1000
+    const next = (): Task | null => (left-- > 0 && performance.now() < endAt ? versions.take(operation) : null)
+    const active = count === 1 ? [inTurn(callers.slice(0, pids.length))] : callers.slice(0, count)
+    // The run ends with its last response, although the callers of an open loop go on waiting for their next due time.
+    let answeredAt = from
+    const onJudged = (task: Task, failure: string | null): void => {
+      answeredAt = performance.now()
+      versions.done(task, failure)
+    }
+    const result = await drive(active, next, { ratePerSecond, onJudged })
+    return { ...result, seconds: (answeredAt - from) / 1000 }
   }
-  if (keys > 0 && !operations.includes('increment'))
-    counted('put', checked('loading the keys', await drive(callers, loading(0, keys, ttlSeconds))))
-  const versions = new Versions(keys, ttlSeconds)
-  return {
-    pids,
-    nodes: [],
-    async run(operation, seconds, ratePerSecond) {
-      if (operation === 'import') throw new Error('only Quorate can import')
-      const endAt = performance.now() + seconds * 1000
-      let taken = 0
-      // A run at a constant rate sends all that was due, however late, so that a stall shows in its latency.
-      const isOver = (): boolean => (ratePerSecond ? taken++ >= ratePerSecond * seconds : performance.now() >= endAt)
-      const next = (): Task | null => (isOver() ? null : versions.take(operation))
-      const callsPerSecond = ratePerSecond && ratePerSecond / scenario.depth
-      return counted(operation, await drive(callers, next, { ratePerSecond: callsPerSecond, onJudged: versions.done }))
-    },
-    served: (operation) => served.get(pathOf(operation)) ?? 0,
-    clientBytes: () => callers.reduce((sum, { bytes = Number.NaN }) => sum + bytes, 0),
-    peerBytes: () => Promise.resolve(Number.NaN),
-  }
+  return { name, pids, run }
+}
+
+/** New processes that share a few cores can time out on their first requests, so a write that fails is sent once more. */
+async function load(name: string, callers: readonly Caller[], keys: number): Promise<void> {
+  const again: Task[] = []
+  const { failed, firstFailure } = await drive(callers, loading(0, keys, null), {
+    onJudged: (task, failure) => void (failure !== null && again.push({ ...task, creates: false })),
+  })
+  if (failed === 0) return
+  printStatus(`Repeating ${failed} writes that failed on ${name}, first ${firstFailure}`)
+  checked(`loading the keys into ${name}`, await drive(callers, () => again.pop() ?? null))
+}
+
+/** One caller that uses all servers. */
+function inTurn(callers: readonly Caller[]): Caller {
+  let calls = 0
+  return { depth: 1, call: (tasks) => (callers[calls++ % callers.length] as Caller).call(tasks) }
 }

@@ -1,87 +1,105 @@
-// Formats the results of the requests benchmark: as Markdown for docs/reference/performance.md, and as code for the planner.
+// Formats the results of the requests benchmark as Markdown. Each table is a block that the manual has under its name.
 
-import { MEASURED_ROWS } from '../../../src/capacity/measured.ts'
+import { MEASURED_TRAFFIC } from '../../../src/capacity/measured.ts'
+import { median, spreadOf } from '../../harness/statistics.ts'
 import { markdown, whole } from '../parts/report.ts'
 import type { Footprint } from './footprint.ts'
-import type { Figures } from './measure.ts'
-import { GROUPS, type Operation, rowName, type Scenario } from './rows.ts'
+import type { Result, Side, Turn } from './measure.ts'
 
-export interface Result {
-  readonly scenario: Scenario
-  readonly operation: Operation
-  readonly figures: Figures
-  /** The figures of the release or of the scenario's control, if there was one. */
-  readonly baseline: Figures | undefined
+type Column = readonly [title: string, field: keyof Turn]
+
+const CPU: Column = ['CPU µs', 'cpuMicroseconds']
+const RATE: Column = ['Per second', 'perSecond']
+const COLUMNS: readonly Column[] = [CPU, RATE, ['p50 ms', 'p50Ms'], ['p99 ms', 'p99Ms']]
+/** Two runs of the same code differ by up to this ratio. */
+const NOISE = 1.1
+
+export function valuesOf(side: Side | undefined, field: keyof Turn): number[] {
+  return side?.turns.map((turn) => turn[field]) ?? []
 }
 
-const micros = (value: number): string => (value < 100 ? value.toFixed(1) : whole(value))
-const known = (value: number, text = whole(value)): string => (Number.isNaN(value) ? '' : text)
-const megabytes = (bytes: number): string => `${whole(bytes / 1e6)} MB`
-
-const COLUMNS = {
-  'CPU µs': ({ cpuMicroseconds }) => micros(cpuMicroseconds),
-  'Per CPU-second': ({ cpuMicroseconds }) => whole(1e6 / cpuMicroseconds),
-  'Per second': ({ perSecond, failed }) => whole(perSecond) + (failed > 0 ? ` (${whole(failed)} FAILED)` : ''),
-  'p99 ms': ({ p99Ms }) => known(p99Ms, p99Ms.toFixed(1)),
-  'Heap bytes': ({ heapBytes }) => known(heapBytes),
-  'Client bytes': ({ clientBytes }) => known(clientBytes),
-  'Peer bytes': ({ peerBytes }) => known(peerBytes),
-} satisfies Record<string, (figures: Figures) => string>
-const COMPARED = ['CPU µs', 'Heap bytes', 'Per second', 'p99 ms'] as const
-
-/** One row's result as soon as it is known. Its rounds show how steady it was. */
-export function progressOf(name: string, figures: Figures): string {
-  const { cpuMicroseconds, cpuMicrosecondsByRound, totalCpuMicroseconds, heapBytes, failed, firstFailure } = figures
-  const rounds = `rounds ${cpuMicrosecondsByRound.map(micros).join(' ')}; ${micros(totalCpuMicroseconds)} with background work`
-  const failures = failed === 0 ? '' : `\n  ${whole(failed)} operations FAILED, first ${firstFailure}`
-  return `${name}: ${micros(cpuMicroseconds)} µs (${rounds})${known(heapBytes, `, ${whole(heapBytes)} heap bytes`)}${failures}`
+/** The median as the tables have it, with three digits or as a whole number. */
+export function roundedMedian(values: readonly number[]): number {
+  const middle = median(values)
+  return middle < 100 ? Number(middle.toPrecision(3)) : Math.round(middle)
 }
 
-/** One table for each group of rows, without the columns that would be empty. */
-export function tablesOf(results: readonly Result[]): string[] {
-  return Object.values(GROUPS).flatMap((scenarios) => {
-    const own = results.filter(({ scenario }) => scenarios.some(({ name }) => name === scenario.name))
-    const columns = Object.entries(COLUMNS).filter(([, cell]) => own.some(({ figures }) => cell(figures) !== ''))
-    const rows = own.map(({ scenario, operation, figures }) => [
-      `\`${rowName(scenario, operation)}\``,
-      scenario.title,
-      ...columns.map(([, cell]) => cell(figures)),
+function figure(values: readonly number[]): string {
+  const middle = roundedMedian(values)
+  if (Number.isNaN(middle)) return ''
+  const text = middle < 100 ? middle.toFixed(middle < 10 ? 2 : 1) : whole(middle)
+  return values.length < 2 ? text : `${text} ±${whole(100 * spreadOf(values))}%`
+}
+
+/** How many times better `value` is than `other`. */
+function gainOf(value: number, other: number, field: keyof Turn): number {
+  return field === 'perSecond' ? value / other : other / value
+}
+
+/** The gain of `side` over `other` in each round. Their turns were adjacent, so drift cancels out. */
+function gains(side: Side | undefined, other: Side | undefined, field: keyof Turn): number[] {
+  const others = valuesOf(other, field)
+  return valuesOf(side, field).map((value, round) => gainOf(value, others[round] ?? Number.NaN, field))
+}
+
+/** The working tree comes first in a result. `release` is the name of its baseline, and any other store is a rival. */
+function sidesOf(
+  { sides: [own, ...others] }: Result,
+  release: string,
+): Record<'own' | 'baseline' | 'rival', Side | undefined> {
+  const { baseline, rival } = Object.groupBy(others, ({ store }) => (store.name === release ? 'baseline' : 'rival'))
+  return { own, baseline: baseline?.[0], rival: rival?.[0] }
+}
+
+/** A rival has a line below the row's own, and the figure that is better by more than the noise is bold. */
+export function rowsTable(results: readonly Result[], release: string): string {
+  const gainColumns = results.some((result) => sidesOf(result, release).baseline) ? [CPU, RATE] : []
+  const cells = (side: Side | undefined, other: Side | undefined): string[] =>
+    COLUMNS.map(([, field]) => {
+      const text = figure(valuesOf(side, field))
+      return gainOf(median(valuesOf(side, field)), median(valuesOf(other, field)), field) > NOISE ? `**${text}**` : text
+    })
+  const lines = results.flatMap((result) => {
+    const { own, baseline, rival } = sidesOf(result, release)
+    const warning = result.sides.some(({ failures }) => failures.length > 0) ? ' FAILED' : ''
+    const ratios = gainColumns.map(([, field]) => figure(gains(own, baseline, field)))
+    const line = [`\`${result.row.name}\`${warning}`, ...cells(own, rival), ...ratios]
+    return rival ? [line, [`↳ ${rival.store.name}`, ...cells(rival, own), ...ratios.map(() => '')]] : [line]
+  })
+  const gainTitles = gainColumns.map((column) => `${column === CPU ? 'CPU' : 'Rate'} gain over ${release}`)
+  const rounds = results[0]?.sides[0]?.turns.length
+  return `${markdown(['Row', ...COLUMNS.map(([title]) => title), ...gainTitles], lines)}\n\nRounds: ${rounds}.`
+}
+
+/** The README's summary of the rows that are compared with etcd. */
+export function headlineTable(results: readonly Result[], release: string): string {
+  const lines = results.map((result) => {
+    const { own, rival } = sidesOf(result, release)
+    const { operation, callers } = result.row
+    const pair = ([, field]: Column): string =>
+      [own, rival].map((side) => Number(median(valuesOf(side, field)).toPrecision(2)).toLocaleString('en')).join(' / ')
+    return [`${operation === 'get' ? 'Reads' : 'Writes'}, ${callers} in flight`, ...COLUMNS.map(pair)]
+  })
+  return markdown(['Quorate / etcd', ...COLUMNS.map(([title]) => title)], lines)
+}
+
+export function trafficTable(results: readonly Result[]): string {
+  const lines = results
+    .filter(({ row }) => row.name in MEASURED_TRAFFIC)
+    .map(({ row, sides: [own] }) => [
+      `Bytes of \`${row.name}\``,
+      ...(['clientBytes', 'peerBytes'] as const).map((field) => figure(valuesOf(own, field))),
     ])
-    return rows.length === 0 ? [] : [markdown(['Row', 'Load', ...columns.map(([name]) => name)], rows)]
-  })
+  return markdown(['Traffic', 'Between client and node', 'Between nodes'], lines)
 }
 
-/** Compares rows with their baselines. The ratio is of operations per CPU-second, so above 1 the row is faster. */
-export function comparisonOf(results: readonly Result[], release: string): string[] {
-  const rows = results.flatMap(({ scenario, operation, figures, baseline }) => {
-    if (baseline === undefined) return []
-    const against = scenario.control ? `\`${rowName(scenario.control, operation)}\`` : release
-    const ratios = (['cpuMicroseconds', 'totalCpuMicroseconds'] as const).map((cpu) => baseline[cpu] / figures[cpu])
-    const pairs = COMPARED.map((name) => [figures, baseline].map(COLUMNS[name]).filter(Boolean).join(' / '))
-    return [[`\`${rowName(scenario, operation)}\``, against, ...ratios.map((ratio) => ratio.toFixed(2)), ...pairs]]
-  })
-  return rows.length === 0 ? [] : [markdown(['Row', 'Against', 'Ratio', 'With background work', ...COMPARED], rows)]
-}
-
-/** The working tree's footprint comes first, and then the release's, if any. */
-export function footprintTable(footprints: readonly Footprint[]): string[] {
-  const cell = (field: keyof Footprint): string => footprints.map((one) => megabytes(one[field])).join(' / ')
-  const rows = [
-    ['Idle and empty', cell('idleBytes')],
-    ['Busy', cell('busyBytes')],
-  ]
-  return footprints.length === 0 ? [] : [markdown(['Installed node', 'Process overhead'], rows)]
-}
-
-/** The declaration of `MEASURED_ROWS` with these results, rounded as in the tables, if they include all its rows. */
-export function plannerRowsOf(results: readonly Result[]): string[] {
-  const lines = []
-  for (const name of Object.keys(MEASURED_ROWS)) {
-    const figures = results.find(({ scenario, operation }) => rowName(scenario, operation) === name)?.figures
-    if (figures === undefined) return []
-    const cell = (column: keyof typeof COLUMNS): string => String(Number(COLUMNS[column](figures).replaceAll(',', '')))
-    const bytes = `clientBytes: ${cell('Client bytes')}, peerBytes: ${cell('Peer bytes')}`
-    lines.push(`  '${name}': { cpuMicroseconds: ${cell('CPU µs')}, ${bytes} },\n`)
-  }
-  return [`For src/capacity/measured.ts:\n\nexport const MEASURED_ROWS = {\n${lines.join('')}}`]
+export function footprintTable(footprints: readonly Footprint[]): string {
+  return markdown(
+    ['Installed node', ...footprints.map(({ name }) => name)],
+    [
+      ['Start until ready, ms', ...footprints.map(({ startMs }) => figure(startMs))],
+      ['Process overhead when idle, MB', ...footprints.map(({ idleMegabytes }) => figure(idleMegabytes))],
+      ['Process overhead when busy, MB', ...footprints.map(({ busyMegabytes }) => figure(busyMegabytes))],
+    ],
+  )
 }

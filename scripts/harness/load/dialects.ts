@@ -1,15 +1,14 @@
 // A task is one operation on a numbered key. A dialect encodes tasks in one protocol (Quorate's HTTP API or Redis's RESP)
 // and checks the status and value of each response.
 
-import { randomUUID } from 'node:crypto'
 import { isValueOf, KEY_BYTES, keyOf, VALUE_BYTES, writeKey, writeValue } from './key-space.ts'
 import { type AnswerReader, HttpReader, type OnAnswer, RESP, RespReader } from './wire.ts'
 
 export const BUCKET = 'bench'
 
 export interface Task {
-  /** Only HTTP has `increment`, and `list`, which expects an empty bucket. */
-  readonly kind: 'put' | 'get' | 'delete' | 'increment' | 'list'
+  /** Only HTTP has `increment`. */
+  readonly kind: 'put' | 'get' | 'delete' | 'increment'
   readonly index: number
   /** The version that a put writes or a get expects. `ABSENT` means that the key must not exist. */
   readonly version: number
@@ -43,11 +42,10 @@ export interface HttpStyle {
   readonly headers?: string
   /** Appended to the path of every request. */
   readonly query?: string
-  readonly hasIdempotencyKeys?: boolean
   readonly valueBytes?: number
 }
 
-const METHODS = { put: 'PUT', get: 'GET', delete: 'DELETE', increment: 'POST', list: 'GET' } as const
+const METHODS = { put: 'PUT', get: 'GET', delete: 'DELETE', increment: 'POST' } as const
 const CONTEXT = /\r\nquorate-context: *([\w-]+)/i
 const SIBLINGS = /\r\nquorate-siblings: *(\d+)/i
 const HEAD_BYTES_MAX = 2048
@@ -65,10 +63,9 @@ export class HttpDialect implements Dialect {
   }
 
   write(target: Buffer, at: number, { kind, index, version, ttlSeconds, creates }: Task): number {
-    const { context, bucket = BUCKET, headers = '', query = '', hasIdempotencyKeys } = this.#style
-    const path = kind === 'list' ? '' : `/${keyOf(index)}${kind === 'increment' ? '/increment' : ''}`
+    const { context, bucket = BUCKET, headers = '', query = '' } = this.#style
+    const path = `/${keyOf(index)}${kind === 'increment' ? '/increment' : ''}`
     let head = `${METHODS[kind]} /v1/kv/${bucket}${path}${query} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}`
-    if (hasIdempotencyKeys) head += `Idempotency-Key: ${randomUUID()}\r\n`
     if (kind === 'increment') head += 'Content-Length: 0\r\n'
     if (kind !== 'put') return at + target.write(`${head}\r\n`, at, 'latin1')
     head += `Content-Type: application/octet-stream\r\nContent-Length: ${this.#valueBytes}\r\n`
@@ -93,7 +90,6 @@ export class HttpDialect implements Dialect {
     at: number,
   ): boolean {
     const { context, guarantee } = this.#style
-    if (kind === 'list') return status === 200 && bytes.toString('latin1', from, to).includes('"keys":[]')
     const head = bytes.toString('latin1', at, from)
     if (kind === 'put' && context === 'carried') this.#contexts.set(index, CONTEXT.exec(head)?.[1])
     if (guarantee !== undefined && !head.includes(`guarantee="${guarantee}"`)) return false

@@ -27,6 +27,7 @@ export interface RunResult {
   readonly firstFailure: string | null
   readonly seconds: number
   /** The latency of calls, or NaN if it is not known. */
+  readonly p50Ms: number
   readonly p99Ms: number
 }
 
@@ -68,7 +69,8 @@ export async function drive(
   })
   await Promise.race([running, silence.promise]).finally(() => clearTimeout(watchdog))
   const seconds = (performance.now() - from) / 1000
-  return { operations, failed, firstFailure, seconds, p99Ms: microseconds.percentile(99) / 1000 }
+  const percentileMs = (percent: number): number => microseconds.percentile(percent) / 1000
+  return { operations, failed, firstFailure, seconds, p50Ms: percentileMs(50), p99Ms: percentileMs(99) }
 }
 
 function take(next: () => Task | null, count: number): Task[] {

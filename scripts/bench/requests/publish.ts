@@ -1,0 +1,80 @@
+// Writes results into the manual and the capacity planner, so that nobody copies a figure by hand. A page marks a
+// generated block with the lines `<!-- bench NAME -->` and `<!-- end -->`.
+
+import { execFileSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { MEASURED_ROWS, MEASURED_TRAFFIC } from '../../../src/capacity/measured.ts'
+import { MAIN } from '../../harness/node-process.ts'
+import { PROJECT_ROOT } from '../../release/checkout.ts'
+import { latencyChart } from './chart.ts'
+import type { Footprint } from './footprint.ts'
+import type { Result, Turn } from './measure.ts'
+import { footprintTable, headlineTable, roundedMedian, trafficTable, valuesOf } from './tables.ts'
+
+const PAGES = ['docs/reference/performance.md', 'README.md']
+const CHART = 'docs/reference/latency.svg'
+const COSTS = 'src/capacity/measured.ts'
+const EXAMPLES = 'docs/operations/capacity.md'
+
+function rewrite(file: string, change: (text: string) => string): void {
+  const path = join(PROJECT_ROOT, file)
+  writeFileSync(path, change(readFileSync(path, 'utf8')))
+}
+
+export function withBlock(page: string, name: string, content: string): string {
+  const block = new RegExp(`(?<=<!-- bench ${name} -->\n)[^]*?(?=<!-- end -->)`)
+  return page.replace(block, () => `\n${content}\n\n`)
+}
+
+export function publishBlock(name: string, content: string): void {
+  for (const page of PAGES) rewrite(page, (text) => withBlock(text, name, content))
+}
+
+/** Publishes a table of rows, and whatever else is derived from them. */
+export function publishTable(name: string, table: string, results: readonly Result[], release: string): void {
+  if (name === 'latency') writeFileSync(join(PROJECT_ROOT, CHART), latencyChart(results))
+  else publishBlock(name, table)
+  if (name === 'atomic') publishBlock('headline', headlineTable(results, release))
+  if (name === 'siblings') publishBlock('traffic', trafficTable(results))
+  for (const { row, sides } of results) {
+    const cost = (field: keyof Turn): number => roundedMedian(valuesOf(sides[0], field))
+    if (row.name in MEASURED_ROWS) setCost(`'${row.name}': `, /[\d.]+/, `${cost('cpuMicroseconds')}`)
+    if (row.name in MEASURED_TRAFFIC)
+      setCost(`'${row.name}': `, /\{.*\}/, `{ clientBytes: ${cost('clientBytes')}, peerBytes: ${cost('peerBytes')} }`)
+  }
+}
+
+/** The working tree's footprint must come first. */
+export function publishFootprints(footprints: readonly Footprint[]): void {
+  publishBlock('footprint', footprintTable(footprints))
+  setCost('processBytes: ', /[\d.]+e6/, `${roundedMedian(footprints[0]?.busyMegabytes ?? [])}e6`)
+}
+
+function setCost(property: string, old: RegExp, value: string): void {
+  rewrite(COSTS, (source) => source.replace(new RegExp(`(?<=^  ${property})${old.source}`, 'm'), value))
+}
+
+/** Runs the planner's examples with the costs that are now in the sources, and replaces their output. */
+export function publishPlans(): void {
+  rewrite(EXAMPLES, (page) =>
+    page.replace(
+      /^(\$ .* (plan-capacity (?:.*\\\n)*.*)\n)([^`]+)/gm,
+      (_, command: string, words: string, shown: string) => {
+        const args = [MAIN, ...words.split(/[\s\\]+/)]
+        return command + excerptsOf(execFileSync(process.execPath, args, { encoding: 'utf8', stdio: 'pipe' }), shown)
+      },
+    ),
+  )
+}
+
+/** Takes the same excerpts from `report` that `shown` has of an earlier one. An excerpt is found by its first label. */
+export function excerptsOf(report: string, shown: string): string {
+  const lines = report.split(/(?<=\n)/)
+  const labelOf = (line = ''): string | undefined => line.split(/ {2}|\n/)[0]
+  const excerpts = shown.split(/^…\n/m).map((excerpt) => {
+    const from = lines.findIndex((line) => labelOf(line) === labelOf(excerpt))
+    return from < 0 ? excerpt : lines.slice(from, from + excerpt.split('\n').length - 1).join('')
+  })
+  return excerpts.join('…\n')
+}
