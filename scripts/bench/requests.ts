@@ -45,7 +45,7 @@ const { values: flags, positionals } = readArguments(
 )
 /** More than the writes that any scenario has in flight. */
 const KEYS_MIN = 2000
-const WARM_UP_SECONDS_MAX = 4
+const WARM_UP_SECONDS_MAX = 5
 const RIVALS = {
   etcd: { start: startEtcd, version: etcdVersion() },
   redis: { start: startRedis, version: redisVersion()?.replace(/ server v=(\S+).*/, ' $1') },
