@@ -11,7 +11,6 @@ import {
   mayPromise,
   mayVote,
   NO_BALLOT,
-  NOTHING_HELD,
 } from '../core/atomic/paxos.ts'
 import { decodeRegister, isCopy, marked, type Register, storedExpiryOf } from '../core/atomic/register.ts'
 import { MalformedBytes } from '../core/bytes.ts'
@@ -54,8 +53,6 @@ export interface Stored extends Held {
   /** It is durable once this is synced. */
   readonly lsn: Lsn
 }
-
-const NOTHING_STORED: Stored = { ...NOTHING_HELD, lsn: 0 }
 
 export class Acceptor {
   /** The ids (`idOf`) of the keys for which this node's proposer has commands. */
@@ -213,16 +210,15 @@ const NO_TOKENS = [] as const
 const NO_VERSIONS: readonly Version[] = []
 
 function heldIn(entry: MemtableEntry | undefined): Stored {
-  if (entry === undefined) return NOTHING_STORED
   let ballot = NO_BALLOT
   let register: Uint8Array | null = null
   // A record has several versions only if it was merged before this node knew the bucket's settings.
-  for (const { timestamp, content } of decodeRecord(entry.bytes).versions) {
+  for (const { timestamp, content } of entry ? decodeRecord(entry.bytes).versions : NO_VERSIONS) {
     if (timestamp <= ballot) continue
     ballot = timestamp
     register = content?.bytes ?? null
   }
-  return { ballot, isVote: register === null || !isCopy(register), register, lsn: entry.lsn }
+  return { ballot, isVote: register === null || !isCopy(register), register, lsn: entry?.lsn ?? 0 }
 }
 
 function versionOf({ ballot, actor, counter, register }: AcceptRequest, decoded: Register | null): Version {
