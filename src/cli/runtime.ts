@@ -13,12 +13,17 @@ import { join } from 'node:path'
  *
  * V8's memory reducer takes a lightly loaded server for idle, and runs major collections that pause it and discard
  * optimized code. The memory budget forces a collection when memory is needed.
+ *
+ * A request passes through hundreds of short functions. By default they are fully optimized only after some hundred
+ * thousand requests, so a lightly loaded node would run slower code for hours. Lower thresholds shorten that.
  */
 const SERVER_FLAGS: readonly string[] = [
   '--min-semi-space-size=16',
   '--max-semi-space-size=16',
   '--v8-pool-size=2',
   '--no-memory-reducer',
+  '--invocation-count-for-turbofan=800',
+  '--minimum-invocations-after-ic-update=200',
   '--disable-warning=ExperimentalWarning',
 ]
 
