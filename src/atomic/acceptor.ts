@@ -4,21 +4,13 @@
 // Invariants: nothing is granted or reported before it is durable, and a storage that has lost its state grants and
 // reports nothing until the partition is rebuilt.
 
-import {
-  type AcceptorState,
-  type Ballot,
-  type Held,
-  mayPromise,
-  mayVote,
-  NO_BALLOT,
-} from '../core/atomic/paxos.ts'
+import { type AcceptorState, type Ballot, type Held, mayPromise, mayVote, NO_BALLOT } from '../core/atomic/paxos.ts'
 import { decodeRegister, isCopy, marked, type Register, storedExpiryOf } from '../core/atomic/register.ts'
 import { MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { greatestTimestamp, NO_META, type Version } from '../core/causality/version.ts'
-import { internedActor } from '../core/hex.ts'
 import type { Eventually } from '../core/receiver.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
 import { invariant, QuorateError } from '../errors.ts'
@@ -224,7 +216,7 @@ function heldIn(entry: MemtableEntry | undefined): Stored {
 function versionOf({ ballot, actor, counter, register }: AcceptRequest, decoded: Register | null): Version {
   if (ballot === NO_BALLOT || counter === 0) throw new MalformedBytes('a proposal without a ballot or a dot')
   return {
-    dot: { actor: internedActor(actor), counter },
+    dot: { actor, counter },
     timestamp: ballot,
     expiresAtMs: decoded && storedExpiryOf(decoded),
     token: null,

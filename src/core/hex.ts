@@ -60,24 +60,10 @@ const internedHex: string[] = new Array<string>(INTERNED).fill('')
 export function actorAt(buffer: Buffer, at: number): string {
   const high = wordAt(buffer, at)
   const low = wordAt(buffer, at + 4)
-  return knownActor(high, low) ?? intern(high, low, buffer.toString('hex', at, at + 8))
-}
-
-/** The interned copy of an actor that arrived as text. Throws `RangeError` unless it is 16 lower-case hex digits. */
-export function internedActor(hex: string): string {
-  const { high, low } = wordsOfActor(hex)
-  return knownActor(high, low) ?? intern(high, low, hex)
-}
-
-function knownActor(high: number, low: number): string | null {
   const place = (high ^ low) & (INTERNED - 1)
   const known = internedHex[place] as string
-  return known !== '' && internedHigh[place] === high && internedLow[place] === low ? known : null
-}
-
-function intern(high: number, low: number, text: string): string {
-  const place = (high ^ low) & (INTERNED - 1)
-  const hex = uniqueString(text)
+  if (known !== '' && internedHigh[place] === high && internedLow[place] === low) return known
+  const hex = uniqueString(buffer.toString('hex', at, at + 8))
   internedHigh[place] = high
   internedLow[place] = low
   internedHex[place] = hex

@@ -1,6 +1,7 @@
 // Validators for decoded slots. Each returns the value with the type that a message declares, or throws `protocol`.
 
 import { SUFFIX_BYTES_MAX } from '../core/bucket-generation.ts'
+import { uniqueString } from '../core/hex.ts'
 import { QuorateError } from '../errors.ts'
 
 /** The decoded array of one frame or of a nested entry. */
@@ -86,9 +87,29 @@ export function textOrNull(fields: Fields, at: number, bytesMax: number): string
   return fields[at] === null ? null : text(fields, at, bytesMax)
 }
 
-export function bucket(fields: Fields, at: number): string {
-  return text(fields, at, STORED_NAME_BYTES_MAX, 1)
+type TextParser = (fields: Fields, at: number) => string
+
+const RECURRING_MAX = 256
+
+/**
+ * For a slot that has the same few values in nearly all messages. Each value is checked once and then interned, so that
+ * the comparisons and lookups that follow work by pointer.
+ */
+function recurring(parse: TextParser): TextParser {
+  const known = new Map<unknown, string>()
+  return (fields, at) => {
+    let value = known.get(fields[at])
+    if (value !== undefined) return value
+    value = uniqueString(parse(fields, at))
+    if (known.size >= RECURRING_MAX) known.clear()
+    known.set(value, value)
+    return value
+  }
 }
+
+export const bucket: TextParser = recurring((fields, at) => text(fields, at, STORED_NAME_BYTES_MAX, 1))
+export const membersDigest: TextParser = recurring(label)
+export const actor: TextParser = recurring(hash)
 
 export function key(fields: Fields, at: number): string {
   return text(fields, at, KEY_BYTES_MAX, 1)

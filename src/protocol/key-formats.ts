@@ -24,6 +24,7 @@ import {
   integer,
   key,
   label,
+  membersDigest,
   listAt,
   NAME_BYTES_MAX,
   text,
@@ -74,7 +75,7 @@ export const WRITE: Formats<WriteRequest, WriteReply> = {
         keyState: binary(fields, at + 4),
         hintFor: textOrNull(fields, at + 5, NAME_BYTES_MAX),
         durable: boolean(fields, at + 6),
-        membersDigest: label(fields, at + 7),
+        membersDigest: membersDigest(fields, at + 7),
         settingsVersion: amount(fields, at + 8),
       }
       if (fields.length === at + 9) return write
@@ -125,7 +126,7 @@ export const READ: Formats<ReadRequest, ReadReply> = {
         expectDigest: labelOrNull(fields, at + 3),
         mustInclude: binaryOrNull(fields, at + 4),
         fallback: boolean(fields, at + 5),
-        membersDigest: label(fields, at + 6),
+        membersDigest: membersDigest(fields, at + 6),
         settingsVersion: amount(fields, at + 7),
       }
       if (fields.length === at + 8) return read
@@ -166,7 +167,7 @@ export const WRITE_BATCH: Formats<WriteBatchRequest, WriteBatchReply> = {
       return {
         type: 'write-batch',
         bucket: bucket(fields, at),
-        membersDigest: label(fields, at + 1),
+        membersDigest: membersDigest(fields, at + 1),
         settingsVersion: amount(fields, at + 2),
         keys: listAt(fields, at + 3, key),
         partitions: listAt(fields, at + 4, integer),
@@ -208,7 +209,7 @@ export const READ_BATCH: Formats<ReadBatchRequest, ReadBatchReply> = {
       return {
         type: 'read-batch',
         bucket: bucket(fields, at),
-        membersDigest: label(fields, at + 1),
+        membersDigest: membersDigest(fields, at + 1),
         settingsVersion: amount(fields, at + 2),
         keys: listAt(fields, at + 3, key),
         partitions: listAt(fields, at + 4, integer),
