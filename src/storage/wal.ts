@@ -57,6 +57,11 @@ export const DEFERRED_MS_MAX = 50
 
 const DONE: Promise<void> = Promise.resolve()
 
+/** Whether the batch must be written without delay. */
+function isDue({ urgent, waiters }: WalBatch): boolean {
+  return urgent > 0 || waiters !== null
+}
+
 export class WriteAheadLog {
   readonly #options: WalOptions
   readonly #saltCrc: number
@@ -275,9 +280,10 @@ export class WriteAheadLog {
         while (this.#segmentKeys !== this.#keys) await this.#nextFormat()
         const batch = this.#queue.shift()
         if (batch && batch.frame.count > 0) await this.#write(batch)
-        if (this.#queue.length === 0 && !this.#rotation) break
+        if (!this.#rotation && !this.#queue.some(isDue)) break
       }
       this.#running = false
+      if (this.#queue.length > 0) this.#runLater()
     } catch (error) {
       this.fail(error)
     }

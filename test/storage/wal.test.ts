@@ -62,6 +62,18 @@ test('a deferred entry is synced at once for a waiter, and soon without one', as
   }
 })
 
+test('deferred entries that arrive during a sync do not start the next', async () => {
+  const { wal, add, pass } = await startWal()
+  let last = add(false)
+  for (let entry = 0; entry < 2000; entry++) {
+    await pass(0.05)
+    last = add(true)
+  }
+  await pass(2 * DEFERRED_MS_MAX)
+  expect(wal.syncedLsn).toBe(last)
+  expect(wal.stats.batches).toBeLessThan(6)
+})
+
 test('a lone write does not wait for others after a batch of deferred entries', async () => {
   const { time, wal, add } = await startWal()
   using begun = vi.spyOn(GroupCommit.prototype, 'begun')
