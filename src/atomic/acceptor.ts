@@ -42,7 +42,7 @@ type Answered<Reply> = Reply | Refused | Promise<Reply>
 
 /** What this node holds for a key. */
 export interface Stored extends Held {
-  /** It is durable once this is synced. */
+  /** The stored proposal is durable once this LSN is synced. */
   readonly lsn: Lsn
 }
 

@@ -3,10 +3,14 @@
 // Invariant: a key whose result is null was left unchanged.
 
 import { MalformedBytes } from '../core/bytes.ts'
-import { type AtomicReply, type AtomicRequest, BATCH_KEYS_MAX } from '../protocol/batch-messages.ts'
+import {
+  type AtomicReply,
+  type AtomicRequest,
+  BATCH_KEYS_MAX,
+  BATCH_REPLY_BYTES_MAX,
+} from '../protocol/batch-messages.ts'
 import type { Reply, ReplyOf } from '../protocol/messages.ts'
 import type { PeerRequests } from '../protocol/peer-requests.ts'
-import { REPLY_BYTES_MAX } from '../replica/batch-handlers.ts'
 import type { Acceptor } from './acceptor.ts'
 
 type BatchReply = ReplyOf['atomic-batch']
@@ -40,7 +44,12 @@ function resultsOf(requests: readonly AtomicRequest[], replies: readonly Reply[]
   return replies.map((reply, at) => {
     const request = requests[at]
     const isRead = request?.type === 'prepare' && request.purpose === 'read'
-    if (isRead && reply.type === 'prepare' && reply.register && (bytes += reply.register.length) > REPLY_BYTES_MAX)
+    if (
+      isRead &&
+      reply.type === 'prepare' &&
+      reply.register &&
+      (bytes += reply.register.length) > BATCH_REPLY_BYTES_MAX
+    )
       return null
     return reply.type === 'refused' ? null : (reply as AtomicReply)
   })

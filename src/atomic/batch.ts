@@ -99,7 +99,7 @@ export class ProposalBatch {
   #roundMs = ROUND_MS
   #rounds = 0
   #setbacks = 0
-  /** That of the first round. */
+  /** The ring version when the first round started. */
   #ringVersion = 0
 
   /** `done` is called once every job has been answered, or after an error, which leaves the jobs to time out. */

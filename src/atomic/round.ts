@@ -145,7 +145,8 @@ export class PaxosRound implements AcceptingRound {
    * whether it promised.
    */
   prepareAlone(id: string, ballot: Ballot, own: Stored, budgetMs: number): Eventually<boolean> {
-    const promised = orLoss(() => this.#deps.acceptor.promiseToSelf(id, own, ballot, budgetMs))
+    const { acceptor } = this.#deps
+    const promised = budgetMs > 0 ? orLoss(() => acceptor.promiseToSelf(id, own, ballot, budgetMs)) : UNREACHABLE
     if (promised === true) return true
     const fail = (loss: Loss): false => {
       this.#asked = [this.self]

@@ -19,6 +19,8 @@ export const BATCH_LEVEL = 1
 /** Members of this level also know `extension`, `USUAL_WRITES` and `atomic-batch`. */
 export const BATCH_EXTENSION_LEVEL = 2
 export const BATCH_KEYS_MAX = 256
+/** Once a reply has this size, no more key states or registers are added to it. */
+export const BATCH_REPLY_BYTES_MAX: number = 1 << 20
 
 export interface Traced {
   /** The sampled traces of the requests in the batch. */

@@ -8,6 +8,7 @@ import { decodeKeyState, splitKeyState } from '../core/causality/key-state.ts'
 import type { KeyName } from '../core/ring/partition.ts'
 import {
   BATCH_KEYS_MAX,
+  BATCH_REPLY_BYTES_MAX,
   type ReadBatchReply,
   type ReadBatchRequest,
   type WriteBatchReply,
@@ -19,9 +20,6 @@ import type { LocalRead } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Written } from './written.ts'
 
-/** Once a reply has this size, no more key states are added to it. */
-export const REPLY_BYTES_MAX: number = 1 << 20
-
 type ReadResult = ReadBatchReply['results'][number]
 
 export function registerBatchHandlers(
@@ -32,7 +30,7 @@ export function registerBatchHandlers(
   requests.registerDirect('read-batch', (_from, request) => {
     const dots = request.extension && new ByteReader(request.extension.expectDots)
     const ofVotes = request.extension?.ofVotes === true
-    const how = { ofVotes, withSeen: true, copies: false, loadBytesLeft: REPLY_BYTES_MAX }
+    const how = { ofVotes, withSeen: true, copies: false, loadBytesLeft: BATCH_REPLY_BYTES_MAX }
     const reader = service.reader(request.bucket, request, how)
     let bytes = 0
     const resultOf = (read: LocalRead | true | null, expected: string | null): ReadResult => {
@@ -40,7 +38,7 @@ export function registerBatchHandlers(
       const digest = expected === null && read.keyState ? '' : digestOfRead(read)
       if (digest === expected) return true
       const keyState = read.keyState && splitKeyState(read.keyState)
-      if (keyState instanceof Split || bytes > REPLY_BYTES_MAX) return null
+      if (keyState instanceof Split || bytes > BATCH_REPLY_BYTES_MAX) return null
       bytes += keyState?.length ?? 0
       return { digest, keyState }
     }
