@@ -15,7 +15,7 @@ export class InboundRequests {
   #count = 0
 
   /**
-   * `send` returns false if the reply is too large, and throws `protocol` if the peer could not decode it.
+   * `send` returns false if the reply is too large, and throws `protocol` if encoding refuses one of its values.
    * `onLateCompletion` runs whenever an asynchronous handler finishes.
    */
   constructor(environment: LinkEnvironment, send: (frame: ReplyFrame) => boolean, onLateCompletion: () => void) {

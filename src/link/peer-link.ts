@@ -401,7 +401,7 @@ export class PeerLink {
   }
 
   /**
-   * Returns false if the frame is too large, and throws `protocol` if the peer could not decode it. In both cases
+   * Returns false if the frame is too large, and throws `protocol` if encoding refuses one of its values. In both cases
    * nothing is sent.
    */
   #send(frame: Frame, bytesMax: number = this.#limits.frameBytesMax): boolean {

@@ -146,8 +146,8 @@ function frameFields(frame: Frame): readonly unknown[] {
         ...(frame.gossip === undefined && frame.slowness === undefined ? [] : [frame.gossip ?? null]),
         ...(frame.slowness === undefined ? [] : [frame.slowness]),
       ]
-    case 'hello':
-      return [
+    case 'hello': {
+      const hello = [
         HELLO,
         frame.version,
         frame.name,
@@ -164,6 +164,10 @@ function frameFields(frame: Frame): readonly unknown[] {
         frame.featureLevel ?? 0,
         (frame.encryptsLinks ? ENCRYPTS_LINKS : 0) | (frame.clientTls ? CLIENT_TLS : 0),
       ]
+      // Its names and addresses come from the operator.
+      parseHello(hello)
+      return hello
+    }
     case 'proof':
       return [PROOF, frame.proof]
     case 'goodbye':
