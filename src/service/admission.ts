@@ -121,12 +121,13 @@ export class Admission {
 
   /**
    * True if any operation would be refused now. A front end asks before it spends time on parsing a request.
-   * `isOverdue`: the request's connection has waited too long to be read.
+   * `isOverdue`: the request's connection has waited too long to be read. A refusal counts as `operations`.
    */
-  refusesAll(isOverdue = false): boolean {
-    if (isOverdue) this.#shed.cpu++
-    else if (this.#operations >= OPERATIONS_MAX) this.#shed.limit++
-    else if (this.#turnQueue.length > 0 && this.#turnQueue.refuses(this.#now(), this.#isModest)) this.#shed.cpu++
+  refusesAll(isOverdue = false, operations = 1): boolean {
+    if (isOverdue) this.#shed.cpu += operations
+    else if (this.#operations >= OPERATIONS_MAX) this.#shed.limit += operations
+    else if (this.#turnQueue.length > 0 && this.#turnQueue.refuses(this.#now(), this.#isModest))
+      this.#shed.cpu += operations
     else return false
     return true
   }
@@ -148,7 +149,7 @@ export class Admission {
   }
 
   run(work: Work): void {
-    if (this.refusesAll()) return work.refuse()
+    if (this.refusesAll(false, work.size)) return work.refuse()
     this.#enter(work)
     const hasTurn = !this.#budget.isSpent && this.#turnQueue.length === 0
     if (hasTurn) this.#budget.spend(work.size)

@@ -54,14 +54,20 @@ export class KvService {
     const { permission, operation, optionsOf } = METHODS[method]
     const { items } = request as KeyRequest
     const { principal, bucket } = request
+    if (items && !this.access.allows(principal, permission, bucket)) return this.#runEach(method, request, receiver)
     const options =
       this.access.authorize(principal, permission, { operation, bucket }) ?? optionsOf(request, this.#deps)
     const isRefused = 'type' in options
-    if (items && (isRefused || !items.every((item) => isPlain(item, request as KeyRequest, this.#deps)))) {
-      for (const [at, item] of items.entries())
-        this.run(method, withItem({ ...request, items: undefined }, item), receiverAt(receiver, at))
-    } else if (isRefused) receiver.resolve(options)
+    if (items && (isRefused || !items.every((item) => isPlain(item, request as KeyRequest, this.#deps))))
+      this.#runEach(method, request, receiver)
+    else if (isRefused) receiver.resolve(options)
     else this.#intake.add(method, request, options, items, receiver)
+  }
+
+  /** Runs each item as a request of its own, so that it is refused and audited on its own. */
+  #runEach<M extends Method>(method: M, request: RequestOf<M>, receiver: Receiver<ResultOf<M>>): void {
+    for (const [at, item] of ((request as KeyRequest).items ?? []).entries())
+      this.run(method, withItem({ ...request, items: undefined }, item), receiverAt(receiver, at))
   }
 
   /** `run`, with a promise as the receiver. */

@@ -30,7 +30,7 @@ const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
 
 /** The interval between forced garbage collections. It doubles while they do not help. */
 const COLLECT_MS = { min: 5000, max: 600_000 }
-/** Garbage may be why a storage is full, so one is forced after this long, and whenever that time has doubled. */
+/** Garbage may be why a storage is full, so a collection is forced after this long, and whenever that time has doubled. */
 const FULL_MS = 30_000
 
 /**

@@ -281,6 +281,6 @@ export const STATS_METRICS: readonly StatsMetric[] = [
   histogram(
     'quorate_process_event_loop_delay_seconds',
     'process.eventLoopDelaySeconds',
-    'How late a 10 ms timer fired. While the process mostly waits, only every tenth firing is sampled.',
+    'How late a 10 ms timer fired. While the process mostly waits the timer has 100 ms, so a stall may read up to that much shorter.',
   ),
 ]
