@@ -12,7 +12,7 @@ import { KeyQueues } from './key-queues.ts'
 import type { Operation, Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
 import { Sender } from './sender.ts'
-import { type KnownSettings, SettingsCache } from './settings-cache.ts'
+import { isMajority, type KnownSettings, SettingsCache } from './settings-cache.ts'
 import { Topology } from './topology.ts'
 import type { ClientOptions, WaitOptions } from './types.ts'
 
@@ -175,8 +175,13 @@ export class Session {
  * Atomic writes, changes of data types and lease requests are cheapest if one node, the first primary replica, gets all
  * of a key's. Only buckets with eviction have leases, and their other calls do not join either: a replica keeps the keys
  * that are read through it, so a cache holds most if each key is read through one.
+ *
+ * Without majorities, a call sees the client's previous write only because both go through the same node.
  */
-function mayJoin({ op, content }: Operation, settings: KnownSettings | undefined): boolean {
+function mayJoin({ op, content, r, w }: Operation, settings: KnownSettings | undefined): boolean {
   if (settings === undefined || settings.evicts || (content?.bytes.length ?? 0) > JOINED_BYTES_MAX) return false
-  return op === 'get' || (op !== 'increment' && op !== 'update' && !settings.isAtomic)
+  if (settings.isAtomic) return op === 'get'
+  const readsMajority = r === undefined ? settings.readsMajority : isMajority(r, settings.n)
+  const writesMajority = w === undefined ? settings.writesMajority : isMajority(w, settings.n)
+  return readsMajority && writesMajority && op !== 'increment' && op !== 'update'
 }

@@ -22,6 +22,8 @@ export interface KnownSettings {
   readonly n: number
   /** Whether a read asks a majority by default. */
   readonly readsMajority: boolean
+  /** Whether a write waits for a majority by default. */
+  readonly writesMajority: boolean
   readonly isLww: boolean
   readonly isAtomic: boolean
   readonly evicts: boolean
@@ -117,11 +119,12 @@ export class SettingsCache {
     if (reply.ok) await this.#store(cached, reply.json)
   }
 
-  async #store(cached: Cached, { n, r, conflict, eviction, localCacheMs }: Fields): Promise<void> {
+  async #store(cached: Cached, { n, r, w, conflict, eviction, localCacheMs }: Fields): Promise<void> {
     if (typeof n !== 'number') return
     cached.settings = {
       n,
       readsMajority: isMajority(r, n),
+      writesMajority: isMajority(w, n),
       isLww: conflict === 'lww',
       isAtomic: conflict === 'atomic',
       evicts: eviction === true,

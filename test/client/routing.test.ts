@@ -143,6 +143,8 @@ test.each<[string, object, (bucket: Bucket<unknown>, key: string) => Promise<unk
   ['increments', { conflict: 'counter' }, (bucket, key) => bucket.increment(key)],
   ['leases', { preset: 'cache' }, (bucket, key) => bucket.getOrCompute(key, () => 1)],
   ['large writes', {}, (bucket, key) => bucket.set(key, 'v'.repeat(20_000))],
+  ['writes in a bucket with weak quorums', { r: 1, w: 1 }, (bucket, key) => bucket.set(key, 1)],
+  ['reads with a weak quorum', {}, (bucket, key) => bucket.get(key, { r: 1 })],
   ['reads of a cache', { conflict: 'lww', eviction: true }, (bucket, key) => bucket.get(key)],
 ])('%s go to the first primary of their key', async (what, settings, call) => {
   const db = await openAll()
