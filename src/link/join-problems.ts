@@ -35,9 +35,9 @@ export function connectProblem(error: unknown): JoinProblem {
   if (refusal === 'secrets-differ') return misconfigured(`refuses this node: ${SECRETS_DIFFER}`)
   if (refusal === 'plain-text') return misconfigured(`is refused: ${PLAIN_TEXT_REFUSED}`)
   const message = String(error)
-  if (message.includes('bad upgrade'))
+  if (message.includes('the upgrade was answered with status'))
     return misconfigured(`answers HTTP like a client port and is not a peer port: ${USE_PEER_PORT}`)
-  if (message.includes('HTTPParserError')) return misconfigured(`is not a Quorate peer port: ${USE_PEER_PORT}`)
+  if (message.includes('Parse Error')) return misconfigured(`is not a Quorate peer port: ${USE_PEER_PORT}`)
   if (message.includes('ECONNREFUSED'))
     return temporary('refuses the connection: check that a node runs there, and its --peer-host and --peer-port')
   const code = /\bE[A-Z]{4,}\b/.exec(message)?.[0]
