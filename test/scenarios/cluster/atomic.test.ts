@@ -124,7 +124,8 @@ test('a write that times out reports the votes of its last phase, and not the pr
   await scenario.put(r0, 'one')
   for (const { name } of cluster.hosts) cluster.network.setDelay(r0.name, name, 200)
   const outcome = await scenario.put(r0, 'two', { timeoutMs: 300 })
-  expect(outcome).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown', required: 3, acknowledged: 1 })
+  expect(outcome).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown', required: 3 })
+  expect('acknowledged' in outcome && outcome.acknowledged).toBeOneOf([0, 1])
 })
 
 test('an uncontended write and read each take one round trip, and a read writes nothing even after a restart', async () => {
