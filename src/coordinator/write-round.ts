@@ -182,7 +182,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     })
   }
 
-  /** A member that refuses the write's timestamp is sent the write's predecessor, and is then asked once more. */
+  /** A member that refuses the write's timestamp is sent the write's predecessor, and is then asked again. */
   #send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const { replicas } = this.#deps
     const { deadlineAt } = this.fanOut
@@ -195,8 +195,12 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
       const copy = Promise.withResolvers<WriteAnswer>()
       replicas.write(member, { ...write, keyState: predecessor, intent: 'repair' }, hintFor, deadlineAt, copy.resolve)
       replicas.write(member, write, hintFor, deadlineAt, (second) => {
-        if (isClockAhead(second)) void copy.promise.then((copied) => done(copied.type === 'refused' ? copied : second))
-        else done(second)
+        if (!isClockAhead(second)) return done(second)
+        void copy.promise.then((copied) => {
+          // The write may have overtaken its predecessor.
+          if (isTaken(copied)) replicas.write(member, write, hintFor, deadlineAt, done)
+          else done(copied.type === 'refused' ? copied : second)
+        })
       })
     })
   }
