@@ -159,6 +159,7 @@ export class Acceptor {
     // The revision can outgrow the ballot. Later ballots must exceed it, because a key in a new generation of the bucket
     // starts its revisions at its ballot.
     if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
+    if (decoded?.lock) for (const { revision } of decoded.lock.writes.values()) ballots.keepAbove(revision)
     const merged = replica.storeVote({ partition, bucket, key }, entry, before, keyState, !request.addsData)
     if (merged === null) return { type: 'refused', reason: 'storage-full' }
     const { record } = merged

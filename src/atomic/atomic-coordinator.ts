@@ -1,5 +1,5 @@
-// The coordinator's operations in atomic buckets. Each becomes a command of one step, and the step's result becomes one of
-// the outcomes in `coordinator/operations.ts`. R, W, `sloppy` and contexts have no effect here.
+// The coordinator's operations in atomic buckets. Each becomes a command of one step (`key-operations.ts`), or a
+// `Transaction`. R, W, `sloppy` and contexts have no effect here.
 
 import { emptyResult } from '../coordinator/answers.ts'
 import type { RequestBatch } from '../coordinator/batch.ts'
@@ -18,32 +18,37 @@ import type {
   GetOutcome,
   IncrementOptions,
   IncrementOutcome,
+  KeyOperation,
   KeyOptions,
-  Precondition,
   PutOptions,
   PutOutcome,
   Receipt,
   RetryOptions,
   TouchOptions,
   TouchOutcome,
+  TransactOptions,
+  TransactOutcome,
 } from '../coordinator/operations.ts'
 import { heldSince, heldUpRefusal } from '../coordinator/held-up.ts'
 import type { Pauses } from '../coordinator/pauses.ts'
 import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
-import { defaultLifetimeMs, type KeyPlan, receiptOf, startPlan } from '../coordinator/plan.ts'
-import { BALLOT_MAX, majorityOf, newestOf } from '../core/atomic/paxos.ts'
-import { type Command, isReadOnly } from '../core/atomic/proposal.ts'
-import { GET, PROGRAM_LEVEL, type Step, type StepResult, type Value } from '../core/atomic/steps.ts'
+import { type KeyPlan, receiptOf, startPlan } from '../coordinator/plan.ts'
+import { TRANSACTION_LEVEL } from '../core/atomic/lock.ts'
+import { majorityOf, newestOf } from '../core/atomic/paxos.ts'
+import { isReadOnly } from '../core/atomic/proposal.ts'
+import { PROGRAM_LEVEL, type Step, type StepResult } from '../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
-import { type Dot, formatDot, parseDot } from '../core/causality/dot.ts'
-import { hybridFromMs, msFromHybrid } from '../core/causality/hybrid-clock.ts'
-import { type Content, type IdempotencyToken, NO_META, type Version } from '../core/causality/version.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { type Content, type IdempotencyToken, NO_META } from '../core/causality/version.ts'
 import { NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { KeyName } from '../core/ring/partition.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
+import { type Diagnostics, etagOf, type Op, outcomeOf, type OutcomeOf, stepOf, versionOf } from './key-operations.ts'
 import type { Router } from './router.ts'
+import { bodyOf } from './transaction-body.ts'
+import { Transaction, type TransactionDeps } from './transaction.ts'
 
-export interface AtomicCoordinatorDeps extends ReadingDeps {
+export interface AtomicCoordinatorDeps extends ReadingDeps, TransactionDeps {
   readonly notServing: () => string | null
   readonly membersBelow: (level: number) => readonly string[]
   readonly pauses: Pauses
@@ -52,19 +57,11 @@ export interface AtomicCoordinatorDeps extends ReadingDeps {
   readonly claim: (bucket: string) => void
 }
 
-type Diagnostics = Pick<Failure, 'receipt' | 'explain'>
-
 /** The results of a command, one for each step. */
 export interface Executed {
   readonly type: 'executed'
   readonly results: readonly StepResult[]
   readonly diagnostics: Diagnostics
-}
-
-interface Expiry {
-  readonly bucket: string
-  readonly ttlMs?: number | null | undefined
-  readonly expiresAtMs?: number | undefined
 }
 
 const NOBODY: readonly string[] = []
@@ -91,7 +88,8 @@ export class AtomicCoordinator {
       ofVotes: true,
       conclude: (at, { versions }, nowMs) => {
         const bytes = versions[0]?.content?.bytes
-        const { value = null, revision = 0 } = bytes ? decodeRegister(bytes) : {}
+        const { value = null, revision = 0, lock = null } = bytes ? decodeRegister(bytes) : {}
+        if (lock !== null) return false
         if (value === null) call.resolve({ type: 'not-found', context: null, receipt }, at)
         else if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return false
         else {
@@ -108,13 +106,7 @@ export class AtomicCoordinator {
   }
 
   get(options: GetOptions): Promise<GetOutcome> {
-    if (options.salvage) return this.#salvage(options)
-    return this.#one(options, GET, (result, diagnostics) => {
-      if (result.content === null) return { type: 'not-found', context: null, ...diagnostics }
-      const versions = [versionOf(result, result.content)]
-      const { revision } = result
-      return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(result), revision, ...diagnostics }
-    })
+    return options.salvage ? this.#salvage(options) : this.#one('get', options)
   }
 
   /** Shows the newest proposal within reach, which may be outdated, or may never be chosen. */
@@ -143,55 +135,48 @@ export class AtomicCoordinator {
       tryStart: (item, at) => {
         const { key } = item
         const own = key === name.key ? name : { partition: ring.partitionIdOf(bucket, key, settings.n), bucket, key }
-        const step = this.#putStep(call.options, item)
-        this.#start(plan, own, [step], call, at, (executed) => storedOf(call.options, step, executed))
+        const { precondition, expiresAtMs, ignoresContext, returnRepresentation } = call.options
+        const { content, ttlMs } = item
+        const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation }
+        this.#startOne(plan, own, 'put', fields, call, at)
         return true
       },
     }
   }
 
   put(options: PutOptions): Promise<PutOutcome> {
-    const step = this.#putStep(options, options)
-    return this.#run(options, [step], (executed) => storedOf(options, step, executed))
-  }
-
-  #putStep({ bucket, precondition, expiresAtMs }: PutOptions, item: Item): Step {
-    const content = item.content ?? null
-    const expiry = this.#expiryOf({ bucket, ttlMs: item.ttlMs, expiresAtMs })
-    const { condition, versions } = conditionOf(precondition) ?? GET
-    return { op: 'put', condition, versions, content, ttlMs: expiry.ttlMs, expiresAtMs: expiry.expiresAtMs, by: null }
+    return this.#one('put', options)
   }
 
   delete(options: DeleteOptions): Promise<DeleteOutcome> {
-    const step: Step = { ...GET, op: 'delete', ...conditionOf(options.precondition) }
-    return this.#one(options, step, ({ existed, revision }, diagnostics) => ({
-      type: 'deleted',
-      version: existed ? dotOf(revision) : null,
-      context: null,
-      ...(existed && { revision }),
-      ...diagnostics,
-      receipt: { ...diagnostics.receipt, superseded: Number(existed) },
-    }))
+    return this.#one('delete', options)
   }
 
   touch(options: TouchOptions): Promise<TouchOutcome> {
-    const step: Step = { ...GET, op: 'touch', ...conditionOf(options.precondition), ...this.#expiryOf(options) }
-    return this.#one<TouchOutcome>(options, step, (result, diagnostics) => {
-      if (result.status === 'absent') return { type: 'not-found', context: null, ...diagnostics }
-      const { revision, expiresAtMs } = result
-      const [version, etag] = [dotOf(revision), etagOf(result)]
-      return { type: 'touched', version, etag, expiresAtMs, context: EMPTY_CONTEXT, revision, ...diagnostics }
-    })
+    return this.#one('touch', options)
   }
 
   increment(options: IncrementOptions): Promise<IncrementOutcome> {
-    const { by, precondition } = options
-    const step: Step = { ...GET, op: 'increment', by, ...conditionOf(precondition), ...this.#expiryOf(options) }
-    return this.#one<IncrementOutcome>(options, step, (result, diagnostics) => {
-      const { status, sum, revision, expiresAtMs } = result
-      if (sum === null) return { type: status === 'overflow' ? 'integer-overflow' : 'not-an-integer', ...diagnostics }
-      return { type: 'incremented', value: sum, etag: etagOf(result), expiresAtMs, revision, ...diagnostics }
-    })
+    return this.#one('increment', options)
+  }
+
+  async transact(options: TransactOptions): Promise<TransactOutcome> {
+    const { membersBelow, random, claim } = this.#deps
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    const members = membersBelow(TRANSACTION_LEVEL)
+    if (members.length > 0)
+      return { type: 'upgrade-required', feature: 'a transaction', members, ...emptyResult(plan, majorityOf(plan.n)) }
+    const body = bodyOf(options, plan.settings, random)
+    const operation = body.mayWrite ? 'write' : 'read'
+    if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
+    if (body.mayWrite) claim(options.bucket)
+    const end = await new Transaction(this.#deps, plan, body).run()
+    if (end.type === 'transaction-too-large') return end
+    const diagnostics = diagnosticsOf(plan, end.reply)
+    return end.type === 'failed'
+      ? this.#failureOf(plan, operation, body.ageMs, end.reply, diagnostics)
+      : body.outcomeOf(end.verdict, end.type === 'replayed', diagnostics)
   }
 
   /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single plain step can have an idempotency key. */
@@ -208,7 +193,7 @@ export class AtomicCoordinator {
     steps: readonly Step[],
     receiver: Receiver<Outcome | Failure>,
     at: number,
-    outcomeOf: (executed: Executed) => Outcome | Failure,
+    conclude: (executed: Executed) => Outcome | Failure,
   ): void {
     const options: KeyOptions & RetryOptions = plan.options
     const isNew = plan.settings.eviction || steps.some(needsProgramLevel)
@@ -227,27 +212,42 @@ export class AtomicCoordinator {
         const diagnostics = diagnosticsOf(plan, reply)
         const outcome =
           reply.verdict === 'done'
-            ? outcomeOf({ type: 'executed', results: reply.results, diagnostics })
-            : this.#failureOf(plan, command, reply, diagnostics)
+            ? conclude({ type: 'executed', results: reply.results, diagnostics })
+            : this.#failureOf(plan, operation, command.ageMs, reply, diagnostics)
         receiver.resolve(outcome, at)
       },
       reject: (error) => receiver.reject(error, at),
     })
   }
 
-  #failureOf(plan: KeyPlan, command: Command, reply: CommandReply, diagnostics: Diagnostics): Failure {
+  #failureOf(
+    plan: KeyPlan,
+    operation: 'read' | 'write',
+    ageMs: number,
+    reply: CommandReply,
+    diagnostics: Diagnostics,
+  ): Failure {
     const options: KeyOptions & RetryOptions = plan.options
     const { verdict, mayApply, granted, answers } = reply
     const outcome = mayApply ? 'unknown' : 'not-applied'
     if (verdict === 'mismatch') return { type: 'idempotency-mismatch', ...diagnostics }
     if (verdict === 'storage-full') return { type: 'storage-full', outcome, ...diagnostics }
     if (verdict === 'too-old') {
-      const isHeldUp = command.ageMs === 0 && !mayApply && heldSince(this.#deps.pauses, options) !== null
+      const isHeldUp = ageMs === 0 && !mayApply && heldSince(this.#deps.pauses, options) !== null
       return isHeldUp ? heldUpRefusal(plan) : { type: 'retry-too-old', ...diagnostics }
     }
-    const operation = isReadOnly(command) ? 'read' : 'write'
-    const counts = { required: diagnostics.receipt.required, acknowledged: granted }
-    return { type: 'quorum-not-met', operation, ...counts, replicas: answers, outcome, ...diagnostics }
+    const votes =
+      verdict === 'locked'
+        ? ({ acknowledged: 0, replicas: [], isLocked: true } as const)
+        : { acknowledged: granted, replicas: answers }
+    return {
+      type: 'quorum-not-met',
+      operation,
+      required: diagnostics.receipt.required,
+      ...votes,
+      outcome,
+      ...diagnostics,
+    }
   }
 
   /**
@@ -259,89 +259,31 @@ export class AtomicCoordinator {
     return membersBelow(PROGRAM_LEVEL).filter((member) => !membersBelow(1).includes(member))
   }
 
-  #one<Outcome>(
-    options: KeyOptions & RetryOptions,
-    step: Step,
-    outcomeOf: (result: StepResult, diagnostics: Diagnostics) => Outcome,
-  ): Promise<Outcome | Failure> {
-    return this.#run(options, [step], ({ results, diagnostics }) => {
-      const result = results[0] as StepResult
-      return result.status === 'unmet' ? unmetOf(result, diagnostics) : outcomeOf(result, diagnostics)
-    })
-  }
-
-  #run<Outcome>(
-    options: KeyOptions & RetryOptions,
-    steps: readonly Step[],
-    outcomeOf: (executed: Executed) => Outcome | Failure,
-  ): Promise<Outcome | Failure> {
+  #one<Of extends Op>(op: Of, options: KeyOptions & RetryOptions): Promise<OutcomeOf<Of>> {
     return new Promise((resolve, reject) => {
       const plan = startPlan(this.#deps, options)
       if ('type' in plan) resolve(plan)
-      else this.#start(plan, plan.name, steps, { resolve, reject }, 0, outcomeOf)
+      else this.#startOne(plan, plan.name, op, options, { resolve, reject }, 0)
     })
   }
 
-  #expiryOf({ bucket, ttlMs, expiresAtMs }: Expiry): Pick<Step, 'ttlMs' | 'expiresAtMs'> {
-    if (expiresAtMs !== undefined) return { ttlMs: null, expiresAtMs }
-    const { clusterView, random } = this.#deps
-    const settings = ttlMs === undefined ? clusterView()?.settingsOf(bucket).settings : undefined
-    const lifetimeMs = settings ? defaultLifetimeMs(settings, random) : (ttlMs ?? null)
-    return { ttlMs: lifetimeMs === null ? null : Math.ceil(lifetimeMs), expiresAtMs: null }
+  #startOne<Of extends Op>(
+    plan: KeyPlan,
+    name: KeyName,
+    op: Of,
+    fields: Omit<KeyOperation, 'op'>,
+    receiver: Receiver<OutcomeOf<Of>>,
+    at: number,
+  ): void {
+    const step = stepOf(op, fields, plan.settings, this.#deps.random)
+    this.#start(plan, name, [step], receiver, at, ({ results, diagnostics }) =>
+      outcomeOf(op, fields, results[0] as StepResult, diagnostics),
+    )
   }
 }
 
 function needsProgramLevel({ op, condition }: Step): boolean {
   return op === 'program' || condition === 'revision'
-}
-
-function unmetOf(result: StepResult, diagnostics: Diagnostics): Failure {
-  return { type: 'precondition-failed', etag: result.version === 0 ? null : etagOf(result), ...diagnostics }
-}
-
-function storedOf(options: PutOptions, { content }: Step, { results, diagnostics }: Executed): PutOutcome {
-  const result = results[0] as StepResult
-  if (result.status === 'unmet') return unmetOf(result, diagnostics)
-  const { receipt, explain } = diagnostics
-  const stored = {
-    type: 'stored',
-    created: !result.existed,
-    context: EMPTY_CONTEXT,
-    version: dotOf(result.version),
-    siblings: 1,
-    etag: options.ignoresContext ? null : etagOf(result),
-    revision: result.revision,
-    receipt,
-  } as const
-  if (explain === undefined && !options.returnRepresentation) return stored
-  const representation = options.returnRepresentation && content && [versionOf(result, content)]
-  return { ...stored, ...diagnostics, ...(representation && { representation }) }
-}
-
-/** The actor in the version ids that clients see. The counter of that dot is the revision that wrote the value. */
-const ACTOR = '0000000000000000'
-
-function dotOf(revision: number): Dot {
-  return { actor: ACTOR, counter: revision }
-}
-
-function etagOf({ version }: Pick<StepResult, 'version'>): string {
-  return formatDot(dotOf(version))
-}
-
-function versionOf({ version, writtenAtMs, expiresAtMs }: Omit<Value, 'content'>, content: Content): Version {
-  return { dot: dotOf(version), timestamp: hybridFromMs(writtenAtMs), expiresAtMs, token: null, content }
-}
-
-function conditionOf(precondition: Precondition | undefined): Pick<Step, 'condition' | 'versions'> | undefined {
-  if (precondition === undefined) return undefined
-  if (precondition.type === 'none') return { condition: 'absent', versions: [] }
-  if (precondition.etags === '*') return { condition: 'exists', versions: [] }
-  const versions = precondition.etags.flatMap((etag) => {
-    const dot = parseDot(etag)
-    return dot?.actor === ACTOR && dot.counter <= BALLOT_MAX ? [dot.counter] : []
-  })
-  return { condition: 'version', versions }
 }
 
 const NO_CONTENT: Content = { contentType: '', meta: NO_META, bytes: Buffer.alloc(0) }

@@ -4,6 +4,7 @@
 // the register is checked for the batch's earlier proposals.
 
 import type { Pauses } from '../coordinator/pauses.ts'
+import type { Lock } from '../core/atomic/lock.ts'
 import { type Ballot, type Held, isPairQuorum, newestOf } from '../core/atomic/paxos.ts'
 import {
   adoptedOf,
@@ -53,6 +54,8 @@ export interface BatchKey {
   readonly name: KeyName
   /** `idOf(name)`. */
   readonly id: string
+  /** The lock that the key had when the last batch succeeded. */
+  lock: Lock | null
 }
 
 /** A command that waits for its result. A command without steps just forces a write of the register. */
@@ -68,7 +71,10 @@ export interface Job {
   readonly isOptimistic: boolean
   /** The number of proposals that contain this command and that an acceptor may have stored. Above 0, a failure is in doubt. */
   exposures: number
+  /** Whether it has waited for a lock. */
+  isBlocked: boolean
   isOver: boolean
+  /** With the verdict `locked`, the job may instead wait for a later batch. */
   end(reply: CommandReply): void
 }
 
@@ -76,6 +82,7 @@ export interface Job {
 interface Results {
   readonly jobs: readonly Job[]
   readonly results: readonly CommandResult[]
+  readonly lock: Lock | null
 }
 
 /**
@@ -192,7 +199,7 @@ export class ProposalBatch {
     const chosen = await round.read()
     const confirmed = chosen && this.#propose(registerOf(chosen), ballot)
     if (confirmed === null || this.#mustWrite(confirmed)) this.#retry(round)
-    else this.#succeed({ jobs: this.#jobs, results: confirmed.results })
+    else this.#succeed({ jobs: this.#jobs, results: confirmed.results, lock: confirmed.register.lock })
   }
 
   async #fullRound(round: PaxosRound): Promise<void> {
@@ -242,19 +249,20 @@ export class ProposalBatch {
 
   #offer(round: PaxosRound, { register, addsData, results }: Proposal, ballot: Ballot, after: Ballot | null): void {
     const jobs = this.#jobs
-    for (const job of jobs) {
-      invariant(!job.isOver, 'a command that has been answered is not proposed')
-      job.exposures++
-    }
+    const { lock } = register
+    for (const job of jobs) invariant(!job.isOver, 'a command that has been answered is not proposed')
+    const exposed = results.includes('locked') ? jobs.filter((_, at) => results[at] !== 'locked') : jobs
+    for (const job of exposed) job.exposures++
     round.accept({ ballot, after, addsData, register: encodeRegister(register) }, (fate) => {
-      if (fate === 'chosen') return this.#succeed({ jobs, results })
-      if (fate === 'unknown') (this.#proposed ??= new Map()).set(ballot, { jobs, results })
-      else for (const job of jobs) job.exposures--
+      if (fate === 'chosen') return this.#succeed({ jobs, results, lock })
+      if (fate === 'unknown') (this.#proposed ??= new Map()).set(ballot, { jobs, results, lock })
+      else for (const job of exposed) job.exposures--
       this.#retry(round)
     })
   }
 
-  #succeed({ jobs, results }: Results): void {
+  #succeed({ jobs, results, lock }: Results): void {
+    this.#key.lock = lock
     const { answers, granted, durable } = this.tally ?? NO_TALLY
     for (let at = 0; at < jobs.length; at++) {
       const result = results[at] as CommandResult
@@ -272,10 +280,14 @@ export class ProposalBatch {
     this.#end()
   }
 
-  /** The reads of the batch go on, because they may need no space. */
+  /** The reads of the batch go on, because they may need no space. So do the commands that remove a lock. */
   #refuseWrites(): void {
     const { tally } = this
-    for (const job of this.#jobs) if (!isReadOnly(job.command)) job.end(failureOf(job, 'storage-full', tally))
+    for (const job of this.#jobs) {
+      const action = job.command.locking?.action
+      if (!isReadOnly(job.command) && action !== 'release' && action !== 'resolve')
+        job.end(failureOf(job, 'storage-full', tally))
+    }
   }
 
   #fail(): void {
@@ -302,7 +314,11 @@ export class ProposalBatch {
 
 export const NO_TALLY: VoteTally = { answers: [], granted: 0, durable: 0 }
 
-export function failureOf(job: Job, verdict: 'no-quorum' | 'storage-full', tally: VoteTally | null): CommandReply {
+export function failureOf(
+  job: Job,
+  verdict: 'no-quorum' | 'storage-full' | 'locked',
+  tally: VoteTally | null,
+): CommandReply {
   return { type: 'command', verdict, mayApply: job.exposures > 0, results: [], ...(tally ?? NO_TALLY) }
 }
 

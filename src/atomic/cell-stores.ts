@@ -2,7 +2,7 @@
 
 import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
 import type { DeleteOutcome, GetOutcome, PutOutcome } from '../coordinator/operations.ts'
-import { type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
+import { type Cell, GET, STAT, type Step, type StepResult } from '../core/atomic/steps.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { hashOfFields } from '../core/hash64.ts'
@@ -37,7 +37,7 @@ export function registerStore(
         condition: base.value === null ? 'absent' : 'revision',
         versions: [base.revision],
       }
-      const guard: Step = { ...GET, op: 'strlen', condition: 'revision', versions: [base.revision] }
+      const guard: Step = { ...STAT, condition: 'revision', versions: [base.revision] }
       const reply = await execute(isExact ? [guard, change] : [change], deadlineAt)
       if (reply.results.at(-1)?.status !== 'unmet') return reply
       // Rewrite the register, so that it lists this node as a recent writer. The other primaries then see the key as

@@ -1,17 +1,20 @@
 // Queues the commands for each key, and proposes all that have arrived as one batch. The cost of a round is therefore
 // shared by all clients of a contended key, and this node never competes with itself.
 //
-// Commands with a program, and those in a cache, wait in the same queue, but run as a `SerialBatch`.
+// Commands with a program, and those in a cache, wait in the same queue, but run as a `SerialBatch`. Commands that
+// meet a transaction's lock move to a `LockQueue`.
 //
 // Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
 
 import { FanOut, type Timed } from '../coordinator/fan-out.ts'
 import type { KeyCoordinator } from '../coordinator/key-coordinator.ts'
+import type { Lock } from '../core/atomic/lock.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
 import { type BatchKey, failureOf, type Job, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './batch.ts'
 import { cacheStore, registerStore } from './cell-stores.ts'
+import { LockQueue } from './lock-queue.ts'
 import { hasProgram, type Programs, SerialBatch } from './serial-batch.ts'
 
 export interface ProposerDeps extends ProposalBatchDeps {
@@ -22,8 +25,10 @@ export interface ProposerDeps extends ProposalBatchDeps {
 }
 
 interface Lane extends BatchKey {
-  readonly waiting: Job[]
+  waiting: Job[]
   batch: ProposalBatch | SerialBatch | null
+  /** Null until a job meets a lock. */
+  blocked: LockQueue | null
   readonly endWork: () => void
 }
 
@@ -37,9 +42,15 @@ export class Proposer {
   readonly #deps: ProposerDeps
   readonly #lanes = new Map<string, Lane>()
   #fanOut: FanOut | null = null
+  #onAbandonedLock: (name: KeyName, lock: Lock) => void = () => {}
 
   constructor(deps: ProposerDeps) {
     this.#deps = deps
+  }
+
+  /** The listener is called, repeatedly, while commands meet a lock whose coordinator seems to have failed. */
+  onAbandonedLock(listener: (name: KeyName, lock: Lock) => void): void {
+    this.#onAbandonedLock = listener
   }
 
   /** See `Job` for `transitMs`. */
@@ -76,15 +87,23 @@ export class Proposer {
     const known = this.#lanes.get(id)
     if (known !== undefined) return known
     const { acceptor, beginWork } = this.#deps
-    const lane = { name, id, waiting: [], batch: null, endWork: beginWork() }
+    const lane = { name, id, waiting: [], batch: null, blocked: null, lock: null, endWork: beginWork() }
     this.#lanes.set(id, lane)
     acceptor.proposing.add(id)
     return lane
   }
 
-  #enqueue(lane: Lane, job: Job, own: OwnCopy | null): void {
+  #enqueue(lane: Lane, job: QueuedJob, own: OwnCopy | null): void {
+    job.block = this.#block
     lane.waiting.push(job)
     if (lane.batch === null) this.#runNext(lane, own)
+  }
+
+  readonly #block = (lane: Lane, job: Job): boolean => {
+    lane.blocked ??= new LockQueue(this.#deps, () => {
+      if (lane.batch === null) this.#runNext(lane, null)
+    })
+    return lane.blocked.add(job, lane.lock)
   }
 
   #jobOf(
@@ -114,12 +133,19 @@ export class Proposer {
   /** Runs the lane's next batch, or removes the lane if no job waits. */
   #runNext(lane: Lane, own: OwnCopy | null): void {
     const deps = this.#deps
+    const { blocked } = lane
+    if (blocked !== null) lane.waiting = blocked.next(lane.waiting)
     if (lane.waiting.length === 0) {
+      lane.batch = null
+      if (blocked?.isEmpty === false) return
       this.#lanes.delete(lane.id)
       deps.acceptor.proposing.delete(lane.id)
       return lane.endWork()
     }
-    const next = (): void => this.#runNext(lane, null)
+    const next = (): void => {
+      if (lane.lock && lane.blocked?.isAbandoned(lane.lock)) this.#onAbandonedLock(lane.name, lane.lock)
+      this.#runNext(lane, null)
+    }
     const batch = (lane.batch = this.#nextBatch(lane, next))
     if (batch instanceof ProposalBatch) batch.start(own)
     else deps.background(batch.run().finally(next))
@@ -127,7 +153,7 @@ export class Proposer {
 
   /**
    * Takes the waiting jobs that need the same kind of batch as the first. Waiting jobs are concurrent, so they may be
-   * reordered.
+   * reordered. On a key that transactions use they are not, or a stream of locks could overtake a program forever.
    */
   #nextBatch(lane: Lane, done: () => void): ProposalBatch | SerialBatch {
     const deps = this.#deps
@@ -136,6 +162,8 @@ export class Proposer {
     const taken = lane.waiting.splice(0, BATCH_COMMANDS_MAX)
     if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, lane.name, settings), taken)
     if (!taken.some(isSerial)) return new ProposalBatch(deps, lane, taken, done)
+    if (taken.some(({ command }) => command.locking !== undefined))
+      lane.waiting.unshift(...taken.splice(taken.findIndex((job) => isSerial(job) !== isSerial(taken[0] as Job))))
     const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
     const isSerialFirst = serial[0] === taken[0]
     lane.waiting.unshift(...(isSerialFirst ? plain : serial))
@@ -163,7 +191,10 @@ class QueuedJob implements Job, Timed {
   readonly trace: string | null
   isOptimistic = false
   exposures = 0
+  isBlocked = false
   isOver = false
+  /** Returns whether the job waits for the lock that it has met. Null for a job that never does. */
+  block: ((lane: Lane, job: Job) => boolean) | null = null
   readonly #lane: Lane
   readonly #fanOut: FanOut
   readonly #done: Done
@@ -190,11 +221,19 @@ class QueuedJob implements Job, Timed {
   begin(): void {}
 
   onTime(): void {
-    if (!this.isOver) this.end(failureOf(this, 'no-quorum', this.#lane.batch?.tally ?? null))
+    if (this.isOver) return
+    this.block = null
+    const verdict = this.exposures === 0 && (this.isBlocked || this.#lane.lock !== null) ? 'locked' : 'no-quorum'
+    this.end(failureOf(this, verdict, this.#lane.batch?.tally ?? null))
   }
 
   end(reply: CommandReply): void {
     if (this.isOver) return
+    if (reply.verdict === 'locked' && this.block?.(this.#lane, this)) {
+      // The chosen proposal has defeated all earlier ones.
+      this.exposures = 0
+      return
+    }
     this.isOver = true
     this.#fanOut.release()
     this.#done(reply)

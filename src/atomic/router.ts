@@ -4,13 +4,14 @@
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
 // token. In that case it carries its age, and a proposer refuses it if the result of the other attempt may have been
-// forgotten.
+// forgotten. A command that takes a lock is never repeated, and the other commands on locks always may be.
 
-import { Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
+import { type Forwardable, Forwarder, labelOf, primaryBudgetMs } from '../coordinator/forwarding.ts'
 import { heldSince } from '../coordinator/held-up.ts'
 import { FAILED, type Loss } from '../coordinator/replica-answers.ts'
 import { slowLast } from '../coordinator/read-targets.ts'
 import { contentBytesOf } from '../coordinator/batch-requests.ts'
+import { takesLock } from '../core/atomic/lock.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
@@ -46,9 +47,10 @@ const CONTENDED_MS = 50
 const CONTENDED_AFTER_COLLISION_MS = 1000
 /** The approximate encoded size of a step, without its value. */
 const STEP_BYTES = 32
+const UNLOCKING_MAX = 512
 
 /** A plan for any key of the bucket. */
-type Route = Pick<KeyPlan, 'deadlineAt' | 'ring' | 'self' | 'settings'> & {
+export type Route = Pick<KeyPlan, 'deadlineAt' | 'ring' | 'self' | 'settings'> & {
   readonly options: KeyOptions & RetryOptions
 }
 
@@ -56,6 +58,8 @@ export class Router {
   readonly #deps: RouterDeps
   readonly #proposer: Proposer
   readonly #forwarder: Forwarder
+  /** For the commands that end a lock, which must not wait for a slot behind those that wait for the lock. */
+  readonly #unlocking: Forwarder
   /** The members that recently refused a command, each with the monotonic time until which it is asked last. */
   readonly #avoided = new Map<string, number>()
   #servedPeerAt = -Infinity
@@ -64,17 +68,19 @@ export class Router {
     this.#deps = deps
     this.#proposer = proposer
     this.#forwarder = new Forwarder(deps.clock)
+    this.#unlocking = new Forwarder(deps.clock, UNLOCKING_MAX)
   }
 
   execute(route: Route, name: KeyName, command: Command, receiver: Receiver<CommandReply>): void {
-    const own = command.token === null && !isReadOnly(command) ? this.#uncontended(route, name) : null
+    const isPlainWrite = command.token === null && command.locking === undefined && !isReadOnly(command)
+    const own = isPlainWrite ? this.#uncontended(route, name) : null
     if (own === null) return this.#forward(route, name, command, receiver)
     const { clock } = this.#deps
     const { deadlineAt, options } = route
     const budgetMs = deadlineAt - clock.monotonic()
     this.#proposer.proposeOptimistically(name, command, budgetMs, options.trace ?? null, own, (reply) => {
-      const isOver =
-        reply.verdict !== 'no-quorum' || reply.mayApply || clock.monotonic() >= deadlineAt - DEADLINES_APART_MS
+      const isRefused = reply.verdict === 'no-quorum' || reply.verdict === 'locked'
+      const isOver = !isRefused || reply.mayApply || clock.monotonic() >= deadlineAt - DEADLINES_APART_MS
       if (isOver) receiver.resolve(reply)
       else this.#forward(route, name, command, receiver)
     })
@@ -91,7 +97,7 @@ export class Router {
       return null
     const own = ownCopyOf(acceptor.held(name))
     if (own.register === null) return own
-    if (own.register.results !== null) return null
+    if (own.register.results !== null || own.register.lock !== null) return null
     let latest = NO_BALLOT
     for (const writer of own.register.writers) if (writer.run !== run()) latest = Math.max(latest, writer.ballot)
     const quietMs = clock.now() - msFromHybrid(latest)
@@ -121,10 +127,12 @@ export class Router {
       if (mayApply) return asRetry(command, waitedMs + clockBoundMs)
       return wasSent || since !== null ? asRetry(command, waitedMs) : aged(command, waitedMs)
     }
-    const forwarded = this.#forwarder.run<CommandReply>({
+    const { locking } = command
+    const forwarder = locking === undefined || takesLock(locking) ? this.#forwarder : this.#unlocking
+    const forwarded = forwarder.run<CommandReply>({
       self: view.self,
       deadlineAt,
-      effect: isRead ? 'none' : command.token === null ? 'not-idempotent' : 'idempotent',
+      effect: isRead ? 'none' : effectOf(command),
       startPass: () => {
         view = clusterView()
         round = new PaxosRound(this.#deps, view, name, deadlineAt, trace)
@@ -149,6 +157,7 @@ export class Router {
           steps,
           token,
           ageMs,
+          locking,
         }
         wasSent = true
         return member === view.self
@@ -224,9 +233,10 @@ export class Router {
 
   #send(member: string, request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply | Loss> {
     const { clock, replicas, clusterView } = this.#deps
-    const { steps, partition, key } = request
+    const { steps, partition, key, locking } = request
     let bytes = key.length
-    let isSmall = true
+    // A command on a lock must not share a reply with one that waits for that lock.
+    let isSmall = locking === undefined
     for (const { op, content } of steps) {
       bytes += STEP_BYTES + (content ? contentBytesOf(content) : 0)
       isSmall &&= op !== 'get' && op !== 'program' && !content?.meta.length
@@ -245,6 +255,10 @@ export class Router {
       replicas.queueAtomic(member, group, bytes, { question: { request, trace }, deadlineAt, done })
     })
   }
+}
+
+function effectOf({ token, locking }: Command): Forwardable<CommandReply>['effect'] {
+  return (locking === undefined ? token === null : takesLock(locking)) ? 'not-idempotent' : 'idempotent'
 }
 
 /** Partitions with the same primaries share their list, so few of these are computed. */

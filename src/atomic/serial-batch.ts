@@ -129,6 +129,12 @@ export class SerialBatch {
 
   #fail({ verdict, answers, granted, durable }: CommandReply): void {
     for (const job of this.#jobs)
-      job.end(failureOf(job, verdict === 'storage-full' ? verdict : 'no-quorum', { answers, granted, durable }))
+      job.end(
+        failureOf(job, verdict === 'storage-full' || verdict === 'locked' ? verdict : 'no-quorum', {
+          answers,
+          granted,
+          durable,
+        }),
+      )
   }
 }

@@ -8,17 +8,22 @@
 // 3. It proposes a tombstone under that ballot, which tombstone GC purges like any other.
 //
 // A step that fails is repeated when the key is offered again. No timer removes anything.
+//
+// Tombstone GC also offers every locked key. The sweeper never removes one, but resolves a lock that is overdue.
 
+import { isOverdue, type Lock } from '../core/atomic/lock.ts'
 import { newestOf } from '../core/atomic/paxos.ts'
 import type { Command } from '../core/atomic/proposal.ts'
-import { decodeRegister } from '../core/atomic/register.ts'
+import { decodeRegister, isLocked } from '../core/atomic/register.ts'
 import { OpenWindow } from '../core/atomic/result-window.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
+import type { Locks } from './locks.ts'
 import type { Proposer, ProposerDeps } from './proposer.ts'
 import { PaxosRound } from './round.ts'
 
 export interface SweeperDeps extends ProposerDeps {
   readonly isServing: () => boolean
+  readonly locks: Locks
 }
 
 const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
@@ -26,11 +31,14 @@ const BUDGET_MS = 2000
 const WORKERS_MAX = 16
 /** Further keys wait for the next pass of tombstone GC. */
 const OFFERED_MAX = 65_536
+const LOCKS_PER_RECOUNT = 1024
 
 export class Sweeper {
   readonly #deps: SweeperDeps
   readonly #proposer: Proposer
   readonly #offered = new Map<string, KeyName>()
+  /** The keys that were locked when they were offered. */
+  readonly #locked = new Map<string, KeyName>()
   #workers = 0
 
   constructor(deps: SweeperDeps, proposer: Proposer) {
@@ -38,13 +46,32 @@ export class Sweeper {
     this.#proposer = proposer
   }
 
+  /** The number of keys whose record on this node has a lock, among those that tombstone GC has come across. */
+  countLocks(): number {
+    for (const [id, name] of this.#locked) if (this.#lockOf(name) === null) this.#locked.delete(id)
+    return this.#locked.size
+  }
+
+  /** Includes the key in that count if it is locked, and returns whether it is. */
+  note(name: KeyName): boolean {
+    const isHeld = this.#lockOf(name) !== null
+    if (isHeld && this.#locked.set(idOf(name), name).size % LOCKS_PER_RECOUNT === 0) this.countLocks()
+    return isHeld
+  }
+
+  #lockOf(name: KeyName): Lock | null {
+    const { register } = this.#deps.acceptor.held(name)
+    return register && isLocked(register) ? decodeRegister(register).lock : null
+  }
+
   offer(name: KeyName): void {
     const { clusterView, background, canAsk } = this.#deps
+    const isHeld = this.note(name)
     const { ring, self } = clusterView()
     const primaries = ring.primaries(name.partition)
     if (primaries.find(canAsk) !== self || this.#offered.size >= OFFERED_MAX) return
     // Registers that only wait for a replica must not crowd out those that still hold a value.
-    if (!primaries.every(canAsk) && !this.#needsRewrite(name)) return
+    if (!isHeld && !primaries.every(canAsk) && !this.#needsRewrite(name)) return
     this.#offered.set(idOf(name), name)
     if (this.#workers < WORKERS_MAX) background(this.#work())
   }
@@ -64,11 +91,13 @@ export class Sweeper {
   }
 
   async #sweep(name: KeyName): Promise<void> {
-    const { acceptor, ballots, clock, clusterView, canAsk } = this.#deps
+    const { acceptor, ballots, clock, clusterView, canAsk, locks, nowMs } = this.#deps
+    const lock = this.#lockOf(name)
+    if (lock !== null) return isOverdue(lock, nowMs()) ? locks.resolve(name, lock) : undefined
     if (this.#needsRewrite(name)) await this.#proposer.propose(name, REWRITE, BUDGET_MS, null)
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
-    if (register === null || register.value !== null || register.results !== null) return
+    if (register === null || register.value !== null || register.results !== null || register.lock !== null) return
     const round = new PaxosRound(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
     if (round.primaries.others !== null || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk))
       return

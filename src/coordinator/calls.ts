@@ -54,6 +54,7 @@ export function coordinatorOf(run: Run): Coordinator {
     touch: alone('touch'),
     increment: alone('increment'),
     execute: alone('execute'),
+    transact: alone('transact'),
     leaseRead: alone('leaseRead'),
     renewLease: alone('renewLease'),
     update: alone('update'),

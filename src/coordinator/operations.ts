@@ -1,7 +1,7 @@
 // The coordinator's interface: the options and outcomes of every operation. The service layer and the simulator's
 // workload both use these types. Expected failures are returned as values and never thrown.
 
-import type { Step, StepResult } from '../core/atomic/steps.ts'
+import type { Cells, Step, StepResult } from '../core/atomic/steps.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
@@ -116,6 +116,40 @@ export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions
 
 export interface ExecuteOptions extends KeyOptions, RetryOptions {
   readonly steps: readonly Step[]
+}
+
+/** One operation on a key of an atomic bucket. Its fields are those of the options above. `check` only has a condition. */
+export interface KeyOperation {
+  readonly op: 'get' | 'check' | 'put' | 'delete' | 'touch' | 'increment'
+  readonly key: string
+  readonly precondition?: Precondition | undefined
+  readonly content?: Content | undefined
+  readonly by?: bigint | undefined
+  readonly ttlMs?: number | null | undefined
+  readonly expiresAtMs?: number | undefined
+  readonly returnRepresentation?: boolean | undefined
+  readonly ignoresContext?: boolean | undefined
+}
+
+export function isReading({ op }: Pick<KeyOperation, 'op'>): boolean {
+  return op === 'get' || op === 'check'
+}
+
+/**
+ * Gets the state of every key of its transaction, and returns those that it changes, by `applyStep`. It may run several
+ * times, and on a state that never existed. Only its last run counts, and only if the outcome is `committed`.
+ */
+export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
+
+/** `key` is the first of `keys`. */
+export interface TransactOptions extends KeyOptions, RetryOptions {
+  /** All keys of the transaction, sorted and without duplicates. */
+  readonly keys: readonly string[]
+  readonly ops: readonly KeyOperation[]
+  /** Runs instead of `ops`. */
+  readonly program?: TransactionProgram
+  /** The limit on each value, and on all new values together. */
+  readonly valueBytesMax: number
 }
 
 export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
@@ -275,6 +309,38 @@ export type ExecuteOutcome =
   | { readonly type: 'not-atomic'; readonly conflict: string }
   | Failure
 
+export interface Checked extends WithReceipt {
+  readonly type: 'checked'
+  /** Null if the key has no value. */
+  readonly etag: string | null
+}
+
+export type OperationOutcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | IncrementOutcome | Checked
+
+export interface Committed<Result = OperationOutcome> extends WithReceipt {
+  readonly type: 'committed'
+  /** One for each operation. Null for a retry of a transaction that had committed. */
+  readonly results: readonly Result[] | null
+}
+
+/** The operation at `index` failed, so nothing was written. */
+export interface Aborted<Result = OperationOutcome> extends WithReceipt {
+  readonly type: 'aborted'
+  readonly index: number
+  /** `precondition-failed`, `not-an-integer`, `integer-overflow`, or `not-found` for a touch. */
+  readonly failure: Result
+  /** Whether this repeats the outcome of an earlier attempt. The failure then lacks the key's ETag. */
+  readonly isReplayed: boolean
+}
+
+/** Nothing was written. */
+export interface TransactionTooLarge {
+  readonly type: 'transaction-too-large'
+  readonly detail: string
+}
+
+export type TransactOutcome = Committed | Aborted | TransactionTooLarge | Failure
+
 /** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
 export type Failure =
   | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
@@ -286,6 +352,8 @@ export type Failure =
       readonly replicas: readonly { readonly node: string; readonly answer: string }[]
       /** `unknown` if some replica may have stored the write. Always `not-applied` for reads. */
       readonly outcome: 'unknown' | 'not-applied'
+      /** Set if the time ran out while transactions held a key. */
+      readonly isLocked?: true
     })
   | (WithReceipt & { readonly type: 'context-not-reached' })
   | (WithReceipt & { readonly type: 'precondition-failed'; readonly etag: string | null })
@@ -390,6 +458,8 @@ export interface Operations {
   increment(options: IncrementOptions): Promise<IncrementOutcome>
   /** Runs steps on a key of an atomic bucket as one linearizable write. */
   execute(options: ExecuteOptions): Promise<ExecuteOutcome>
+  /** Runs operations on several keys of an atomic bucket at one instant, or not at all. */
+  transact(options: TransactOptions): Promise<TransactOutcome>
   leaseRead(options: LeaseReadOptions): Promise<LeaseReadOutcome>
   renewLease(options: RenewOptions): Promise<RenewOutcome>
   update(options: UpdateOptions): Promise<UpdateOutcome>

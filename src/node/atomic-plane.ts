@@ -6,6 +6,7 @@ import { Ballots } from '../atomic/ballots.ts'
 import { registerAtomicBatchHandler } from '../atomic/batch-handler.ts'
 import { Collisions } from '../atomic/collisions.ts'
 import { GenerationFloors } from '../atomic/generation-floors.ts'
+import { Locks } from '../atomic/locks.ts'
 import { Proposer, type ProposerDeps } from '../atomic/proposer.ts'
 import { Router } from '../atomic/router.ts'
 import { Sweeper } from '../atomic/sweeper.ts'
@@ -24,6 +25,7 @@ export interface AtomicPlane {
   readonly coordinator: AtomicCoordinator
   readonly ballots: Ballots
   readonly router: Router
+  readonly locks: Locks
   readonly sweeper: Sweeper
   readonly floors: GenerationFloors
   /** Learns the revision floor of a bucket's current generation now, because more members may be down later. */
@@ -78,6 +80,8 @@ export function buildAtomicPlane(
   }
   const proposer = new Proposer(deps)
   const router = new Router(deps, proposer)
+  const locks = new Locks(deps, router)
+  proposer.onAbandonedLock((name, lock) => deps.background(locks.resolve(name, lock)))
 
   // If the promise rejects, the request may have taken effect, so it must not be answered with a refusal. The link then
   // sends no reply.
@@ -101,10 +105,16 @@ export function buildAtomicPlane(
   })
 
   return {
-    coordinator: new AtomicCoordinator({ ...shared, router, claim: (bucket) => buckets.reservation.claim(bucket) }),
+    coordinator: new AtomicCoordinator({
+      ...deps,
+      router,
+      locks,
+      claim: (bucket) => buckets.reservation.claim(bucket),
+    }),
     ballots,
     router,
-    sweeper: new Sweeper(deps, proposer),
+    locks,
+    sweeper: new Sweeper({ ...deps, locks }, proposer),
     floors,
     learnFloor: async (bucket) => void (await floors.learn(currentNameOf(bucket))),
     learnMissingFloors: async (signal) => {

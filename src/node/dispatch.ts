@@ -46,7 +46,14 @@ export interface DispatchDeps extends RequestBatchDeps {
 
 type AnyCall = { [M in Method]: Call<M> }[Method]
 
-const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set(['touch', 'increment', 'update', 'leaseRead', 'renewLease'])
+const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set([
+  'touch',
+  'increment',
+  'update',
+  'transact',
+  'leaseRead',
+  'renewLease',
+])
 
 export function dispatcher(deps: DispatchDeps): Run {
   return (calls) => {
@@ -116,6 +123,9 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
         return null
       })
     }
+    case 'transact':
+      if (conflict !== 'atomic') return call.resolve(wrongMode(deps.buckets, batch.view, call.options.bucket, 'atomic'))
+      return each(hotKeys.writing(call), () => engines.registers.transact(call.options))
     case 'leaseRead':
       return each(call, () => leases.read(call.options))
     case 'renewLease':

@@ -27,6 +27,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
     repair: repairScheduler.status(),
     hotKeys: pick(hotKeys, 'keys', 'hottestPerSecond', 'coalescedReads', 'localCacheHits', 'localCacheBytes'),
     leases: pick(leases, 'granted', 'early', 'lost', 'staleReads', 'negativeReads', 'waits', 'waitsRefused', 'waiters'),
+    transactions: { locks: components.atomic.sweeper.countLocks(), resolved: components.atomic.locks.resolved },
     clock: { offsetMs: lifecycle.clockWatch.offsetMs },
     partitionsSharingHost: components.sharedHosts().partitions,
     requestsInFlight: lifecycle.inFlight,

@@ -1,6 +1,8 @@
 // The wire formats of the messages in `atomic-messages.ts`, for `message-table.ts`.
 
+import { LOCK_ACTIONS, type Locking } from '../core/atomic/lock.ts'
 import { BALLOT_MAX } from '../core/atomic/paxos.ts'
+import { decodeLock, encodeLock } from '../core/atomic/register.ts'
 import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } from '../core/atomic/steps.ts'
 import type { Content, IdempotencyToken } from '../core/causality/version.ts'
 import type {
@@ -40,7 +42,14 @@ import { BOOLEAN, type Field, type Formats, type Layouts, nullable, optional, OP
 
 // Enumerations travel as their position in these lists: append only.
 const PURPOSES: readonly PrepareRequest['purpose'][] = ['read', 'propose', 'sweep']
-const VERDICTS: readonly CommandReply['verdict'][] = ['done', 'mismatch', 'too-old', 'no-quorum', 'storage-full']
+const VERDICTS: readonly CommandReply['verdict'][] = [
+  'done',
+  'mismatch',
+  'too-old',
+  'no-quorum',
+  'storage-full',
+  'locked',
+]
 
 /** The service has stricter limits. */
 const TEXT_BYTES_MAX = 2 ** 24
@@ -131,13 +140,15 @@ export const ACCEPT: Formats<AcceptRequest, AcceptReply> = {
 export const COMMAND: Formats<CommandRequest, CommandReply> = {
   request: {
     pack(command, to) {
-      const { steps, token, ageMs } = command
+      const { steps, token, ageMs, locking } = command
       packAddress(command, to)
       to.push(steps.map(packStep), token && [token.id, token.fingerprint])
       milliseconds(to, to.push(ageMs) - 1)
+      if (locking) to.push(packLocking(locking))
     },
     parse(fields, at) {
-      exactly(fields, at + 8)
+      const hasLocking = fields.length > at + 8
+      exactly(fields, at + (hasLocking ? 9 : 8))
       return {
         type: 'command',
         bucket: bucket(fields, at),
@@ -148,6 +159,7 @@ export const COMMAND: Formats<CommandRequest, CommandReply> = {
         steps: listAt(fields, at + 5, step),
         token: tokenOrNull(fields, at + 6),
         ageMs: milliseconds(fields, at + 7),
+        locking: hasLocking ? lockingAt(fields, at + 8, key(fields, at + 1)) : undefined,
       }
     },
   },
@@ -176,6 +188,21 @@ function packAddress(address: AtomicAddress, to: unknown[]): void {
   packName(address.bucket, address.key, to)
   // A bucket that is not finalized has a negative settings version.
   integer(to, to.push(address.partition, address.membersDigest, address.settingsVersion) - 1, Number.MAX_SAFE_INTEGER)
+}
+
+function packLocking({ action, lock, needsSpace, verdict }: Locking): Fields {
+  return [LOCK_ACTIONS.indexOf(action), encodeLock(lock), needsSpace, verdict]
+}
+
+function lockingAt(parent: Fields, at: number, ownKey: string): Locking {
+  const fields = tupleAt(parent, at, 4)
+  return {
+    action: enumValue(fields, 0, LOCK_ACTIONS),
+    key: ownKey,
+    lock: decodeLock(binary(fields, 1)),
+    needsSpace: boolean(fields, 2),
+    verdict: whole(fields, 3),
+  }
 }
 
 function packStep({ op, condition, versions, content, ttlMs, expiresAtMs, by, needsString }: Step): Fields {

@@ -65,8 +65,8 @@ export interface CommandRequest extends AtomicAddress, Command {
 
 export interface CommandReply {
   readonly type: 'command'
-  /** See `CommandResult` for `mismatch` and `too-old`. */
-  readonly verdict: 'done' | 'mismatch' | 'too-old' | 'no-quorum' | 'storage-full'
+  /** See `CommandResult` for `mismatch`, `too-old` and `locked`. */
+  readonly verdict: 'done' | 'mismatch' | 'too-old' | 'no-quorum' | 'storage-full' | 'locked'
   /** After `no-quorum` or `storage-full`: an acceptor may hold a proposal with the command. */
   readonly mayApply: boolean
   /** One for each step, if the verdict is `done`. */

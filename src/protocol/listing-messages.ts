@@ -16,7 +16,8 @@ export interface ListPosition {
 /** `digest` is the same on replicas that hold the same versions, so keys on which they agree need no further read. */
 export interface ListedKey extends ListPosition {
   readonly digest: string
-  readonly live: boolean
+  /** Null if a transaction has locked the key, so that only a read can tell. */
+  readonly live: boolean | null
 }
 
 /** Keys in UTF-8 byte order, from `start` up to, but not including, `end`. */

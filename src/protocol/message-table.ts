@@ -69,7 +69,7 @@ const LABEL: Field<string> = { parse: label }
 const POSITION = nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY }))
 const LISTING = { prefix: KEY_OR_EMPTY, after: POSITION, limit: INTEGER, membersDigest: LABEL, settingsVersion: AMOUNT }
 const KEY_RANGE = tuple<KeyRange>({ start: KEY_OR_EMPTY, end: nullable(KEY_OR_EMPTY), isDescending: BOOLEAN })
-const LISTED_KEYS = listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN }))
+const LISTED_KEYS = listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: nullable(BOOLEAN) }))
 
 /** Each `prepare`, `accept` or `command` is a nested array, with its code. */
 const ATOMIC_BATCH: Formats<AtomicBatchRequest, AtomicBatchReply> = {

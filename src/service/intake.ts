@@ -6,7 +6,7 @@
 
 import type { Call, Method, OptionsOf, OutcomeOf } from '../coordinator/calls.ts'
 import { type Receiver, receiverAt, withItem } from '../core/receiver.ts'
-import type { KeyOptions } from '../coordinator/operations.ts'
+import type { KeyOperation, KeyOptions } from '../coordinator/operations.ts'
 import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { NodeApi } from '../node/api.ts'
@@ -22,6 +22,7 @@ type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w' | 'ignoresContext'> & {
   readonly key?: string
   readonly content?: Content
   readonly steps?: readonly Step[]
+  readonly ops?: readonly KeyOperation[]
   timeoutMs: number
   readonly idempotencyKey?: string
   retryAgeMs?: number
@@ -92,7 +93,8 @@ class Operation implements Work, Call {
     items: Call['items'],
     receiver: Receiver<ResultOf<Method>>,
   ) {
-    const { content, steps, retryAgeMs }: Options = options
+    const { content, steps, ops, retryAgeMs }: Options = options
+    const parts: readonly { readonly content?: Content | null | undefined }[] | undefined = steps ?? ops
     const arrivedAt = options.idempotencyKey === undefined ? undefined : request.caller?.arrivedAt
     if (arrivedAt !== undefined) options.arrivedAt = arrivedAt
     this.method = method
@@ -102,7 +104,7 @@ class Operation implements Work, Call {
     this.caller = request.caller
     this.bytes = items
       ? 0
-      : (content?.bytes.length ?? steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ?? 0)
+      : (content?.bytes.length ?? parts?.reduce((sum, part) => sum + (part.content?.bytes.length ?? 0), 0) ?? 0)
     this.#intake = intake
     this.#request = request
     this.#receiver = receiver
@@ -170,6 +172,8 @@ class Operation implements Work, Call {
     const { node } = this.#intake
     const { bucket, key, r, w }: Options = this.options
     if (this.method === 'list') return 'listing'
+    // A transaction may wait for any replicas, and for locks.
+    if (this.method === 'transact') return 'transaction'
     // A node that has stopped cannot place a key, and its coordinator refuses the operation.
     const readiness = node.readiness()
     if (!readiness.ready && readiness.finishes !== true) return 'not-ready'

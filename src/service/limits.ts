@@ -35,6 +35,9 @@ export { STEPS_MAX } from '../core/atomic/proposal.ts'
 /** Limits the values in an atomic command's steps, and those in its results. Each side must fit into a frame. */
 export const STEP_BYTES_MAX: number = 16 * 1024 * 1024
 
+export const TRANSACTION_KEYS_MAX = 256
+export const TRANSACTION_OPS_MAX = 1000
+
 /** Keys in one page of a listing. */
 export const LIST_LIMIT_DEFAULT = 100
 export const LIST_LIMIT_MAX = 1000

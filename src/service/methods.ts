@@ -76,8 +76,11 @@ import {
   type RenewResult,
   type TouchRequest,
   type TouchResult,
+  type TransactRequest,
+  type TransactResult,
 } from './requests.ts'
 import type { BucketPermission } from './scopes.ts'
+import { transactOptions, transactResult } from './transactions.ts'
 
 interface Signatures {
   get: [KeyRequest, GetResult]
@@ -88,6 +91,8 @@ interface Signatures {
   update: [UpdateRequest, UpdateResult]
   /** Several steps on one key of an atomic bucket, as one linearizable write. */
   execute: [ExecuteRequest, ExecuteResult]
+  /** Operations on several keys of an atomic bucket. */
+  transact: [TransactRequest, TransactResult]
   /** One attempt; see `KvService.leaseRead`. */
   leaseRead: [LeaseReadRequest, LeaseReadResult]
   renewLease: [RenewRequest, RenewResult]
@@ -260,6 +265,18 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       )
     },
     resultOf: (outcome) => outcome,
+  },
+  transact: {
+    // A transaction that may write is authorized a second time.
+    permission: 'read',
+    operation: 'transaction',
+    optionsOf: (request, deps) => {
+      const options = transactOptions(request, deps, METHODS)
+      if ('type' in options) return options
+      const anchored = { ...request, key: options.key }
+      return prepare(anchored, options, deps) ?? prepareRetry(anchored, options) ?? options
+    },
+    resultOf: (outcome, request, deps) => transactResult(outcome, request, deps, METHODS),
   },
   leaseRead: {
     permission: 'read',

@@ -4,6 +4,9 @@
 
 import type { Item } from '../core/receiver.ts'
 import type {
+  Aborted,
+  Checked,
+  Committed,
   Deleted,
   ExecuteOutcome,
   Failure,
@@ -18,6 +21,8 @@ import type {
   RenewOutcome,
   Stored,
   Touched,
+  TransactionProgram,
+  TransactionTooLarge,
 } from '../coordinator/operations.ts'
 import type { Step } from '../core/atomic/steps.ts'
 import type { ConflictMode } from '../core/causality/merge-policy.ts'
@@ -152,6 +157,27 @@ export interface ExecuteRequest extends KeyRequest, Pick<DeleteRequest, 'idempot
   readonly steps: readonly Step[]
 }
 
+type OperationFields<Request> = Omit<Request, keyof BucketRequest>
+
+/** As the request of the same name. Only its key, its operand, its expiry and its precondition have an effect. */
+export type TransactionOperation =
+  | ({ readonly op: 'get' | 'check' | 'delete' } & OperationFields<DeleteRequest>)
+  | ({ readonly op: 'put' } & OperationFields<PutRequest>)
+  | ({ readonly op: 'touch' } & OperationFields<TouchRequest>)
+  | ({ readonly op: 'increment' } & OperationFields<IncrementRequest>)
+
+/** It has either `ops`, or a `program` and its `keys`. */
+export interface TransactRequest
+  extends
+    BucketRequest,
+    Pick<KeyRequest, 'timeoutMs' | 'trace' | 'explain' | 'arrivedBeforeDrain'>,
+    Pick<DeleteRequest, 'idempotencyKey' | 'retryAgeMs'> {
+  readonly ops?: readonly TransactionOperation[]
+  /** In any order. The program must itself keep each value within the limits. */
+  readonly keys?: readonly string[]
+  readonly program?: TransactionProgram
+}
+
 export interface ListRequest extends BucketRequest {
   /** See `ListOptions`. Below `LIST_OFFSETS`. */
   readonly fromOffset?: number | undefined
@@ -213,6 +239,8 @@ export interface Rejected {
   readonly detail: string
   /** With `deadline-passed`: this node's time. */
   readonly nowMs?: number
+  /** In a transaction: the position of the operation that is at fault. */
+  readonly index?: number
 }
 
 export function rejected(reason: RejectReason, detail: string): Rejected {
@@ -243,6 +271,13 @@ export type IncrementResult = IncrementOutcome | Rejected
 export type UpdatedResult = WithToken<Updated, string | null>
 export type UpdateResult = UpdatedResult | Failure | Rejected
 export type ExecuteResult = ExecuteOutcome | Rejected
+export type OperationResult = GetResult | PutResult | DeleteResult | TouchResult | IncrementResult | Checked
+export type TransactResult =
+  | Committed<OperationResult>
+  | Aborted<OperationResult>
+  | TransactionTooLarge
+  | Failure
+  | Rejected
 export type ListResult = ListOutcome | Rejected
 
 /** A context that is too large to seal is null here, because one such key must not stop a feed. */

@@ -5,6 +5,7 @@
 export interface QuorumCounts {
   readonly required: number
   readonly acknowledged: number
+  readonly isLocked?: boolean
 }
 
 export interface Shortfall {
@@ -18,7 +19,8 @@ export interface Shortfall {
  * Enough replicas can answer without forming a quorum. The acceptors of an atomic key may hold different proposals, and
  * during a membership change both the old and the new primary replicas need a quorum.
  */
-export function shortfallOf({ required, acknowledged }: QuorumCounts): Shortfall {
+export function shortfallOf({ required, acknowledged, isLocked }: QuorumCounts): Shortfall {
+  if (isLocked) return { counted: 0, cause: 'another transaction held a key for too long, or lacks a quorum to finish' }
   if (acknowledged < required) return { counted: acknowledged, cause: null }
   return {
     counted: Math.max(0, required - 1),

@@ -268,6 +268,12 @@ export const STATS_METRICS: readonly StatsMetric[] = [
     'Lease reads that could not wait, because too many were waiting.',
   ),
   gauge('quorate_lease_waiters', 'leases.waiters', 'Lease reads that are waiting for another holder.'),
+  gauge('quorate_transaction_locks', 'transactions.locks', 'Keys on this node that a transaction has locked.'),
+  counter(
+    'quorate_transaction_locks_resolved_total',
+    'transactions.resolved',
+    'Locks that this node resolved because their coordinator was dead or too slow.',
+  ),
   gauge('quorate_requests_in_flight', 'requestsInFlight', 'Client requests in progress.'),
   gauge('quorate_process_rss_bytes', 'process.rssBytes', 'Resident memory of the process.'),
   gauge('quorate_process_heap_used_bytes', 'process.heapUsedBytes', 'Used part of the V8 heap.'),

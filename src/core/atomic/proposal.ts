@@ -5,9 +5,10 @@
 // its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
 
 import { isSmallerHash } from './hash.ts'
-import type { IdempotencyToken } from '../causality/version.ts'
+import { type IdempotencyToken, NO_META } from '../causality/version.ts'
+import { applyLocking, hidesValue, type Locking, takesLock } from './lock.ts'
 import type { Ballot } from './paxos.ts'
-import type { Register } from './register.ts'
+import { encodeLock, type Register } from './register.ts'
 import { OpenWindow, type Remembered } from './result-window.ts'
 import { afterExpiry, afterGuard, applyStep, type Cell, type Step, type StepResult } from './steps.ts'
 
@@ -19,6 +20,8 @@ export interface Command {
   readonly token: IdempotencyToken | null
   /** How long ago the first attempt with this token began; 0 if this is that attempt. */
   readonly ageMs: number
+  /** Makes it a command on the key's lock. Its one step reads the key afterwards. */
+  readonly locking?: Locking | undefined
 }
 
 /** A first attempt that has waited longer than this is treated as a retry, since its client may have retried elsewhere. */
@@ -37,8 +40,11 @@ export function asRetry<Aged extends Command>(command: Aged, waitedMs: number): 
   return command.token === null ? command : { ...command, ageMs: command.ageMs + Math.ceil(Math.max(1, waitedMs)) }
 }
 
-/** `mismatch`: the token was used for a different command. `too-old`: an earlier attempt may have been forgotten. */
-export type CommandResult = readonly StepResult[] | 'mismatch' | 'too-old'
+/**
+ * `mismatch`: the token was used for a different command. `too-old`: an earlier attempt may have been forgotten.
+ * `locked`: a transaction holds the key, so the command has not run.
+ */
+export type CommandResult = readonly StepResult[] | 'mismatch' | 'too-old' | 'locked'
 
 export interface Proposal {
   readonly register: Register
@@ -65,16 +71,49 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   const window = new OpenWindow(base?.results ?? null, writers.at(-1)?.run === run, monotonicMs)
   // A register is removed only under a ballot above its revision, so a new one continues above all earlier revisions.
   const first: Cell = base ?? { revision: ballot, value: null }
-  let cell = afterExpiry(first, nowMs)
+  let lock = base?.lock ?? null
+  let cell = hidesValue(lock) ? first : afterExpiry(first, nowMs)
+  let held = first.value?.content
   let isRemembering = false
+  let needsSpace = false
+  let hasChangedLock = false
   const apply = (step: Step): StepResult => {
     const applied = applyStep(cell, step, nowMs)
     cell = applied.cell
     return applied.result
   }
-  const results = commands.map(({ steps, token, ageMs }): CommandResult => {
+  // A transaction looks its token up when it locks the anchor, and adds it with the decision.
+  const applyToLock = ({ token, ageMs }: Command, locking: Locking, read: Step): CommandResult => {
+    const isLookup = token !== null && takesLock(locking)
+    const earlier = isLookup ? window.find(token, cell.revision) : null
+    if (earlier === 'mismatch') return earlier
+    if (earlier !== null) return [{ ...replayed(earlier, read, cell), version: 0, sum: earlier.number }]
+    const next = applyLocking(cell, lock, locking, nowMs)
+    if (next === null) return 'locked'
+    if (isLookup && !window.covers(ageMs)) {
+      isRemembering = true
+      return 'too-old'
+    }
+    if (next.status === 'done') {
+      // A release stores data that its transaction has been granted space for.
+      if (next.cell !== cell) held = next.cell.value?.content
+      needsSpace ||= locking.needsSpace
+      hasChangedLock = true
+      lock = next.lock
+      cell = hidesValue(lock) ? next.cell : afterExpiry(next.cell, nowMs)
+      const number = BigInt(locking.verdict)
+      if (token && !isLookup) window.add(token, { status: 'decided', existed: false, revision: cell.revision, number })
+    }
+    const record = locking.action === 'resolve' && next.status === 'decided' && next.lock
+    const result = { ...apply(read), status: next.status }
+    return [record ? { ...result, content: { contentType: '', meta: NO_META, bytes: encodeLock(record) } } : result]
+  }
+  const results = commands.map((command): CommandResult => {
+    const { steps, token, ageMs, locking } = command
     const [step] = steps
     if (step === undefined) return []
+    if (locking !== undefined) return applyToLock(command, locking, step)
+    if (hidesValue(lock)) return 'locked'
     if (token === null) {
       const head = apply(step)
       if (steps.length === 1) return [head]
@@ -92,12 +131,11 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     return [result]
   })
   const { revision, value } = cell
-  const held = first.value?.content
   const others = writers.filter((writer) => writer.run !== run).slice(1 - WRITERS_MAX)
   return {
-    register: { revision, value, writers: [...others, { run, ballot }], results: window.close() },
-    isChange: isRemembering || cell !== first,
-    addsData: value !== null && value.content !== held && !isSmallerHash(value.content, held),
+    register: { revision, value, writers: [...others, { run, ballot }], results: window.close(), lock },
+    isChange: isRemembering || cell !== first || hasChangedLock,
+    addsData: needsSpace || (value !== null && value.content !== held && !isSmallerHash(value.content, held)),
     results,
   }
 }
@@ -124,6 +162,6 @@ export function adoptedOf(base: Register | null, run: number, ballots: readonly 
   return oldest !== undefined && base.writers.length >= WRITERS_MAX && oldest.ballot > first ? 'unknown' : null
 }
 
-export function isReadOnly({ steps }: Command): boolean {
-  return steps.every(({ op }) => op === 'get')
+export function isReadOnly({ steps, locking }: Command): boolean {
+  return locking === undefined && steps.every(({ op }) => op === 'get')
 }

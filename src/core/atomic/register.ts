@@ -2,12 +2,17 @@
 // ordinary last-writer-wins version whose timestamp is the ballot, so storage and repair treat it like any other value.
 //
 //   flags u8 | revision | writers: count; run 6 B, ballot | [results: clock, monotonic time, entries as bytes]
-//   | [value: revision − version | written at | [expiry] | content type | meta | bytes up to the end]
+//   | [lock] | [value: revision − version | written at | [expiry] | content type | meta | bytes up to the end]
+//
+//   lock: attempt 12 B | anchor | owner | locked at | patience | writes: count; key, flags u8, revision, [value]
+//
+// In a lock, a value's bytes follow their length.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { KeyState } from '../causality/key-state.ts'
 import { codeOfContentType, contentTypeOf } from '../causality/version-encoding.ts'
 import { NO_META } from '../causality/version.ts'
+import { type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from './lock.ts'
 import type { Ballot } from './paxos.ts'
 import { RESULT_BYTES, type ResultWindow } from './result-window.ts'
 import type { Value } from './steps.ts'
@@ -28,6 +33,8 @@ export interface Register {
   readonly writers: readonly Writer[]
   /** Null if no result of an idempotent write is remembered. */
   readonly results: ResultWindow | null
+  /** Null unless a transaction holds the key. */
+  readonly lock: Lock | null
 }
 
 const RUN_BYTES = 6
@@ -38,13 +45,16 @@ const COPY = 1
 const HAS_VALUE = 2
 const EXPIRES = 4
 const HAS_RESULTS = 8
+const HAS_LOCK = 16
+/** In the flags of a write. */
+const KEEPS_CONTENT = 1
 
 const scratch = new ByteWriter()
 
-export function encodeRegister({ revision, value, writers, results }: Register): Buffer {
+export function encodeRegister({ revision, value, writers, results, lock }: Register): Buffer {
   const writer = scratch
   writer.begin()
-  writer.u8((value ? HAS_VALUE : 0) | (value && value.expiresAtMs !== null ? EXPIRES : 0) | (results ? HAS_RESULTS : 0))
+  writer.u8(flagsOf(value) | (results ? HAS_RESULTS : 0) | (lock ? HAS_LOCK : 0))
   writer.varint(revision)
   writer.varint(writers.length)
   for (const { run, ballot } of writers) {
@@ -56,11 +66,43 @@ export function encodeRegister({ revision, value, writers, results }: Register):
     writer.varint(results.monotonicMs)
     writer.bytes(results.entries)
   }
-  if (value) encodeValue(writer, value, revision)
+  if (lock) writeLock(writer, lock)
+  if (value) {
+    writeValueHead(writer, value, revision)
+    writer.raw(value.content.bytes)
+  }
   return writer.take()
 }
 
-function encodeValue(
+function flagsOf(value: Value | null): number {
+  return value === null ? 0 : HAS_VALUE | (value.expiresAtMs === null ? 0 : EXPIRES)
+}
+
+/** Encodes a lock alone, for a message. */
+export function encodeLock(lock: Lock): Buffer {
+  scratch.begin()
+  writeLock(scratch, lock)
+  return scratch.take()
+}
+
+function writeLock(writer: ByteWriter, { attempt, anchor, owner, lockedAtMs, patienceMs, writes }: Lock): void {
+  writer.hex(attempt, LOCK_ID_BYTES)
+  writer.text(anchor)
+  writer.text(owner)
+  writer.varint(lockedAtMs)
+  writer.varint(patienceMs)
+  writer.varint(writes.size)
+  for (const [key, { revision, value, keepsContent }] of writes) {
+    writer.text(key)
+    writer.u8(flagsOf(value) | (keepsContent ? KEEPS_CONTENT : 0))
+    writer.varint(revision)
+    if (value === null) continue
+    writeValueHead(writer, value, revision)
+    writer.bytes(value.content.bytes)
+  }
+}
+
+function writeValueHead(
   writer: ByteWriter,
   { content, version, writtenAtMs, expiresAtMs }: Value,
   revision: number,
@@ -76,14 +118,13 @@ function encodeValue(
     writer.text(name)
     writer.text(text)
   }
-  writer.raw(content.bytes)
 }
 
 /** Throws `MalformedBytes`. The value and the results are views on the input. */
 export function decodeRegister(bytes: Uint8Array): Register {
   const reader = new ByteReader(bytes)
   const flags = reader.u8()
-  if (flags > (COPY | HAS_VALUE | EXPIRES | HAS_RESULTS)) throw new MalformedBytes('unknown register flags')
+  if (flags > (COPY | HAS_VALUE | EXPIRES | HAS_RESULTS | HAS_LOCK)) throw new MalformedBytes('unknown register flags')
   const revision = reader.varint()
   const writers: Writer[] = []
   for (let left = reader.count(RUN_BYTES + 1); left > 0; left--)
@@ -91,12 +132,34 @@ export function decodeRegister(bytes: Uint8Array): Register {
   const results =
     flags & HAS_RESULTS ? { clockMs: reader.varint(), monotonicMs: reader.varint(), entries: reader.bytes() } : null
   if (results && results.entries.length % RESULT_BYTES !== 0) throw new MalformedBytes('truncated result')
-  const value = flags & HAS_VALUE ? decodeValue(reader, flags, revision) : null
+  const lock = flags & HAS_LOCK ? readLock(reader) : null
+  const value = readValue(reader, flags, revision, true)
   reader.end()
-  return { revision, value, writers, results }
+  return { revision, value, writers, results, lock }
 }
 
-function decodeValue(reader: ByteReader, flags: number, revision: number): Value {
+/** Throws `MalformedBytes`. */
+export function decodeLock(bytes: Uint8Array): Lock {
+  const reader = new ByteReader(bytes)
+  const lock = readLock(reader)
+  reader.end()
+  return lock
+}
+
+function readLock(reader: ByteReader): Lock {
+  const [attempt, anchor, owner] = [reader.hex(LOCK_ID_BYTES), reader.text(), reader.text()]
+  const [lockedAtMs, patienceMs] = [reader.varint(), reader.varint()]
+  const writes = new Map<string, Write>()
+  for (let left = reader.count(3); left > 0; left--) {
+    const [key, flags, revision] = [reader.text(), reader.u8(), reader.varint()]
+    const value = readValue(reader, flags, revision, false)
+    writes.set(key, { revision, value, keepsContent: (flags & KEEPS_CONTENT) !== 0 })
+  }
+  return { attempt, anchor, owner, lockedAtMs, patienceMs, writes: writes.size > 0 ? writes : NO_WRITES }
+}
+
+function readValue(reader: ByteReader, flags: number, revision: number, isLast: boolean): Value | null {
+  if ((flags & HAS_VALUE) === 0) return null
   const version = revision - reader.varint()
   if (version < 1) throw new MalformedBytes('version before the first revision')
   const writtenAtMs = reader.varint()
@@ -106,13 +169,18 @@ function decodeValue(reader: ByteReader, flags: number, revision: number): Value
   if (contentType === undefined) throw new MalformedBytes('unknown content type code')
   const meta: [string, string][] = []
   for (let left = reader.count(2); left > 0; left--) meta.push([reader.text(), reader.text()])
-  const content = { contentType, meta: meta.length > 0 ? meta : NO_META, bytes: reader.raw(reader.remaining) }
+  const bytes = isLast ? reader.raw(reader.remaining) : reader.bytes()
+  const content = { contentType, meta: meta.length > 0 ? meta : NO_META, bytes }
   return { content, version, writtenAtMs, expiresAtMs }
 }
 
-/** The expiry to store in the register's version. After it, listings skip the key and the sweeper may remove it. */
-export function storedExpiryOf({ value }: Register): number | null {
-  return value === null ? 0 : value.expiresAtMs
+/** The expiry to store in the register's version. After it, tombstone GC offers the key to the sweeper. */
+export function storedExpiryOf({ value, lock }: Register): number | null {
+  return value === null || lock !== null ? 0 : value.expiresAtMs
+}
+
+export function isLocked(register: Uint8Array): boolean {
+  return ((register[0] ?? 0) & HAS_LOCK) !== 0
 }
 
 export function isCopy(register: Uint8Array): boolean {

@@ -32,8 +32,8 @@ export const CONDITIONS = [
   'shortens-existing-ttl',
   'revision',
 ] as const
-/** Every status but `done` means that the step changed nothing. */
-export const STATUSES = ['done', 'unmet', 'absent', 'not-an-integer', 'overflow', 'wrong-type'] as const
+/** Every status but `done` means that the step changed nothing. Only commands on a lock get `decided` (`lock.ts`). */
+export const STATUSES = ['done', 'unmet', 'absent', 'not-an-integer', 'overflow', 'wrong-type', 'decided'] as const
 /** The feature level of `program`, `clear`, `revision`, `needsString` and commands in caches. */
 export const PROGRAM_LEVEL = 2
 
@@ -72,6 +72,9 @@ export const GET: Step = {
   by: null,
 }
 
+/** Reads everything about the key except its content. */
+export const STAT: Step = { ...GET, op: 'strlen' }
+
 /** A step's status, and the state of the key after it. */
 export interface StepResult {
   readonly status: Status
@@ -101,6 +104,9 @@ export interface Cell {
   readonly revision: number
   readonly value: Value | null
 }
+
+/** By key. */
+export type Cells = ReadonlyMap<string, Cell>
 
 const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step, at: Moment) => boolean>> = {
   always: () => true,
@@ -151,7 +157,7 @@ const CHANGES: Readonly<Record<Op, Change>> = {
   clear: () => null,
 }
 
-const EMPTY: Content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.alloc(0) }
+export const EMPTY: Content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.alloc(0) }
 
 function written(content: Content, expiresAtMs: number | null, { nowMs, version }: Moment): Value {
   return { content, version, writtenAtMs: nowMs, expiresAtMs }

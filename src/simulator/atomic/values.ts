@@ -22,7 +22,7 @@ export function answerOfStep({ op, needsString }: Step, result: StepResult): Ans
     isMet: status !== 'unmet',
     existed,
     hasTtl: expiresAtMs !== null,
-    ...(status !== 'done' && status !== 'unmet' && status !== 'absent' && { refusal: status }),
+    ...(status !== 'done' && status !== 'unmet' && status !== 'absent' && status !== 'decided' && { refusal: status }),
     ...(content && { value: valueOf(content) }),
     // The checker does not know the length of a hash.
     ...(sum !== null && (op === 'increment' ? { value: Number(sum) } : needsString && { length: Number(sum) })),

@@ -1,0 +1,92 @@
+// Removes the locks of an attempt: for its coordinator, and for anyone who has waited too long for that coordinator.
+//
+// Invariant: a decided anchor is released only after every write in its lock has been stored.
+
+import { type Lock, type Locking, NO_WRITES } from '../core/atomic/lock.ts'
+import type { Command } from '../core/atomic/proposal.ts'
+import { decodeLock } from '../core/atomic/register.ts'
+import { STAT } from '../core/atomic/steps.ts'
+import { idOf, type KeyName } from '../core/ring/partition.ts'
+import type { CommandReply } from '../protocol/atomic-messages.ts'
+import type { ProposalBatchDeps } from './batch.ts'
+import type { Route, Router } from './router.ts'
+
+export type LocksDeps = Pick<ProposalBatchDeps, 'clock' | 'clusterView'>
+
+/** The time for each command. It is not the client's, because locks are removed after the client has its answer. */
+const BUDGET_MS = 2000
+
+export class Locks {
+  readonly #deps: LocksDeps
+  readonly #router: Router
+  /** The ids of the keys whose locks are being resolved. */
+  readonly #resolving = new Set<string>()
+  #resolved = 0
+
+  constructor(deps: LocksDeps, router: Router) {
+    this.#deps = deps
+    this.#router = router
+  }
+
+  /** How many locks this node has resolved for a coordinator that was dead or too slow. */
+  get resolved(): number {
+    return this.#resolved
+  }
+
+  /** Runs a command on a key of the route's bucket. */
+  send(route: Route, bucket: string, command: Command & { readonly locking: Locking }): Promise<CommandReply> {
+    const { key } = command.locking
+    const name = { bucket, key, partition: route.ring.partitionIdOf(bucket, key, route.settings.n) }
+    return new Promise((resolve, reject) => this.#router.execute(route, name, command, { resolve, reject }))
+  }
+
+  /**
+   * Releases `keys`, each with its write in `lock`, and then the anchor if it is one of them. The attempt must be decided
+   * with those writes, or else be unable to commit.
+   */
+  async release(bucket: string, lock: Lock, keys: readonly string[]): Promise<void> {
+    const { anchor, writes } = lock
+    const releaseOne = async (key: string): Promise<boolean> => {
+      const write = writes.get(key)
+      const own = { ...lock, writes: write ? new Map([[key, write]]) : NO_WRITES }
+      return (await this.#run(bucket, 'release', key, own)).verdict === 'done' || write === undefined
+    }
+    const areStored = await Promise.all(keys.filter((key) => key !== anchor).map(releaseOne))
+    if (keys.includes(anchor) && !areStored.includes(false))
+      await this.#run(bucket, 'release', anchor, { ...lock, writes: NO_WRITES })
+  }
+
+  /** Completes or aborts the attempt whose lock the key has, unless its anchor has no quorum. */
+  async resolve(name: KeyName, lock: Lock): Promise<void> {
+    const id = idOf(name)
+    if (this.#resolving.has(id)) return
+    this.#resolving.add(id)
+    await this.#resolve(name, { ...lock, writes: NO_WRITES }).finally(() => this.#resolving.delete(id))
+  }
+
+  async #resolve({ bucket, key }: KeyName, lock: Lock): Promise<void> {
+    const { anchor } = lock
+    const { verdict, results } = await this.#run(bucket, 'resolve', anchor, lock)
+    if (verdict !== 'done') return
+    this.#resolved++
+    const record = results[0]?.content && decodeLock(results[0].content.bytes)
+    if (record) await this.release(bucket, record, [...new Set([anchor, key, ...record.writes.keys()])])
+    // A lock that was met on the anchor itself may not be chosen yet, and may still be decided.
+    else if (key !== anchor) await this.release(bucket, lock, [key])
+  }
+
+  #run(bucket: string, action: 'release' | 'resolve', key: string, lock: Lock): Promise<CommandReply> {
+    const { clock, clusterView } = this.#deps
+    const { ring, self, settingsOf } = clusterView()
+    const options = { bucket, key, timeoutMs: BUDGET_MS }
+    const route = {
+      ring,
+      self,
+      settings: settingsOf(bucket).settings,
+      options,
+      deadlineAt: clock.monotonic() + BUDGET_MS,
+    }
+    const locking = { action, key, lock, needsSpace: false, verdict: 0 }
+    return this.send(route, bucket, { steps: [STAT], token: null, ageMs: 0, locking })
+  }
+}
