@@ -2,6 +2,9 @@
 //
 //   journalctl -u quorate | node scripts/deploy/resolve-stack.js
 //
+// For a container, mount this script into the same image at /app/scripts/deploy/resolve-stack.js. A node does not load the
+// source maps itself, because they would make it larger and slower to start.
+//
 // A file of the bundle has a hash of its content in its name, so the positions of another build are left as they are.
 /// <reference types="node" />
 

@@ -25,8 +25,8 @@ import { type Storage, tryToStore } from '../storage/storage.ts'
  *   It orders touches by the write that they extend.
  *   It can delete buckets, and list the buckets that it holds keys of.
  *   Its hello says whether it encrypts links and serves HTTPS; encryption is negotiated for each link, at any level.
- * - 2: is release 0.3.0. `docs/operations/upgrading.md` lists what this level and the next add.
- * - 3: is release 0.4.0 or later.
+ * - 2: is release 0.3.0. `scripts/release/README.md` lists what this level adds.
+ * - 3: is release 0.4.0 or later. `docs/operations/upgrading.md` lists what this level adds.
  */
 export const FEATURE_LEVEL = 3
 

@@ -1,4 +1,4 @@
-// The format of a backup (docs/operations/backup.md): JSON Lines in a series of gzip members, so `zcat` shows it, and an
+// The format of a backup (README.md): JSON Lines in a series of gzip members, so `zcat` shows it, and an
 // interrupted file can be continued after any member.
 //
 // Gzip's own checksums do not cover its headers, and cannot tell that whole members are missing. So the last member,

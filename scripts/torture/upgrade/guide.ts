@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 const GUIDE = new URL('../../../docs/operations/upgrading.md', import.meta.url)
-const HEADING = '## From 0.1.0 to tokens, TLS and encrypted links'
+const HEADING = '## Securing a running cluster'
 
 export interface Guide {
   /** The arguments of each `quorate token create`. */
