@@ -6,7 +6,7 @@
 // Invariant: the member table and the bucket's settings were those of the request throughout the scan. Otherwise a
 // partition may have been dropped meanwhile, or the keys may be in other partitions, and either would look empty.
 
-import { isLocked } from '../core/atomic/register.ts'
+import { isLockedVersion } from '../core/atomic/register.ts'
 import { liveOf } from '../core/causality/attempts.ts'
 import { type HybridClock, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { decodeRecord } from '../core/causality/record.ts'
@@ -93,7 +93,7 @@ export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: n
             end = { hash: last.hash, key: last.key }
             break
           }
-          keys.push(...listed(entry, nowMs, settings.conflict === 'atomic'))
+          keys.push(...listed(entry, nowMs))
         }
         if (examined >= RECORDS_PER_TURN) await pause()
       }
@@ -113,12 +113,11 @@ export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: n
 }
 
 /** Nothing for a stub (a record with only causal history), which is equivalent to no record. */
-function listed({ hash, key, bytes }: MemtableEntry, nowMs: number, isAtomic: boolean): ListedKey[] {
+function listed({ hash, key, bytes }: MemtableEntry, nowMs: number): ListedKey[] {
   const record = decodeRecord(bytes)
   const digest = digestOf(hash, record)
   if (digest === null) return []
-  const isInDoubt = isAtomic && record.versions.some(({ content }) => content !== null && isLocked(content.bytes))
-  const live = isInDoubt ? null : liveOf(record.versions, nowMs).length > 0
+  const live = record.versions.some(isLockedVersion) ? null : liveOf(record.versions, nowMs).length > 0
   return [{ hash: hexOf(hash), key, digest: hexOf(digest), live }]
 }
 
@@ -176,7 +175,7 @@ async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, 
     }
     const partition = ring.partitionIdOf(bucket, (last = key), settings.n)
     const entry = wanted.has(partition) ? memtable.peek(partition, bucket, key) : undefined
-    if (entry) keys.push(...listed(entry, nowMs, settings.conflict === 'atomic'))
+    if (entry) keys.push(...listed(entry, nowMs))
   }
   return await service.synced(
     { type: 'scan', keys, end, bootstrapping, resyncing },

@@ -2,6 +2,7 @@
 // strips causal metadata that all primary replicas have seen. The rules are in `core/causality`; this pure function
 // applies them and works out when the record needs another visit.
 
+import { isLockedVersion } from '../core/atomic/register.ts'
 import { withoutDuplicateAttempts } from '../core/causality/attempts.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { writtenExpiryOf } from '../core/causality/expiry-marker.ts'
@@ -57,6 +58,8 @@ export function pruneRecord(
     neverExpires(record.versions[0] as Version)
   )
     return stripRecord(record, clock, criteria)
+  // A locked register only looks expired. It must survive even if this node has not learned its bucket's mode yet.
+  if (record.versions.some(isLockedVersion)) return { ...stripRecord(record, clock, criteria), againAtMs: 0 }
   const {
     stable,
     purgeBeforeMs,

@@ -11,7 +11,7 @@
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { KeyState } from '../causality/key-state.ts'
 import { codeOfContentType, contentTypeOf } from '../causality/version-encoding.ts'
-import { NO_META } from '../causality/version.ts'
+import { NO_META, type Version } from '../causality/version.ts'
 import { type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from './lock.ts'
 import type { Ballot } from './paxos.ts'
 import { RESULT_BYTES, type ResultWindow } from './result-window.ts'
@@ -181,6 +181,11 @@ export function storedExpiryOf({ value, lock }: Register): number | null {
 
 export function isLocked(register: Uint8Array): boolean {
   return ((register[0] ?? 0) & HAS_LOCK) !== 0
+}
+
+/** Needs no knowledge of the bucket's mode, because the only other versions with an expiry of 0 have metadata. */
+export function isLockedVersion({ content, expiresAtMs }: Version): boolean {
+  return expiresAtMs === 0 && content?.meta.length === 0 && isLocked(content.bytes)
 }
 
 export function isCopy(register: Uint8Array): boolean {
