@@ -1,14 +1,17 @@
 // What a transaction computes once it has its keys: the client's operations, in order, or a front end's program.
 
 import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
+import type { KeyOperation, OperationOutcome, TransactOptions, TransactOutcome } from '../coordinator/operations.ts'
 import {
+  applyStep,
+  type Cell,
+  EMPTY,
+  GET,
   isReading,
-  type KeyOperation,
-  type OperationOutcome,
-  type TransactOptions,
-  type TransactOutcome,
-} from '../coordinator/operations.ts'
-import { applyStep, type Cell, EMPTY, GET, STATUSES, type Status, type StepResult } from '../core/atomic/steps.ts'
+  STATUSES,
+  type Status,
+  type StepResult,
+} from '../core/atomic/steps.ts'
 import type { IdempotencyToken } from '../core/causality/version.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { Random } from '../ports/random.ts'

@@ -212,7 +212,7 @@ export class Transaction {
     const writes = new Map<string, Write>()
     let [bytes, needsSpace] = [0, false]
     for (const [key, before] of cells) {
-      const { revision, value } = computed.cells.get(key) ?? (current.get(key) as Cell)
+      const { revision, value } = computed.cells.get(key) ?? afterExpiry(before, nowMs)
       if (revision === before.revision) continue
       const keepsContent = value !== null && value.content === before.value?.content
       writes.set(key, { revision, value: keepsContent ? { ...value, content: EMPTY } : value, keepsContent })

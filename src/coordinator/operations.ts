@@ -131,10 +131,6 @@ export interface KeyOperation {
   readonly ignoresContext?: boolean | undefined
 }
 
-export function isReading({ op }: Pick<KeyOperation, 'op'>): boolean {
-  return op === 'get' || op === 'check'
-}
-
 /**
  * Gets the state of every key of its transaction, and returns those that it changes, by `applyStep`. It may run several
  * times, and on a state that never existed. Only its last run counts, and only if the outcome is `committed`.

@@ -1,6 +1,6 @@
 // The wire formats of the messages in `atomic-messages.ts`, for `message-table.ts`.
 
-import { LOCK_ACTIONS, type Locking } from '../core/atomic/lock.ts'
+import { type Lock, LOCK_ACTIONS, type Locking } from '../core/atomic/lock.ts'
 import { BALLOT_MAX } from '../core/atomic/paxos.ts'
 import { decodeLock, encodeLock } from '../core/atomic/register.ts'
 import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } from '../core/atomic/steps.ts'
@@ -199,9 +199,17 @@ function lockingAt(parent: Fields, at: number, ownKey: string): Locking {
   return {
     action: enumValue(fields, 0, LOCK_ACTIONS),
     key: ownKey,
-    lock: decodeLock(binary(fields, 1)),
+    lock: lockAt(fields, 1),
     needsSpace: boolean(fields, 2),
     verdict: whole(fields, 3),
+  }
+}
+
+function lockAt(fields: Fields, at: number): Lock {
+  try {
+    return decodeLock(binary(fields, at))
+  } catch {
+    return reject(at, 'a lock')
   }
 }
 

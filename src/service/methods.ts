@@ -80,7 +80,7 @@ import {
   type TransactResult,
 } from './requests.ts'
 import type { BucketPermission } from './scopes.ts'
-import { transactOptions, transactResult } from './transactions.ts'
+import { type SingleRequest, transactOptions, transactResult } from './transactions.ts'
 
 interface Signatures {
   get: [KeyRequest, GetResult]
@@ -271,12 +271,13 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     permission: 'read',
     operation: 'transaction',
     optionsOf: (request, deps) => {
-      const options = transactOptions(request, deps, METHODS)
+      const options = transactOptions(request, deps, (single) => rulesOf(single).optionsOf(single, deps))
       if ('type' in options) return options
       const anchored = { ...request, key: options.key }
       return prepare(anchored, options, deps) ?? prepareRetry(anchored, options) ?? options
     },
-    resultOf: (outcome, request, deps) => transactResult(outcome, request, deps, METHODS),
+    resultOf: (outcome, request, deps) =>
+      transactResult(outcome, request, (one, single) => rulesOf(single).resultOf(one, single, deps)),
   },
   leaseRead: {
     permission: 'read',
@@ -321,6 +322,10 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     optionsOf: listOptions,
     resultOf: (outcome) => outcome,
   },
+}
+
+function rulesOf({ op }: SingleRequest): MethodRules<Exclude<SingleRequest['op'], 'check'>> {
+  return METHODS[op === 'check' ? 'get' : op] as ReturnType<typeof rulesOf>
 }
 
 /** Whether an item passes the same checks as its request's first item, and is small enough to be admitted with it. */

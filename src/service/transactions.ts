@@ -1,18 +1,21 @@
 // The rules of a transaction. Each of its operations passes the checks of the single request of the same name, and gets
 // that request's result.
 
-import {
-  isReading,
-  type KeyOperation,
-  type OperationOutcome,
-  type TransactionTooLarge,
-  type TransactOptions,
-  type TransactOutcome,
+import type {
+  KeyOperation,
+  KeyOptions,
+  OperationOutcome,
+  TransactionTooLarge,
+  TransactOptions,
+  TransactOutcome,
 } from '../coordinator/operations.ts'
+import { isReading } from '../core/atomic/steps.ts'
+import type { NodeApi } from '../node/api.ts'
+import type { AccessControl } from './access-control.ts'
 import { checkKey, checkNames, checkReady } from './checks.ts'
-import { TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from './limits.ts'
-import type { MethodDeps, MethodRules, METHODS } from './methods.ts'
+import { type ServiceLimits, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from './limits.ts'
 import {
+  type BucketRequest,
   type OperationResult,
   type Rejected,
   rejected,
@@ -21,15 +24,22 @@ import {
   type TransactResult,
 } from './requests.ts'
 
-type Single = Exclude<TransactionOperation['op'], 'check'>
+interface Deps {
+  readonly node: Pick<NodeApi, 'clusterId' | 'readiness'>
+  readonly limits: ServiceLimits
+  readonly access: AccessControl
+}
+
+/** An operation as a request of its own. */
+export type SingleRequest = TransactionOperation & BucketRequest
 
 const NO_KEYS = rejected('bad-option', 'a transaction needs at least one operation')
 
 /** The options that all operations have in common are left to the caller. */
 export function transactOptions(
   request: TransactRequest,
-  deps: MethodDeps,
-  methods: typeof METHODS,
+  deps: Deps,
+  optionsOf: (single: SingleRequest) => KeyOptions | OperationResult,
 ): TransactOptions | TransactionTooLarge | Rejected {
   const { principal, bucket, ops: requested = [], program, arrivedBeforeDrain } = request
   const { valueBytesMax } = deps.limits
@@ -48,7 +58,7 @@ export function transactOptions(
   const ops: KeyOperation[] = []
   for (const [index, one] of requested.entries()) {
     const single = { ...one, principal, bucket, arrivedBeforeDrain }
-    const options = rulesOf(one, methods).optionsOf(single, deps)
+    const options = optionsOf(single)
     if ('type' in options) return { ...(options as Rejected), index }
     ops.push({ ...options, op: one.op, precondition: one.precondition })
   }
@@ -61,20 +71,17 @@ export function transactOptions(
 export function transactResult(
   outcome: TransactOutcome,
   { principal, bucket, ops = [] }: TransactRequest,
-  deps: MethodDeps,
-  methods: typeof METHODS,
+  resultOf: (
+    outcome: Exclude<OperationOutcome, { readonly type: 'checked' }>,
+    single: SingleRequest,
+  ) => OperationResult,
 ): TransactResult {
   const resultAt = (one: OperationOutcome, at: number): OperationResult => {
     const operation = ops[at] as TransactionOperation
-    if (one.type === 'checked') return one
-    return rulesOf(operation, methods).resultOf(one, { ...operation, principal, bucket }, deps)
+    return one.type === 'checked' ? one : resultOf(one, { ...operation, principal, bucket })
   }
   if (outcome.type === 'committed') return { ...outcome, results: outcome.results?.map(resultAt) ?? null }
   return outcome.type === 'aborted' ? { ...outcome, failure: resultAt(outcome.failure, outcome.index) } : outcome
-}
-
-function rulesOf({ op }: TransactionOperation, methods: typeof METHODS): MethodRules<Single> {
-  return methods[op === 'check' ? 'get' : op] as MethodRules<Single>
 }
 
 function checkSize(verb: string, count: number, max: number, unit: string): TransactionTooLarge | null {

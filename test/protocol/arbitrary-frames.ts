@@ -84,7 +84,7 @@ const atomicReply: Arbitrary<AtomicReply> = fc.oneof(
   fc.record({ type: fc.constant('accept' as const), isGranted: fc.boolean(), highest: whole, durable: fc.boolean() }),
   fc.record({
     type: fc.constant('command' as const),
-    verdict: fc.constantFrom('done' as const, 'too-old' as const, 'no-quorum' as const),
+    verdict: fc.constantFrom('done' as const, 'too-old' as const, 'no-quorum' as const, 'locked' as const),
     mayApply: fc.boolean(),
     results: fc.array(
       fc.record({
@@ -315,12 +315,12 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({
     type: fc.constant('list' as const),
     bootstrapping,
-    keys: fc.array(fc.record({ hash, key, digest: label, live: fc.boolean() }), { maxLength: 20 }),
+    keys: fc.array(fc.record({ hash, key, digest: label, live: orNull(fc.boolean()) }), { maxLength: 20 }),
     more: fc.boolean(),
   }),
   fc.record({
     type: fc.constant('scan' as const),
-    keys: fc.array(fc.record({ hash, key, digest: label, live: fc.boolean() }), { maxLength: 20 }),
+    keys: fc.array(fc.record({ hash, key, digest: label, live: orNull(fc.boolean()) }), { maxLength: 20 }),
     end: orNull(fc.record({ hash, key })),
     bootstrapping: fc.array(uint, { maxLength: 20 }),
     resyncing: fc.array(uint, { maxLength: 20 }),

@@ -210,6 +210,11 @@ export function afterGuard([first]: readonly Step[], result: StepResult): StepRe
   return first?.condition === 'revision' && result.status === 'unmet' ? result : null
 }
 
+/** Whether an operation of a transaction leaves its key alone. */
+export function isReading({ op }: { readonly op: Op | 'check' }): boolean {
+  return op === 'get' || op === 'check'
+}
+
 function sumOf(op: Op, { bytes }: Content): bigint | null {
   if (op === 'increment') return integerOf(bytes)
   return op === 'append' || op === 'strlen' ? BigInt(bytes.length) : null

@@ -37,9 +37,9 @@ async function valuesOf(scenario: Scenario, through: Host, ...keys: string[]) {
 /** Counts by the stored registers, because the gauge knows only the locks that tombstone GC has come across. */
 function locksOn({ cluster }: Scenario, keys: readonly string[]): number {
   const counts = cluster.serving.map((host) => {
-    const { sweeper } = nodeOf(host).components!.atomic
+    const { sweeper } = host.node!.components!.atomic
     for (const key of keys) {
-      const partition = nodeOf(host).components!.clusterView().ring.partitionIdOf(BUCKET, key, 3)
+      const partition = host.node!.components!.clusterView().ring.partitionIdOf(BUCKET, key, 3)
       sweeper.note({ partition, bucket: BUCKET, key })
     }
     return sweeper.countLocks()
@@ -109,7 +109,7 @@ test('a retry repeats the verdict, whether it was a commit or a failure', async 
 
 test('a transaction on two keys writes five registers', async () => {
   const scenario = await beginAtomic({ nodes: 3 })
-  const accepts = () => scenario.cluster.hosts.map((host) => nodeOf(host).components!.storage.stats.entries)
+  const accepts = () => scenario.cluster.hosts.map((host) => host.node!.components!.storage.stats.entries)
   await run(scenario, scenario.r0, [add('a', 1), add('b', 1)])
   await scenario.cluster.time.runFor(100)
   const before = accepts()
