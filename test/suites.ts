@@ -14,7 +14,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/resp/{clients,cluster,differential,first-use,libraries,scripts,security}.test.ts',
   'test/deploy/{image,monitoring}.test.ts',
   'test/console/{cluster,data,editor,processes}.test.ts',
-  'test/client/{atomic,buckets,calls,failover,routing}.test.ts',
+  'test/client/{applications,atomic,buckets,calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-log,start-resources}.test.ts',
   // Tests that need Linux, root, GNU tools or the Docker client.
   'test/deploy/{stack,swarm-functions}.test.ts',

@@ -31,6 +31,8 @@ x-settings: &settings # tasks.quorate resolves to all nodes, and is looked up re
   QUORATE_RESP_PORT: 7482
   # Not published, because the Sentinel names addresses inside the network. Remove it for an image before 0.4.0.
   QUORATE_SENTINEL_PORT: 26379
+  # It is passed on only if it is exported, because an image before 0.4.0 refuses it.
+  QUORATE_NEW_BUCKETS:
   QUORATE_SECRET: ${QUORATE_SECRET:-}
   QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-1GiB}
 

@@ -6,7 +6,7 @@
 // bucket keeps its mode, so there the adapter detects a deletion by the ETag of the settings instead.
 
 import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
-import { isConflict } from '../client/errors.ts'
+import { isConflict, QuorateError } from '../client/errors.ts'
 import { bucketPath } from '../client/http.ts'
 import {
   AuthError,
@@ -68,6 +68,8 @@ export class Connection<T> {
   #lastSeen: BucketSettings | undefined
   /** The last target, and the ETag with which it was found configured. */
   #last: { readonly target: Target<T>; readonly etag: string } | null = null
+  /** The mode that a first write gives the bucket, if the last refusal has named another than `siblings`. */
+  #newMode: 'lww' | 'atomic' | null = null
   // Each of these promises is reset to null if it rejects, so that the next call tries again.
   #checked: Promise<Bucket<T>> | null = null
   #target: Promise<Target<T>> | null = null
@@ -122,7 +124,10 @@ export class Connection<T> {
         }
         return result
       } catch (error) {
-        if (!isConflict(error, 'wrong-bucket-mode') || attempt === ATTEMPTS_MAX) throw error
+        const isMissing = error instanceof QuorateError && error.code === 'no-such-bucket'
+        if (!(isMissing || isConflict(error, 'wrong-bucket-mode')) || attempt === ATTEMPTS_MAX) throw error
+        const { configured, conflict } = error.problem ?? {}
+        this.#newMode = configured === false && (conflict === 'lww' || conflict === 'atomic') ? conflict : null
         this.#last = null
         drop()
       }
@@ -153,10 +158,12 @@ export class Connection<T> {
     const existing = await this.#lookUp()
     const configured = existing ?? (await this.#create())
     const settings = configured ?? (await this.client.bucketSettings(this.#reader.name))
-    this.#check(settings)
+    const newMode = configured === undefined ? this.#newMode : null
+    this.#check(newMode === null ? settings : { conflict: newMode })
     this.#lastSeen = configured ?? this.#lastSeen
     const { conflict, durability, n } = settings
-    const handle = this.client.bucket(this.#reader.name, { codec: this.#codec, expectConflict: conflict })
+    const expectConflict = newMode === null ? conflict : undefined
+    const handle = this.client.bucket(this.#reader.name, { codec: this.#codec, expectConflict })
     // A bucket with keys accepts only the default durability and N, so other values must be set before the write.
     const watch = durability === 'durable' && n === N_DEFAULT ? 'after-new-keys' : 'before-each-write'
     const target: Target<T> = { handle, watch: configured?.conflict === 'siblings' ? watch : 'never' }

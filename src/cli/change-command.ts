@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { expectJson } from '../command/answers.ts'
-import { parseKeepingDigits } from '../command/json-object.ts'
+import { parseKeepingDigits } from '../core/exact-json.ts'
 import { type CommandIo, print, printJson } from './command-io.ts'
 import { headerText, ttl } from './flag-values.ts'
 import { addKeyFlags, askKey } from './key-command.ts'

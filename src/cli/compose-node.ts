@@ -153,9 +153,10 @@ export async function composeNode(
       redis = await listenForRedis(settings, deps, tls, shared !== null)
     }
     if (shared === null) await openRedis()
+    const { newBuckets } = settings
     const http = await explainingListen(
       clients,
-      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls }),
+      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls, newBuckets }),
     )
     const share = async ({ httpPort }: SharedPorts): Promise<void> => {
       await openRedis()

@@ -26,9 +26,12 @@ import type {
   Method,
   Names,
   NodeResponse,
+  Page,
+  PageOptions,
   RemoveOptions,
   RequestOptions,
   SetOptions,
+  UpdateOptions,
   ValueOptions,
   WaitOptions,
   WatchOptions,
@@ -94,12 +97,12 @@ export interface Bucket<T> {
   /**
    * Reads and merges the key, and writes what `change` returns in place of exactly what was read. Returns the new
    * value. In an atomic bucket this is a compare-and-set, and `change` runs again if another write came first. Elsewhere
-   * it runs again only if the write was refused for too many siblings.
+   * a concurrent change is lost, unless a `siblings` bucket has a `merge`.
    */
   update(
     key: string,
     change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
-    options?: ValueOptions,
+    options?: UpdateOptions,
   ): Promise<T>
   /** Stores the value if the key has none, in an atomic bucket. Returns true for exactly one caller. */
   create(key: string, value: T, options?: ValueOptions): Promise<boolean>
@@ -130,6 +133,8 @@ export interface Bucket<T> {
   /** Lists keys, in no useful order unless `order` is given. A listing is not a snapshot. */
   keys(options?: ListOptions): AsyncIterableIterator<string>
   entries(options?: ListOptions): AsyncIterableIterator<ListedEntry<T>>
+  /** Returns one page of entries, and the cursor of the next. */
+  page(options?: PageOptions): Promise<Page<T>>
   /** Yields the key's entry now and after each change, until the signal aborts or the client closes. It may skip states. */
   watch(key: string, options?: WatchOptions): AsyncIterableIterator<Entry<T>>
   /**

@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import { InvalidRequestError } from './errors.ts'
+import { prefixOf } from './http.ts'
 import type { CallOptions, Duration } from './types.ts'
 
 export const CLIENT_OPTIONS: readonly string[] = [
@@ -12,6 +13,7 @@ export const CLIENT_OPTIONS: readonly string[] = [
   'discover',
   'batch',
   'contextBytesMax',
+  'warnings',
 ]
 
 const CLIENT_PORT_DEFAULT = 7480
@@ -57,8 +59,12 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
 export function checkQuorum({ r, w, sloppy }: CallOptions): void {
   checkLevel('r', r)
   checkLevel('w', w)
-  if (sloppy !== undefined && typeof sloppy !== 'boolean')
-    throw invalid(`sloppy must be true or false (got ${shown(sloppy)})`)
+  checkFlag('sloppy', sloppy)
+}
+
+export function checkFlag(name: string, flag: unknown): void {
+  if (flag !== undefined && typeof flag !== 'boolean')
+    throw invalid(`${name} must be true or false (got ${shown(flag)})`)
 }
 
 function checkLevel(name: string, level: unknown): void {
@@ -143,28 +149,28 @@ export function checkHeaderName(what: string, name: string): void {
     throw invalid(`${what} must consist of letters, digits and !#$%&'*+-.^_\`|~ (got ${shown(name)})`)
 }
 
-/** Takes URLs or `host[:port]`, as a list or separated by commas, and returns the distinct origins. */
-export function originsOf(urls: string | URL | readonly (string | URL)[]): string[] {
+/** Takes URLs or `host[:port]`, as a list or separated by commas, and returns the distinct base URLs. */
+export function baseUrlsOf(urls: string | URL | readonly (string | URL)[]): string[] {
   const list: readonly unknown[] = Array.isArray(urls) ? urls : [urls]
   const texts = list.flatMap((url) => {
     if (typeof url === 'string' || url instanceof URL) return String(url).split(/[\s,]+/)
     throw invalid(`the URL of a node must be a string such as "http://127.0.0.1:7480" (got ${shown(url)})`)
   })
-  const origins = texts.filter((text) => text !== '').map(originOf)
-  if (origins.length === 0) throw invalid('give the URL of at least one node, such as "http://127.0.0.1:7480"')
-  return [...new Set(origins)]
+  const bases = texts.filter((text) => text !== '').map(baseUrlOf)
+  if (bases.length === 0) throw invalid('give the URL of at least one node, such as "http://127.0.0.1:7480"')
+  return [...new Set(bases)]
 }
 
-export function originOf(text: string): string {
-  const withPort = /:\d+\/?$/.test(text) ? text : `${text}:${CLIENT_PORT_DEFAULT}`
+function baseUrlOf(text: string): string {
+  const withPort = text.replace(/^[^/]*/, (host) => (/:\d+$/.test(host) ? host : `${host}:${CLIENT_PORT_DEFAULT}`))
   const url = URL.parse(text.includes('://') ? text : `http://${withPort}`)
   const refuse = (advice: string): Error =>
     invalid(`${shown(text.replace(/[^/]*@/, ''))} is not the URL of a node: ${advice}`)
   if (url === null) throw refuse('write it like "http://127.0.0.1:7480"')
   if (url.protocol !== 'http:' && url.protocol !== 'https:') throw refuse('the scheme must be http or https')
   if (url.username + url.password !== '') throw refuse('pass credentials in the token option')
-  if (url.pathname + url.search !== '/') throw refuse('leave out the path and query')
-  return url.origin
+  if (url.search !== '') throw refuse('leave out the query')
+  return url.origin + prefixOf(url)
 }
 
 export function tokenOf(name: string, token: unknown): string {

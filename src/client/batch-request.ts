@@ -108,9 +108,13 @@ function resultOf(fields: Fields, operation: Operation | undefined): Result | Al
   const { code, context, version, retryAfter } = fields
   const status = Number(fields['status'])
   if (code === 'result-too-large') return 'alone'
+  const text = typeof fields['receipt'] === 'string' ? fields['receipt'] : undefined
   if (!(status <= 300) && code !== 'not-found')
-    return failureOf(status, fields, typeof retryAfter === 'number' ? String(retryAfter) : undefined)
-  const receipt = typeof fields['receipt'] === 'string' ? parseReceipt(fields['receipt']) : null
+    return {
+      ...failureOf(status, fields, typeof retryAfter === 'number' ? String(retryAfter) : undefined),
+      receipt: text,
+    }
+  const receipt = parseReceipt(text)
   if (receipt === null) return malformed('a result has no receipt')
   const values = operation?.op === 'get' && status !== 404 ? siblingsIn(fields, operation.isCopy) : NO_VALUES
   if (values === null) return 'alone'

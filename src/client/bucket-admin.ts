@@ -1,12 +1,12 @@
 // The calls on whole buckets: creating, showing, listing, clearing and deleting them.
 
-import { beforeWrite, checkName, checkOptions, invalid, shown } from './arguments.ts'
+import { beforeWrite, checkFlag, checkName, checkOptions, shown } from './arguments.ts'
 import type { Call } from './call.ts'
 import { ConflictError, isConflict, QuorateError } from './errors.ts'
 import { bucketPath, type HttpRequest } from './http.ts'
 import type { Fields } from './operations.ts'
 import type { Session } from './session.ts'
-import { canonicalSettings, checkAgainstExisting } from './settings.ts'
+import { canonicalSettings, checkAgainstExisting, unappliedSettings } from './settings.ts'
 import type {
   BucketChanges,
   BucketInfo,
@@ -29,8 +29,7 @@ export async function createBucket(
   const path = checkedPath(name)
   checkOptions(options, ['keepExisting', ...WAIT])
   const { keepExisting = false } = options
-  if (typeof keepExisting !== 'boolean')
-    throw invalid(`keepExisting must be true or false (got ${shown(keepExisting)})`)
+  checkFlag('keepExisting', keepExisting)
   const settings = canonicalSettings(given)
   const headers = { 'content-type': 'application/json', ...(keepExisting && { 'if-none-match': '*' }) }
   const put = (call: Call): Promise<Fields> =>
@@ -48,6 +47,7 @@ export async function createBucket(
       existing = await session.json(call, () => ({ method: 'GET', path }))
     }
     checkAgainstExisting(name, settings, existing)
+    session.warnings.settingsKept(name, unappliedSettings(settings, existing))
     return existing
   }
 
@@ -114,8 +114,7 @@ export async function clearBucket(
 function splitQuery(given: DeleteBucketOptions): { readonly query: string; readonly options: WaitOptions } {
   checkOptions(given, ['withoutAbsent', ...WAIT])
   const { withoutAbsent = false, ...options } = given
-  if (typeof withoutAbsent !== 'boolean')
-    throw invalid(`withoutAbsent must be true or false (got ${shown(withoutAbsent)})`)
+  checkFlag('withoutAbsent', withoutAbsent)
   return { query: withoutAbsent ? '?withoutAbsent=true' : '', options }
 }
 

@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto'
 import type { Bucket, Lock } from './api.ts'
 import {
   beforeWrite,
+  checkFlag,
   checkName,
   checkOptions,
   checkQuorum,
@@ -50,8 +51,11 @@ import type {
   ListOptions,
   LockOptions,
   Names,
+  Page,
+  PageOptions,
   RemoveOptions,
   SetOptions,
+  UpdateOptions,
   ValueOptions,
   WatchOptions,
   WriteResult,
@@ -61,6 +65,7 @@ import { expiryOf, Values } from './values.ts'
 
 const CALL = ['r', 'w', 'sloppy', 'timeout', 'signal']
 const VALUE = ['ttl', 'expiresAt', 'meta', 'contentType', 'contentEncoding', ...CALL]
+const UPDATE = [...VALUE, 'keepTtl', 'keepMeta']
 const COMPUTE = [...VALUE, 'lease', 'onError']
 const GET = ['context', ...CALL]
 const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
@@ -68,7 +73,8 @@ const DELETE = ['context', 'ifMatch', ...CALL]
 const LOCK = ['ttl', ...CALL]
 const CHANGE = ['ttl', 'expiresAt', 'idempotencyKey', ...CALL]
 const REMOVE = ['context', ...CHANGE]
-const LIST = ['prefix', 'pageSize', 'order', 'start', 'end', ...CALL]
+const LIST = ['prefix', 'limit', 'pageSize', 'order', 'start', 'end', ...CALL]
+const PAGE = ['cursor', ...LIST]
 const FOLLOW = ['wait', 'onError', 'timeout', 'signal']
 const WATCH = ['after', ...FOLLOW]
 const CHANGES = ['cursor', 'prefix', 'shard', 'pageSize', ...FOLLOW]
@@ -77,6 +83,7 @@ const BUCKET = ['codec', 'merge', 'expectConflict', 'ttl', 'r', 'w', 'sloppy', '
 
 const LEASE_DEFAULT = '5s'
 const LOCK_TTL_DEFAULT = '30s'
+const PAGE_LIMIT_DEFAULT = 100
 
 /** Keys of a page whose values must be fetched are read this many at a time, because the values may be large. */
 const FETCH_GROUP_SIZE = 100
@@ -191,23 +198,36 @@ export class BucketHandle<T> implements Bucket<T> {
   async update(
     key: string,
     change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
-    options: ValueOptions = {},
+    options: UpdateOptions = {},
   ): Promise<T> {
     const put = beforeWrite(() => {
       if (typeof change !== 'function') throw invalid(`update takes a function (got ${shown(change)})`)
-      return this.#valueOperation('put', key, options, VALUE)
+      const operation = this.#valueOperation('put', key, options, UPDATE)
+      checkFlag('keepTtl', options.keepTtl)
+      checkFlag('keepMeta', options.keepMeta)
+      return operation
     })
+    const hasMerge = this.#defaults.merge !== undefined
     const session = this.#session
     const id = keyId(this.name, key)
     let next: T | undefined
     await this.#enqueue('update', put, options, null, (call) =>
-      update(session, call, this.#operation('get', key, options, VALUE), put, async (found) => {
+      update(session, call, this.#operation('get', key, options, UPDATE), put, hasMerge, async (found) => {
         const entry = this.#entryOf(key, found)
         const value = await session.queues.whileInCallback(id, call, () => change(entry.value, entry))
         next = value
         return beforeWrite(() => {
           if (value === undefined) throw invalid('the function given to update must return the new value', 'bad-value')
-          return this.#values.encode(key, value, options)
+          const content = this.#values.encode(key, value, options)
+          const keepsTtl = options.keepTtl === true && found.values.length > 0
+          return {
+            content: options.keepMeta === true ? { ...content, meta: { ...entry.meta, ...content.meta } } : content,
+            ...(keepsTtl && {
+              ttlMs: undefined,
+              expiresAtMs: undefined,
+              ...expiryOf({ expiresAt: entry.expiresAt }, null),
+            }),
+          }
         })
       }),
     )
@@ -297,13 +317,36 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   async *keys(options: ListOptions = {}): AsyncIterableIterator<string> {
-    for await (const page of pages(this.#session, this.name, this.#listOptions(options), false))
-      yield* untilAborted(page.keys, options.signal)
+    const listing = this.#listOptions(options, LIST)
+    let wanted = listing.limit ?? Infinity
+    for await (const { keys } of pages(this.#session, this.name, listing, false, () => wanted)) {
+      wanted -= keys.length
+      yield* untilAborted(keys, listing.signal)
+    }
   }
 
   async *entries(options: ListOptions = {}): AsyncIterableIterator<ListedEntry<T>> {
-    const { r, timeout, signal } = this.#listOptions(options)
-    for await (const { keys, items } of pages(this.#session, this.name, { ...options, r, timeout }, true)) {
+    yield* this.#entries(this.#listOptions(options, LIST))
+  }
+
+  async page(options: PageOptions = {}): Promise<Page<T>> {
+    const { limit = PAGE_LIMIT_DEFAULT, ...listing } = this.#listOptions(options, PAGE)
+    const listed = this.#entries({ ...listing, limit })
+    const entries: ListedEntry<T>[] = []
+    for (;;) {
+      const next = await listed.next()
+      if (next.done === true) return { entries, cursor: next.value }
+      entries.push(next.value)
+    }
+  }
+
+  /** Returns the cursor after the last entry. */
+  async *#entries(listing: PageOptions): AsyncGenerator<ListedEntry<T>, string | null> {
+    const { r, timeout, signal } = listing
+    let wanted = listing.limit ?? Infinity
+    let last: string | null = null
+    for await (const { keys, items, cursor } of pages(this.#session, this.name, listing, true, () => wanted)) {
+      last = cursor
       for (let at = 0; at < keys.length; at += FETCH_GROUP_SIZE) {
         const group = await this.#session.inGroups(keys.slice(at, at + FETCH_GROUP_SIZE), async (key) => {
           const { context, values } = items.get(key) ?? (await this.#read(key, { r, timeout, signal }))
@@ -311,10 +354,13 @@ export class BucketHandle<T> implements Bucket<T> {
         })
         for (const { key, context, values } of untilAborted(group, signal)) {
           const { value, ...rest } = this.#values.resolve(key, values)
-          if (value !== undefined) yield { ...rest, value, context }
+          if (value === undefined) continue
+          wanted--
+          yield { ...rest, value, context }
         }
       }
     }
+    return last
   }
 
   watch(key: string, options: WatchOptions = {}): AsyncIterableIterator<Entry<T>> {
@@ -374,9 +420,12 @@ export class BucketHandle<T> implements Bucket<T> {
     return this.#enqueue(op, operation, options, null, (call) => sendChange(this.#session, call, operation))
   }
 
-  #listOptions(options: ListOptions): ListOptions {
-    checkOptions(options, LIST)
+  #listOptions(options: PageOptions, known: readonly string[]): PageOptions {
+    checkOptions(options, known)
     checkQuorum(options)
+    const { limit = Infinity } = options
+    if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 1))
+      throw invalid(`limit must be a whole number from 1 (got ${shown(limit)})`)
     return { ...options, r: options.r ?? this.#defaults.r, timeout: options.timeout ?? this.#defaults.timeout }
   }
 

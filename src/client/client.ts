@@ -2,12 +2,13 @@
 
 import type { Bucket, Client } from './api.ts'
 import {
+  baseUrlsOf,
+  checkFlag,
   checkHeaderName,
   checkHeaderText,
   checkOptions,
   CLIENT_OPTIONS,
   invalid,
-  originsOf,
   shown,
 } from './arguments.ts'
 import { bucketSettings, createBucket, deleteBucket, listBuckets } from './bucket-admin.ts'
@@ -15,7 +16,15 @@ import { BucketHandle } from './bucket.ts'
 import type { Call } from './call.ts'
 import { Computations } from './computations.ts'
 import type { Endpoint } from './endpoint.ts'
-import { decodeHeader, encodeHeader, headerOf, type HttpRequest, type HttpResponse, queryText } from './http.ts'
+import {
+  decodeHeader,
+  encodeHeader,
+  headerOf,
+  type HttpRequest,
+  type HttpResponse,
+  prefixOf,
+  queryText,
+} from './http.ts'
 import { Locks } from './locks.ts'
 import { withRetries } from './retry.ts'
 import { Session } from './session.ts'
@@ -82,7 +91,8 @@ function openSession(urls: Urls, options: ClientOptions): Session {
     throw invalid(`tlsName must be a host name (got ${shown(tlsName)})`)
   if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
     throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
-  return new Session(originsOf(urls), { ...options, token })
+  checkFlag('warnings', options.warnings)
+  return new Session(baseUrlsOf(urls), { ...options, token })
 }
 
 async function anyEndpoint(session: Session, call: Call): Promise<Endpoint> {
@@ -158,8 +168,10 @@ class ClusterClient implements Client {
 
   async #named(node: string, call: Call): Promise<Endpoint> {
     const { topology } = this.#session
-    const origin = URL.parse(node)?.origin
-    const seed = topology.seeds.find(({ url }) => url === origin)
+    const parsed = URL.parse(node)
+    const origin = parsed?.origin
+    const given = (wanted: unknown): Endpoint | undefined => topology.seeds.find(({ url }) => url === wanted)
+    const seed = given(parsed && origin + prefixOf(parsed)) ?? given(origin)
     if (seed !== undefined) return seed
     if (topology.discovers) await anyEndpoint(this.#session, call)
     const addresses = [...topology.addressesOf(node), ...topology.endpoints.filter(({ url }) => url === origin)]

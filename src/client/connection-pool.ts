@@ -12,7 +12,7 @@ import https from 'node:https'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { messageOf } from './errors.ts'
-import { hostOf, type HttpRequest, type HttpResponse } from './http.ts'
+import { hostOf, type HttpRequest, type HttpResponse, prefixOf } from './http.ts'
 import type { Failure } from './operations.ts'
 import { clearTimeout, setTimeout } from './time.ts'
 import { explainTls } from './tls-failures.ts'
@@ -27,6 +27,7 @@ const HEADER_BYTES_MAX = 9 << 20
 export class ConnectionPool {
   readonly #agent: http.Agent
   readonly #target: http.RequestOptions
+  readonly #prefix: string
   readonly #connecting = new Set<Duplex>()
   #connections = 0
   #requests = 0
@@ -34,8 +35,10 @@ export class ConnectionPool {
   #isClosed = false
 
   /** `onConnect` is called before a new connection is counted. */
-  constructor(origin: string, tls: Pick<ConnectionOptions, 'ca' | 'checkServerIdentity'>, onConnect: () => void) {
-    const { protocol, hostname, port } = new URL(origin)
+  constructor(baseUrl: string, tls: Pick<ConnectionOptions, 'ca' | 'checkServerIdentity'>, onConnect: () => void) {
+    const url = new URL(baseUrl)
+    const { protocol, hostname, port } = url
+    this.#prefix = prefixOf(url)
     const isSecure = protocol === 'https:'
     const options = { keepAlive: true, timeout: IDLE_MS_MAX, noDelay: true }
     const agent = isSecure ? new https.Agent({ ...options, ...tls }) : new http.Agent(options)
@@ -120,7 +123,9 @@ export class ConnectionPool {
       try {
         // With a string as the body, Node would encode the headers as UTF-8 too.
         const bytes = typeof body === 'string' ? Buffer.from(body) : body
-        request = http.request({ ...this.#target, method, path, headers }, receive).on('error', fail)
+        request = http
+          .request({ ...this.#target, method, path: this.#prefix + path, headers }, receive)
+          .on('error', fail)
         // Each metadata entry is a header. The parser still limits their total size.
         request.maxHeadersCount = 0
         if (bytes !== undefined) request.setHeader('content-length', bytes.byteLength)

@@ -6,7 +6,7 @@ import { onAbort } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { UnavailableError } from './errors.ts'
 import { jsonReplyOf } from './http.ts'
-import { itemsOf, type Page } from './listing.ts'
+import { itemsOf, type ListedPage } from './listing.ts'
 import { type Failure, isRecord, malformed, type Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
 import type { Session } from './session.ts'
@@ -157,7 +157,7 @@ export function followKey(
 }
 
 /** A key without an item is deleted. */
-interface FeedPage extends Page {
+interface FeedPage extends ListedPage {
   readonly cursor: string
   readonly more: boolean
 }

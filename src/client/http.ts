@@ -26,6 +26,11 @@ export function hostOf(hostname: string): string {
   return hostname.replace(/^\[(.*)\]$/, '$1')
 }
 
+/** The path under which a proxy serves the node's routes, without a final slash. */
+export function prefixOf({ pathname }: URL): string {
+  return pathname.replace(/(?<!\/)\/+$/, '')
+}
+
 export function bucketPath(bucket: string): string {
   return `/v1/buckets/${encodeURIComponent(bucket)}`
 }
@@ -55,13 +60,14 @@ export function failureOfResponse(response: HttpResponse): Failure {
 export interface JsonReply {
   readonly ok: true
   readonly json: Fields
+  readonly headers: HttpResponse['headers']
 }
 
 /** Accepts 204, or 200 with a JSON object. */
 export function jsonReplyOf(response: HttpResponse | Failure): JsonReply | Failure {
   if (!response.ok) return response
   const json = response.status === 204 ? {} : response.status === 200 ? jsonOf(response) : undefined
-  return isRecord(json) ? { ok: true, json } : failureOfResponse(response)
+  return isRecord(json) ? { ok: true, json, headers: response.headers } : failureOfResponse(response)
 }
 
 const NOT_ASCII = /[\x80-\uffff]/

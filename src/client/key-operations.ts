@@ -156,13 +156,16 @@ export async function write(session: Session, call: Call, operation: Operation):
   return result
 }
 
-/** Throws unless the bucket is atomic. Cached settings are trusted only if they say that it is. */
+/** Throws unless the bucket is atomic, or its first write makes it so. Cached settings are trusted only if they say that it is. */
 async function requireAtomic(session: Session, call: Call, bucket: string, verb: string): Promise<void> {
   const preparing = session.settings.prepare(bucket, call)
   if (preparing !== null) await preparing
   for (let asked = 1; session.settings.known(bucket)?.isAtomic !== true; asked++) {
-    const json = await session.json(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
-    if (json['conflict'] === 'atomic') return session.settings.learn(bucket, json)
+    const { json, headers } = await session.reply(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
+    // A write that expects the mode creates no bucket that was deleted.
+    const becomesAtomic = headers['quorate-new-buckets'] === 'atomic' && headers['quorate-generation'] === '0'
+    if (json['conflict'] === 'atomic' || becomesAtomic)
+      return session.settings.learn(bucket, { ...json, conflict: 'atomic' })
     if (asked === 2 && (await isAtomicAnywhere(session, call, bucket))) return
     if (asked === 2) throw notAtomic(verb, bucket, `has conflict=${String(json['conflict'])}`, 'not-applied')
     await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
@@ -192,9 +195,10 @@ export async function create(session: Session, call: Call, put: Operation, verb:
     throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', 'unknown')
   } catch (error) {
     if (isConflict(error, 'precondition-failed')) return null
-    if (isConflict(error, 'wrong-bucket-mode') && put.expectConflict === undefined)
-      throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', error.outcome ?? 'unknown')
-    throw error
+    if (!isConflict(error, 'wrong-bucket-mode') || put.expectConflict !== undefined) throw error
+    const { configured, conflict } = error.problem ?? {}
+    const state = configured === true ? `has conflict=${String(conflict)}` : 'was deleted and is no longer atomic'
+    throw notAtomic(verb, put.bucket, state, error.outcome ?? 'unknown')
   }
 }
 

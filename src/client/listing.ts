@@ -6,7 +6,7 @@ import { queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
 import { nodeTimeoutMs, siblingsIn } from './single-request.ts'
-import type { ListOptions } from './types.ts'
+import type { ListOptions, PageOptions } from './types.ts'
 
 const PAGE_SIZE_DEFAULT = 1000
 
@@ -15,27 +15,34 @@ export interface ListedItem {
   readonly values: readonly StoredSibling[]
 }
 
-export interface Page {
+export interface ListedPage {
   readonly keys: readonly string[]
   /** Lacks the keys whose values the node did not include. */
   readonly items: ReadonlyMap<string, ListedItem>
+  /** Null on the last page. */
+  readonly cursor: string | null
 }
 
+/** `wanted` returns how many more keys the caller needs. No page has more, so its cursor skips none. */
 export async function* pages(
   session: Session,
   bucket: string,
-  options: ListOptions,
+  options: PageOptions,
   withValues: boolean,
-): AsyncGenerator<Page> {
-  const { prefix, pageSize: limit = PAGE_SIZE_DEFAULT, r, order, start, end } = options
+  wanted: () => number,
+): AsyncGenerator<ListedPage> {
+  const { prefix, pageSize = PAGE_SIZE_DEFAULT, r, order, start, end } = options
   for (const name of ['prefix', 'start', 'end'] as const)
     if (options[name] !== undefined) checkName(name, options[name])
   if (order !== 'asc' && order !== 'desc' && (order !== undefined || (start ?? end) !== undefined))
     throw invalid(`order must be "asc" or "desc", and start and end need it (got ${shown(order)})`)
   const describe = (): string => `listing bucket ${shown(bucket)}`
   const isInOrder = orderCheck(options)
-  let cursor: string | undefined
+  let cursor = options.cursor ?? undefined
+  if (cursor !== undefined && (typeof cursor !== 'string' || !cursor.isWellFormed()))
+    throw invalid(`cursor must be the cursor of the previous page (got ${shown(cursor)})`, 'bad-cursor')
   do {
+    const limit = wanted() < pageSize ? wanted() : pageSize
     const query = queryText({ prefix, order, start, end, limit, cursor, values: withValues || undefined })
     const path = `/v1/kv/${encodeURIComponent(bucket)}${query}`
     const page = await session.call(describe, false, options, (call) =>
@@ -46,9 +53,9 @@ export async function* pages(
     )
     const keys = Array.isArray(page['keys']) ? page['keys'].map(String) : []
     if (!isInOrder(keys)) throw new ConflictError('upgrade-required', `${describe()} failed: ${ORDER_IGNORED}`)
-    yield { keys, items: itemsOf(page['items']) }
     cursor = page['more'] === true && typeof page['cursor'] === 'string' ? page['cursor'] : undefined
-  } while (cursor !== undefined)
+    yield { keys, items: itemsOf(page['items']), cursor: cursor ?? null }
+  } while (cursor !== undefined && wanted() > 0)
 }
 
 export const ORDER_IGNORED = 'the node ignored the order or the range; upgrade all nodes'

@@ -97,6 +97,8 @@ export interface Failure {
   readonly status?: number
   readonly retryAfterMs?: number
   readonly problem?: Fields
+  /** The text of the receipt, if the failure has one. */
+  readonly receipt?: string | undefined
   readonly cause?: unknown
 }
 

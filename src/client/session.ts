@@ -13,8 +13,10 @@ import type { Operation, Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
 import { Sender } from './sender.ts'
 import { isMajority, type KnownSettings, SettingsCache } from './settings-cache.ts'
+import { parseReceipt } from './single-request.ts'
 import { Topology } from './topology.ts'
-import type { ClientOptions, WaitOptions } from './types.ts'
+import type { ClientOptions, Receipt, WaitOptions } from './types.ts'
+import { Warnings } from './warnings.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
 const CONTEXT_BYTES_DEFAULT = 16 << 20
@@ -27,6 +29,7 @@ export class Session {
   readonly topology: Topology
   readonly contexts: ContextMemory
   readonly settings: SettingsCache
+  readonly warnings: Warnings
   readonly queues: KeyQueues = new KeyQueues()
   /** Aborts when `close` is called, which does not wait for long polls. */
   readonly closing: AbortController = new AbortController()
@@ -38,11 +41,12 @@ export class Session {
   #onIdle: (() => void) | null = null
   #closed: Promise<void> | null = null
 
-  constructor(origins: readonly string[], options: ClientOptions) {
+  constructor(urls: readonly string[], options: ClientOptions) {
     this.timeoutMs = timeoutMsOf(options.timeout ?? TIMEOUT_MS_DEFAULT)
     this.contexts = new ContextMemory(options.contextBytesMax ?? CONTEXT_BYTES_DEFAULT)
-    this.topology = new Topology(origins, options, () => this.forget())
+    this.topology = new Topology(urls, options, () => this.forget())
     this.settings = new SettingsCache(this.topology)
+    this.warnings = new Warnings(options.warnings ?? true)
     this.#sender = new Sender(options.batch ?? true, (endpoint) => this.topology.suspect(endpoint))
   }
 
@@ -132,6 +136,7 @@ export class Session {
           ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
           : send(endpoint, timeoutMs),
       onFailure: (failure) => {
+        if (failure.code === 'precondition-failed') this.#noteCondition(bucket, parseReceipt(failure.receipt))
         if (failure.code !== 'wrong-bucket-mode')
           return write?.isFinal(failure) === true ? 'fail' : onFailure?.(failure)
         if (failure.problem?.['configured'] !== true) return 'fail'
@@ -140,15 +145,25 @@ export class Session {
         return followsMode && !call.isInDoubt ? 'later' : 'fail'
       },
     })
+    if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) this.#noteCondition(bucket, result.receipt)
     this.settings.noteAtomic(bucket, isLinearizable(result))
     this.topology.noteRingVersion(result.receipt.ring)
     return result
   }
 
+  #noteCondition(bucket: string, receipt: Receipt | null): void {
+    if (receipt !== null && receipt.guarantee !== 'linearizable') this.warnings.inexactCondition(bucket)
+  }
+
   /** Sends a request that is safe to repeat to any node. `request` gets the time that the attempt has. */
   async json(call: Call, request: (timeoutMs: number) => HttpRequest): Promise<JsonReply['json']> {
+    return (await this.reply(call, request)).json
+  }
+
+  /** Like `json`, but with the headers. */
+  reply(call: Call, request: (timeoutMs: number) => HttpRequest): Promise<JsonReply> {
     const isWrite = request(call.timeoutMs).method !== 'GET'
-    const reply = await withRetries<JsonReply>(this.topology, call, {
+    return withRetries<JsonReply>(this.topology, call, {
       route: null,
       isWrite,
       async send(endpoint, timeoutMs) {
@@ -156,7 +171,6 @@ export class Session {
         return jsonReplyOf(await endpoint.send(request(timeoutMs), timeoutMs))
       },
     })
-    return reply.json
   }
 
   /** `finishWork` runs first, and may still make calls through `continuing`. */

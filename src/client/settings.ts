@@ -18,11 +18,22 @@ export const SETTING_NAMES: readonly string[] = [
     'preset',
   ],
 ]
-export const FIXED_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
-  ['sessions', { conflict: 'siblings', durability: 'durable' }],
-  ['cache', { conflict: 'lww', durability: 'memory', eviction: true }],
-  ['locks', { conflict: 'atomic', durability: 'durable' }],
+export const SETTINGS_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
+  ['sessions', { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' }],
+  ['cache', { conflict: 'lww', durability: 'memory', eviction: true, r: 1, ttlJitter: 0.1 }],
+  ['locks', { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false }],
 ])
+/** A node leaves these out while they have their defaults. */
+export const OMITTED_SETTINGS: Fields = {
+  eviction: false,
+  maxBytes: null,
+  staleWhileRevalidateSeconds: 0,
+  negativeTtlSeconds: 0,
+  localCacheMs: 0,
+  values: 'auto',
+  ordered: false,
+  changesSeconds: 0,
+}
 
 /** Converts the spellings of `quorate bucket` to those that every release reads. Nodes refuse what remains invalid. */
 export function canonicalSettings(given: unknown): Fields {
@@ -56,14 +67,33 @@ export function checkAgainstExisting(bucket: string, settings: Fields, existing:
   if (unknown !== undefined)
     throw invalid(`unknown setting ${shown(unknown)}; use any of: ttl, ${SETTING_NAMES.join(', ')}`, 'unknown-property')
   const { preset } = settings
-  if (preset !== undefined && !FIXED_BY_PRESET.has(preset))
-    throw invalid(`preset must be one of: ${[...FIXED_BY_PRESET.keys()].join(', ')} (got ${shown(preset)})`, 'bad-body')
-  const wanted = { ...FIXED_BY_PRESET.get(preset), ...settings }
-  // A node leaves `eviction` out while it is false.
-  const actual: Fields = { eviction: false, ...existing }
+  if (preset !== undefined && !SETTINGS_BY_PRESET.has(preset))
+    throw invalid(
+      `preset must be one of: ${[...SETTINGS_BY_PRESET.keys()].join(', ')} (got ${shown(preset)})`,
+      'bad-body',
+    )
+  const wanted = { ...SETTINGS_BY_PRESET.get(preset), ...settings }
+  const actual = { ...OMITTED_SETTINGS, ...existing }
   const name = FIXED.find((one) => one in wanted && wanted[one] !== actual[one])
   if (name === undefined) return
   const found = `bucket ${shown(bucket)} has ${name}=${String(actual[name])}, not ${String(wanted[name])}`
   const message = `${found}; that setting is fixed, so use another bucket or delete this one first`
   throw new ConflictError('bucket-fixed', message, { outcome: 'not-applied' })
+}
+
+/** Describes each requested setting that the existing bucket does not have. */
+export function unappliedSettings({ preset, ...settings }: Fields, existing: Fields): string[] {
+  const actual = { ...OMITTED_SETTINGS, ...existing }
+  return Object.entries({ ...SETTINGS_BY_PRESET.get(preset), ...settings })
+    .filter(([name, wanted]) => comparable(wanted) !== comparable(actual[name]))
+    .map(([name, wanted]) => `${name} at ${shown(actual[name])} instead of ${shown(wanted)}`)
+}
+
+/** Gives a level or a size its number. `4G` and `4GiB` are binary, and `4GB` is decimal. */
+function comparable(value: unknown): unknown {
+  if (value === 'one') return 1
+  const size = typeof value === 'string' ? /^([\d.]+) ?(?:([kmgtp])(i?b?)|b|bytes?)$/.exec(value) : null
+  if (size === null) return value
+  const [, amount, prefix, suffix] = size
+  return Math.round(Number(amount) * (suffix === 'b' ? 1000 : 1024) ** ' kmgtp'.indexOf(prefix ?? ' '))
 }

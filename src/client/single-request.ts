@@ -80,7 +80,7 @@ export async function sendSingle(
   if (watch && status === 304) return UNCHANGED
   if (status > 300) {
     const failure = failureOfResponse(response)
-    if (failure.code !== 'not-found') return failure
+    if (failure.code !== 'not-found') return { ...failure, receipt: headerOf(response, 'quorate-receipt') }
   }
   const receipt = parseReceipt(headerOf(response, 'quorate-receipt'))
   if (receipt === null) return malformed('it has no receipt')

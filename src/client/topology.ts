@@ -64,11 +64,11 @@ export class Topology {
   #isClosed = false
   #hasWarned = false
 
-  constructor(origins: readonly string[], options: ClientOptions, onNewCluster: () => void) {
+  constructor(urls: readonly string[], options: ClientOptions, onNewCluster: () => void) {
     this.#options = options
     this.discovers = options.discover ?? true
     this.#onNewCluster = onNewCluster
-    this.seeds = origins.map((origin) => new Endpoint(origin, true, options))
+    this.seeds = urls.map((url) => new Endpoint(url, true, options))
     this.#endpoints = this.seeds
   }
 
@@ -234,7 +234,7 @@ export class Topology {
   }
 
   /**
-   * An advertised address takes the scheme of the URL that it was learned from, so a client that was given only HTTPS
+   * An advertised address leads to the node itself, so it has no path prefix. It takes the scheme of the URL that it was learned from, so a client that was given only HTTPS
    * never drops TLS. A client with `ca` and a plain URL uses the scheme that each member serves: while a cluster moves
    * to TLS, it needs the members that have not moved yet as well as those that have.
    */

@@ -21,6 +21,8 @@ export interface ClientOptions {
   readonly batch?: boolean | undefined
   /** The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. */
   readonly contextBytesMax?: number | undefined
+  /** With `false`, there is no process warning about a lossy `update`, an inexact condition or kept settings. */
+  readonly warnings?: boolean | undefined
 }
 
 export interface WaitOptions {
@@ -52,6 +54,13 @@ export interface ValueOptions extends CallOptions {
   readonly contentType?: string | undefined
   /** Labels bytes that are already encoded. The client does not compress or decompress. */
   readonly contentEncoding?: string | undefined
+}
+
+export interface UpdateOptions extends ValueOptions {
+  /** A key that has a value keeps its expiry, or stays without one. `ttl` and `expiresAt` then apply only to a new key. */
+  readonly keepTtl?: boolean | undefined
+  /** The key keeps its metadata, and `meta` is added to that. */
+  readonly keepMeta?: boolean | undefined
 }
 
 /** The options of an increment, and of a change to a set or map. An increment's expiry applies only if it creates the key. */
@@ -108,6 +117,8 @@ export interface LockOptions extends CallOptions {
 
 export interface ListOptions extends CallOptions {
   readonly prefix?: string | undefined
+  /** The most keys to return in all. Default: no limit. */
+  readonly limit?: number | undefined
   /** Keys per request, at most 1000. `timeout` applies to each request. */
   readonly pageSize?: number | undefined
   /** Lists in the byte order of the keys' UTF-8. The bucket must be `ordered`. */
@@ -116,6 +127,13 @@ export interface ListOptions extends CallOptions {
   readonly start?: string | undefined
   /** With `order`: the range has only keys below this one, in either direction. */
   readonly end?: string | undefined
+}
+
+export interface PageOptions extends ListOptions {
+  /** The most entries of the page. Default: 100. */
+  readonly limit?: number | undefined
+  /** The cursor of the previous page, which had the same prefix, order and range. */
+  readonly cursor?: string | null | undefined
 }
 
 export interface FollowOptions {
@@ -219,6 +237,13 @@ export interface Entry<T> {
 /** An entry of a listing, which always has a value. */
 export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'etag' | 'revision'> {
   readonly value: T
+}
+
+export interface Page<T> {
+  /** As many as the limit, except on the last page. */
+  readonly entries: ListedEntry<T>[]
+  /** Continues after this page, through any client. Null on the last page, which may be empty. */
+  readonly cursor: string | null
 }
 
 /** The latest state of a key that has changed. */
@@ -332,7 +357,7 @@ export interface RequestOptions {
 }
 
 export interface NodeResponse {
-  /** The origin that answered. */
+  /** The URL of the node that answered. */
   readonly url: string
   readonly status: number
   /** Names are in lower case, and repeated headers are joined with commas. */

@@ -1,12 +1,16 @@
 // The loop of `update`: read, let the caller compute, and write in place of what was read. In an atomic bucket the write
 // is a compare-and-set. The read's receipt says which kind of bucket it is, so cached settings cannot mislead.
+//
+// A bucket without keys can become atomic between the read and the write, as `--new-buckets atomic` makes it. So the write
+// of a new key expects the mode under which it was computed.
 
+import { randomUUID } from 'node:crypto'
 import { shownKey } from './arguments.ts'
 import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
 import { isConflict, TimeoutError } from './errors.ts'
 import { read, write } from './key-operations.ts'
-import type { Content, Operation, Success } from './operations.ts'
+import type { Mode, Operation, Success } from './operations.ts'
 import { backOff } from './retry.ts'
 import type { Session } from './session.ts'
 import { clock } from './time.ts'
@@ -23,15 +27,26 @@ export async function update(
   call: Call,
   get: Operation,
   put: Operation,
-  change: (found: Success) => Promise<Content>,
-): Promise<Success> {
+  hasMerge: boolean,
+  change: (found: Success) => Promise<Pick<Operation, 'content' | 'ttlMs' | 'expiresAtMs'>>,
+): Promise<void> {
   for (let round = 0; ; round++) {
     const startedAt = clock.now()
     const found = await read(session, call, { ...get })
-    const content = await change(found)
-    const isAtomic = isLinearizable(found)
+    const next = { ...put, ...(await change(found)) }
+    let isAtomic = isLinearizable(found)
     try {
-      return await write(session, call, { ...put, content, ...(isAtomic ? conditionOn(found) : contextOf(found)) })
+      if (!isAtomic) {
+        const mode = await writeUnlessAtomic(session, call, next, found)
+        if (mode === 'lww' || (mode === 'siblings' && !hasMerge))
+          session.warnings.lossyUpdate(put.bucket, mode === 'lww')
+        if (mode !== 'atomic') return
+        isAtomic = true
+        // The cached settings do not say yet that this write needs one.
+        next.idempotencyKey = randomUUID()
+      }
+      await write(session, call, { ...next, ...conditionOn(found) })
+      return
     } catch (error) {
       const isFull = isConflict(error, 'too-many-siblings')
       if (!(isAtomic ? isConflict(error, 'precondition-failed') && !call.isInDoubt : isFull)) throw error
@@ -41,12 +56,27 @@ export async function update(
   }
 }
 
-function conditionOn({ values, etag }: Success): Partial<Operation> {
-  return values.length === 0 || etag === null ? { ifNoneMatch: '*' } : { ifMatch: etag }
+/** Writes after a read that was not linearizable. Returns the bucket's mode; if that is `atomic`, nothing was written. */
+async function writeUnlessAtomic(session: Session, call: Call, put: Operation, found: Success): Promise<Mode> {
+  const operation = { ...put, context: found.context ?? undefined }
+  const isNew = found.values.length === 0
+  let mode: unknown = put.expectConflict ?? session.settings.modeOf(put.bucket)
+  if (isNew && mode === undefined) {
+    try {
+      await write(session, call, { ...operation, expectConflict: 'siblings' })
+      return 'siblings'
+    } catch (error) {
+      if (!isConflict(error, 'wrong-bucket-mode') || call.isInDoubt) throw error
+      mode = error.problem?.['conflict']
+    }
+  }
+  if (isNew && mode === 'atomic') return mode
+  await write(session, call, operation)
+  return mode === 'lww' ? mode : 'siblings'
 }
 
-function contextOf({ context }: Success): Partial<Operation> {
-  return { context: context ?? undefined }
+function conditionOn({ values, etag }: Success): Partial<Operation> {
+  return values.length === 0 || etag === null ? { ifNoneMatch: '*' } : { ifMatch: etag }
 }
 
 /** Gives up while no write is in flight if the time is too short for another try, so that the outcome is known. */

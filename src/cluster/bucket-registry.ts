@@ -128,6 +128,11 @@ export class BucketRegistry extends BucketCatalog {
     return table
   }
 
+  /** Learns the changes that these members know. */
+  async exchangeTables(members: readonly string[]): Promise<void> {
+    await this.#peers.exchangeTables(members)
+  }
+
   tick(): Promise<void> {
     return this.#finalizer.tick()
   }

@@ -16,6 +16,7 @@ export type AddressRole = 'listen' | 'peer' | 'name'
 
 const LOG_LEVELS = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const
 const PEER_ENCRYPTIONS = ['preferred', 'required'] as const
+const NEW_BUCKETS = ['siblings', 'lww', 'atomic', 'refuse'] as const
 const SECRET_ROLLOUTS = ['off', 'accept', 'send'] as const
 
 const LOG_FORMATS = ['auto', 'json', 'text'] as const
@@ -198,6 +199,11 @@ export const SettingsSchema = Type.Object({
     expected: 'a power of two, 1 to 65536',
   }),
   valueBytesMax: bytes('largest value; the same on all nodes', MIB, 1, VALUE_BYTES_LIMIT),
+  newBuckets: choice(
+    'what a first write over HTTP makes of a new bucket: siblings, lww or atomic, or refuse to create none; the same on all nodes',
+    NEW_BUCKETS,
+    'siblings',
+  ),
   siblingsMax: Type.Integer({
     kind: 'integer',
     minimum: 1,

@@ -8,6 +8,7 @@ import type { NodeApi } from '../node/api.ts'
 import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
 import { Admission, OVERLOADED } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
+import { type NewBucketPolicy, NewBuckets } from '../service/new-buckets.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import { traceOf } from '../telemetry/trace-context.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
@@ -62,6 +63,8 @@ export interface HttpAppOptions {
   readonly allowedHosts?: readonly string[] | null
   /** Absent: authentication is off. */
   readonly access?: AccessControl | undefined
+  /** What a first write makes of a bucket. Absent: `siblings`. */
+  readonly newBuckets?: NewBucketPolicy
   /** The certificate that this node presents to clients, if any. */
   readonly ownCertificate?: () => ServerCertificate | null
   /** Front ends on one event loop share admission control. If absent, this front end creates its own. */
@@ -98,7 +101,9 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
   const { watchersMax = Math.floor(limits.connectionsMax * WATCHERS_SHARE) } = limits
-  const service = new KvService(node, { ...limits, watchersMax }, access, admission)
+  const { newBuckets: policy = 'siblings' } = options
+  const newBuckets = policy === 'siblings' ? null : new NewBuckets(node, policy)
+  const service = new KvService(node, { ...limits, watchersMax }, access, admission, newBuckets)
   const watch = watchEventLoop()
   const metrics = createMetrics(
     node,

@@ -81,6 +81,9 @@ const ALL = {
   'Quorate-Generation': count(
     '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
   ),
+  'Quorate-New-Buckets': text(
+    'If the bucket is not configured: the node’s `--new-buckets`, unless that is `siblings`. It applies if the bucket has no keys.',
+  ),
   'Quorate-Lease-Token': text(
     'On a lease read: the caller holds the lease, and should compute the value and PUT it with this token.',
   ),

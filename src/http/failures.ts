@@ -5,7 +5,7 @@ import type { Failure, ListOutcome, UpgradeRequired, WrongBucketMode } from '../
 import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
 import { OVERLOADED } from '../service/admission.ts'
-import type { ChangesFailure, LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
+import type { ChangesFailure, FirstWriteRefusal, LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
 import { shortfallOf } from '../service/shortfall.ts'
 import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
@@ -33,6 +33,7 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'bad-encoding': 'unsupported-encoding',
   'metadata-too-large': 'meta-too-large',
   'value-too-large': 'value-too-large',
+  'new-bucket': 'no-such-bucket',
 }
 
 /** An error is expensive to create, and under overload most requests get this one. */
@@ -42,8 +43,9 @@ export const NO_ROOM: Refusal = overloaded(
   'this node is already sending as many bytes of values as it can buffer; retry',
 )
 
-export function refusalOfRejected({ reason, detail, nowMs }: Rejected): Refusal {
+export function refusalOfRejected({ reason, detail, nowMs, firstWrite }: Rejected): Refusal {
   if (reason === 'overloaded') return SHED
+  if (firstWrite !== undefined) return refusalOf(problemOfFirstWrite(firstWrite))
   const code = REJECTIONS[reason]
   if (reason === 'unauthenticated')
     return new Refusal(code, `${detail}; send a valid one as "Authorization: Bearer <token>"`, { headers: CHALLENGE })
@@ -57,6 +59,28 @@ export function refusalOfRejected({ reason, detail, nowMs }: Rejected): Refusal 
     code,
     'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)',
   )
+}
+
+function problemOfFirstWrite({ bucket, outcome }: FirstWriteRefusal): Problem {
+  const create = (mode: string): string => `create it with: ${bucketCommand(bucket, `conflict=${mode}`)}`
+  if (outcome.type === 'no-such-bucket') {
+    const why =
+      outcome.limit === undefined
+        ? 'this node runs with --new-buckets refuse'
+        : `a write creates none once the cluster has ${outcome.limit} buckets`
+    const detail = `the bucket ${quoted(bucket)} does not exist, and ${why}; choose a mode such as lww, atomic or siblings, and ${create('lww')}`
+    return { code: 'no-such-bucket', detail }
+  }
+  if (outcome.type === 'other-mode') {
+    const detail = `the request expects conflict=siblings, but the bucket does not exist, and this node runs with --new-buckets ${outcome.mode}; ${create('siblings')}`
+    return { code: 'wrong-bucket-mode', detail, fields: { conflict: outcome.mode, configured: false } }
+  }
+  const problem: Problem =
+    outcome.type === 'timeout'
+      ? { code: 'members-unreachable', detail: 'the members did not answer in time', headers: RETRY }
+      : problemOfBucket(outcome)
+  const detail = `nothing was written, because the bucket is not configured yet: ${problem.detail}`
+  return { ...problem, detail, fields: { ...problem.fields, outcome: 'not-applied' } }
 }
 
 export function refusalOfWatcher(refusal: Rejected | WrongBucketMode): Refusal {

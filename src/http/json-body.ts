@@ -54,9 +54,9 @@ function notJson(type: string, text: string): Refusal {
 }
 
 /** Throws a `Refusal`. A key `__proto__` becomes an own property. */
-export function decodeJson(text: string): unknown {
+export function decodeJson(text: string, parse: (json: string) => unknown = JSON.parse): unknown {
   try {
-    return JSON.parse(text.replace(/^\uFEFF/, ''))
+    return parse(text.replace(/^\uFEFF/, ''))
   } catch (error) {
     throw new Refusal('bad-body', `the body is not valid JSON: ${printable(messageOf(error))}`)
   }

@@ -28,6 +28,12 @@ const STANDARD_HEADERS = ['Idempotency-Key', 'If-Match', 'If-None-Match', 'Prefe
 
 const OUR_PREFIX = /^(?:x[-_])?quorate[-_]/i
 
+/** The names that other stores have for our parameters. */
+const SYNONYMS: ReadonlyMap<string, string> = new Map([
+  ['reverse', 'order'],
+  ['since', 'cursor'],
+])
+
 /** Bounds the work of comparing two names. */
 const COMPARED_CHARS_MAX = 40
 
@@ -70,10 +76,11 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
 /**
  * Ignores case, word separators and our header prefix. A known name of four or more letters allows one edit; one of
  * seven or more allows two if the first letter matches. Shorter names allow none, because they would match too many
- * unrelated parameters.
+ * unrelated parameters. A synonym counts too.
  */
 export function isNearMiss(given: string, known: string): boolean {
   const [a, b] = [letters(given), letters(known)]
+  if (SYNONYMS.get(a) === b) return true
   const editsMax = b.length < 4 ? 0 : b.length >= 7 && a[0] === b[0] ? 2 : 1
   return Math.abs(a.length - b.length) <= editsMax && distance(a, b) <= editsMax
 }

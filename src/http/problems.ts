@@ -20,6 +20,7 @@ export const PROBLEMS = {
   'cross-origin': { status: 403, title: 'Cross-origin writes are not allowed' },
   'host-not-allowed': { status: 403, title: 'Browsers may not reach the node under this name' },
   'not-found': { status: 404, title: 'No live value' },
+  'no-such-bucket': { status: 404, title: 'The bucket does not exist' },
   'unknown-route': { status: 404, title: 'No such route' },
   'method-not-allowed': { status: 405, title: 'The method is not allowed on this route' },
   'slow-request': { status: 408, title: 'The request did not arrive in time' },

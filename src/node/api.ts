@@ -58,6 +58,17 @@ export type DeleteBucketOutcome = BucketDeletion | NotServing
 
 export type BucketOutcome = BucketChange | NotServing | UpgradeRequired
 
+/** The modes that `--new-buckets` can give a bucket in place of the default. */
+export type NewBucketMode = 'lww' | 'atomic'
+
+export type FirstWriteOutcome =
+  /** The bucket is configured, or has changed in another way, so the write should be checked again. */
+  | { readonly type: 'ready' }
+  /** The bucket has no keys and was not created. With `limit`, that is because the cluster has so many buckets. */
+  | { readonly type: 'no-such-bucket'; readonly limit?: number }
+  | { readonly type: 'timeout' }
+  | Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>
+
 /** Why an operation that needs other members could not be carried out. */
 type NotAgreed = Extract<BucketOutcome, { readonly type: 'members-unreachable' | 'not-serving' | 'upgrade-required' }>
 
@@ -129,6 +140,8 @@ export interface NodeApi {
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
   putBucket(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketOutcome>
+  /** Configures an unconfigured bucket: as `siblings` if it has keys, and otherwise with `mode`, unless that is null. */
+  prepareFirstWrite(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome>
   /** Deletes a bucket's keys and settings. */
   deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
   /** Like `deleteBucket`, but keeps the settings. */

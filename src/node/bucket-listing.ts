@@ -30,27 +30,44 @@ export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDe
   return { type: 'buckets', names, bootstrapping: bootstrap.isOfStorage }
 }
 
+export interface HeldBuckets {
+  /** The stored names that the members have reported. */
+  readonly stored: ReadonlySet<string>
+  /** The other members that have answered. */
+  readonly answered: readonly string[]
+  /** The members that have not answered, or are bootstrapping. */
+  readonly missing: readonly string[]
+}
+
+export async function pollHeldBuckets(deps: BucketListingDeps, budgetMs: number): Promise<HeldBuckets> {
+  const { links, featureLevels, membership, clusterView } = deps
+  const { self } = clusterView()
+  const members = membership.table?.names ?? []
+  const ask = async (member: string): Promise<BucketsReply | null> => {
+    if (member === self) return bucketsHeldHere(deps)
+    if (!links.reachable(member) || featureLevels.of(member) < 1) return null
+    return poll(links, member, { type: 'buckets' }, budgetMs)
+  }
+  const replies = await Promise.all(members.map(ask))
+  return {
+    stored: new Set(replies.flatMap((reply) => reply?.names ?? [])),
+    answered: members.filter((member, i) => member !== self && replies[i] !== null),
+    missing: members.filter((_, i) => replies[i]?.bootstrapping !== false),
+  }
+}
+
 export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, salvage: boolean): Promise<AllBuckets> {
   const { links, featureLevels, membership, buckets, clusterView } = deps
   const { self, ring } = clusterView()
   const older = featureLevels.membersBelow(1).filter((member) => member === self || links.reachable(member))
   if (older.length > 0) return { type: 'upgrade-required', feature: 'listing all buckets', members: older }
-  const members = membership.table?.names ?? []
-  const ask = async (member: string): Promise<BucketsReply | null> => {
-    if (member === self) return bucketsHeldHere(deps)
-    if (!links.reachable(member)) return null
-    return poll(links, member, { type: 'buckets' }, budgetMs)
-  }
-  const replies = await Promise.all(members.map(ask))
-
-  const missing = members.filter((_, i) => replies[i]?.bootstrapping !== false)
+  const { stored, missing } = await pollHeldBuckets(deps, budgetMs)
   const defaults = bucketDefaults(membership)
   if (!salvage && !readersOverlapWrites(ring, defaults, missing))
     return { type: 'members-unreachable', members: missing }
   const partial = !readersOverlapWrites(ring, { ...defaults, w: 'all' }, missing)
 
-  const stored = replies.flatMap((reply) => reply?.names ?? [])
-  const held = new Set(stored.filter((name) => isUnconfigured(buckets, name)).map(bucketNameOf))
+  const held = new Set([...stored].filter((name) => isUnconfigured(buckets, name)).map(bucketNameOf))
   const unconfigured = [...held].sort(compareText).slice(0, UNCONFIGURED_LISTED_MAX)
   const names = [...buckets.configured.keys(), ...unconfigured].sort(compareText)
   return {

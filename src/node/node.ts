@@ -36,10 +36,12 @@ import type {
   ChangesOutcome,
   DeleteBucketOutcome,
   DevLinks,
+  FirstWriteOutcome,
   KeyEstimate,
   ListedBucket,
   MembersOutcome,
   MembersOverview,
+  NewBucketMode,
   NodeApi,
   Readiness,
   RevisionFloorOutcome,
@@ -48,6 +50,7 @@ import type {
 import { listAllBuckets } from './bucket-listing.ts'
 import { guardedChange } from './change-guard.ts'
 import { EventLog } from './event-log.ts'
+import { FirstWrites } from './first-writes.ts'
 import { hotKeyReport } from './hot-key-report.ts'
 import { estimateKeys } from './key-estimate.ts'
 import { NodeLifecycle } from './lifecycle.ts'
@@ -75,6 +78,7 @@ export class QuorateNode implements NodeApi {
   readonly lifecycle: NodeLifecycle
   readonly #options: NodeOptions
   #eventLog: EventLog | null = null
+  #firstWrites: FirstWrites | null = null
   #traced: Coordinator | null = null
   #hotKeyPoll: Promise<HotKeyReport> | null = null
   #completenessPoll: Promise<string | null> | null = null
@@ -182,6 +186,14 @@ export class QuorateNode implements NodeApi {
     const outcome = await buckets.change(bucket, changes, precondition)
     if (outcome.type === 'ok' && outcome.settings.conflict === 'atomic') await atomic.learnFloor(bucket)
     return outcome
+  }
+
+  async prepareFirstWrite(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome> {
+    const why = this.lifecycle.whyNotServing()
+    if (why !== null) return { type: 'not-serving', detail: why }
+    const { clock, timings } = this.#options
+    this.#firstWrites ??= new FirstWrites(this, this.#opened(), clock, timings.failureTimeoutMs)
+    return this.#firstWrites.prepare(bucket, mode, timeoutMs)
   }
 
   deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome> {

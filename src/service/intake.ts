@@ -13,6 +13,7 @@ import type { NodeApi } from '../node/api.ts'
 import { type Admission, OVERLOADED, type Work } from './admission.ts'
 import { applyDeadline } from './checks.ts'
 import { METHODS, type MethodDeps, type MethodRules, type RequestOf, type ResultOf } from './methods.ts'
+import type { NewBuckets } from './new-buckets.ts'
 import type { Caller, Rejected } from './requests.ts'
 
 export type IntakeNode = Pick<NodeApi, 'coordinator' | 'endOfTurn' | 'readiness' | 'nowMs' | 'getBucket' | 'place'>
@@ -32,12 +33,14 @@ export class Intake {
   readonly node: IntakeNode
   readonly deps: MethodDeps
   readonly #admission: Admission | null
+  readonly #newBuckets: NewBuckets | null
   #joined: Operation[] = []
 
-  constructor(node: IntakeNode, deps: MethodDeps, admission: Admission | null) {
+  constructor(node: IntakeNode, deps: MethodDeps, admission: Admission | null, newBuckets: NewBuckets | null) {
     this.node = node
     this.deps = deps
     this.#admission = admission
+    this.#newBuckets = newBuckets
   }
 
   add<M extends Method>(
@@ -47,7 +50,10 @@ export class Intake {
     items: Call['items'],
     receiver: Receiver<ResultOf<M>>,
   ): void {
-    const operation = new Operation(this, method, request, options, items, receiver)
+    this.admit(new Operation(this, method, request, options, items, receiver))
+  }
+
+  admit(operation: Operation): void {
     if (this.#admission === null) operation.start(null)
     else this.#admission.run(operation)
   }
@@ -66,7 +72,17 @@ export class Intake {
       if (batch === undefined) batches.set(operation.options.bucket, [operation])
       else batch.push(operation)
     }
-    for (const batch of batches.values()) this.node.coordinator.run(batch)
+    for (const [bucket, batch] of batches) {
+      // The check comes last, so that no deletion of the bucket can fall between it and the write.
+      const ready = this.#newBuckets?.policyFor(bucket) ? batch.filter((one) => !this.#waitsForBucket(one)) : batch
+      if (ready.length > 0) this.node.coordinator.run(ready)
+    }
+  }
+
+  #waitsForBucket(operation: Operation): boolean {
+    const preparing = this.#newBuckets?.prepare(operation.method, operation.options) ?? null
+    if (preparing !== null) operation.postpone(preparing)
+    return preparing !== null
   }
 }
 
@@ -120,6 +136,18 @@ class Operation implements Work, Call {
 
   refuse(): void {
     this.#end(OVERLOADED)
+  }
+
+  /** Gives up its slots while it waits, and is then admitted again. */
+  postpone(until: Promise<Rejected | null>): void {
+    for (let at = 0; at < this.size; at++) this.#release?.()
+    this.#release = null
+    until.then(
+      (rejection) => (rejection === null ? this.#intake.admit(this) : this.#end(rejection)),
+      (error: unknown) => {
+        for (let at = 0; at < this.size; at++) this.reject(error, at)
+      },
+    )
   }
 
   #end(rejection: Rejected): void {

@@ -14,6 +14,7 @@ import { Intake, type IntakeNode } from './intake.ts'
 import { readAndWait } from './lease-reads.ts'
 import { SERVICE_LIMITS, type ServiceLimits } from './limits.ts'
 import { isPlain, METHODS, type MethodDeps, type RequestOf, type ResultOf } from './methods.ts'
+import type { NewBuckets } from './new-buckets.ts'
 import type { KeyRequest, LeaseReadRequest, LeaseReadResult, Rejected } from './requests.ts'
 import { Watchers, type WatchersNode } from './watchers.ts'
 
@@ -22,6 +23,8 @@ export type ServiceDeps = IntakeNode & WatchersNode & Pick<NodeApi, 'clusterId' 
 export class KvService {
   readonly access: AccessControl
   readonly watchers: Watchers
+  /** Null under the default policy, which needs no check. */
+  readonly newBuckets: NewBuckets | null
   readonly #deps: MethodDeps
   /** The only way to the coordinator. */
   readonly #intake: Intake
@@ -32,10 +35,12 @@ export class KvService {
     limits: ServiceLimits = SERVICE_LIMITS,
     access: AccessControl = new AccessControl(null),
     admission: Admission | null = null,
+    newBuckets: NewBuckets | null = null,
   ) {
     this.access = access
     this.#deps = { node, limits, access }
-    this.#intake = new Intake(node, this.#deps, admission)
+    this.newBuckets = newBuckets
+    this.#intake = new Intake(node, this.#deps, admission, newBuckets)
     this.watchers = new Watchers(node, this.#deps)
   }
 

@@ -23,7 +23,7 @@ import type { Step } from '../core/atomic/steps.ts'
 import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { FirstWriteOutcome, NewBucketMode, NodeApi } from '../node/api.ts'
 
 /** The authenticated sender of a request. */
 export interface Principal {
@@ -204,6 +204,16 @@ export type RejectReason =
   | 'bad-encoding'
   | 'metadata-too-large'
   | 'value-too-large'
+  | 'new-bucket'
+
+/** Why a write to an unconfigured bucket is refused under `--new-buckets`. */
+export interface FirstWriteRefusal {
+  readonly bucket: string
+  readonly outcome:
+    | Exclude<FirstWriteOutcome, { readonly type: 'ready' }>
+    /** The write expects `siblings`, but would create the bucket with this mode. */
+    | { readonly type: 'other-mode'; readonly mode: NewBucketMode }
+}
 
 /** The request was not passed to the coordinator, so nothing was applied. */
 export interface Rejected {
@@ -213,6 +223,8 @@ export interface Rejected {
   readonly detail: string
   /** With `deadline-passed`: this node's time. */
   readonly nowMs?: number
+  /** With `new-bucket`. */
+  readonly firstWrite?: FirstWriteRefusal
 }
 
 export function rejected(reason: RejectReason, detail: string): Rejected {

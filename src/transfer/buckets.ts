@@ -49,7 +49,10 @@ export async function lookUpBucket(connection: Connection, name: string, node?: 
     await connection.get(`/v1/ring/${encodeURIComponent(name)}/k`, 'preferenceList', node),
     'preferenceList',
   )
-  const replicas = Math.min(numberAt(settings, 'n') ?? 1, primaries.length)
+  return bucketOf(name, settings, Math.min(numberAt(settings, 'n') ?? 1, primaries.length))
+}
+
+export function bucketOf(name: string, settings: JsonObject, replicas: number): Bucket {
   return {
     name,
     settings: Object.fromEntries(settings),

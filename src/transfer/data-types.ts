@@ -4,9 +4,9 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { Operation } from '../client/operations.ts'
-import { parseKeepingDigits } from '../command/json-object.ts'
 import { isInt64 } from '../core/atomic/steps.ts'
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../core/data-types/collection.ts'
+import { parseKeepingDigits } from '../core/exact-json.ts'
 import { GROWTH_MAX } from '../service/limits.ts'
 import type { Value } from '../key-record.ts'
 

@@ -9,13 +9,14 @@ import { unreadableFile } from '../command/file-errors.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
 import { messageOf } from '../errors.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
-import { type Bucket, lookUpBucket } from './buckets.ts'
+import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Environment } from './environment.ts'
 import { BrokenInput } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
 import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
+import { lookUpTarget } from './new-bucket.ts'
 import type { KeyRecord } from '../key-record.ts'
 import { Stopwatch, Tally } from './summary.ts'
 
@@ -38,7 +39,7 @@ export async function runImport(file: string, options: ImportOptions, env: Envir
   const source = open(file, env)
   try {
     await using connection = await env.connect()
-    const importing = new Import(connection, await lookUpBucket(connection, options.bucket), source, options, env)
+    const importing = new Import(connection, await lookUpTarget(connection, options.bucket), source, options, env)
     await importing.run(input)
     await importing.conclude()
   } finally {

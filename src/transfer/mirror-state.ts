@@ -4,8 +4,8 @@
 // the current slot. The head is written last, so a mirror that dies in between leaves the earlier position intact.
 
 import { createHash } from 'node:crypto'
-import { kvPath } from '../client/http.ts'
-import { expectSuccess } from '../command/answers.ts'
+import { bucketPath, kvPath } from '../client/http.ts'
+import { type Answer, expectSuccess } from '../command/answers.ts'
 import { jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
 import { listPage, readKeys } from './bucket-reader.ts'
 import type { Connection } from './connection.ts'
@@ -136,7 +136,13 @@ export class StateStore {
   /** Returns false if a smaller value may fit. */
   async #put(key: string, body: Buffer): Promise<boolean> {
     const path = kvPath(this.#bucket, key)
-    const answer = await this.#connection.ask({ method: 'PUT', path, headers: HEADERS, body })
+    const put = (): Promise<Answer> => this.#connection.ask({ method: 'PUT', path, headers: HEADERS, body })
+    let answer = await put()
+    // `--new-buckets refuse` exempts only the default name. If the token may not create another, the refusal says what to do.
+    if (answer.status === 404) {
+      await this.#connection.ask({ method: 'PUT', path: bucketPath(this.#bucket), json: {} })
+      answer = await put()
+    }
     if (answer.status === 413 && body.length > PART_BYTES.min) return false
     expectSuccess(answer)
     return true

@@ -12,10 +12,11 @@ import { objectsAt, textAt } from '../command/json-object.ts'
 import { escapeText, quote } from '../command/text.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import { BucketWriter, type Outcome } from './bucket-writer.ts'
-import { type Bucket, configuredBuckets, lookUpBucket } from './buckets.ts'
+import { type Bucket, configuredBuckets } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 import { concernsKey, type Deletion, KeyStore, readInGroups } from './key-store.ts'
+import { lookUpTarget } from './new-bucket.ts'
 import type { KeyRecord } from '../key-record.ts'
 
 /** Gives a bucket that is not configured the source's settings, and refuses one of another mode. */
@@ -32,7 +33,7 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
       refusal = `cannot give ${quote(name)} the settings of the source: ${error.message}`
     }
   }
-  const bucket = await lookUpBucket(connection, name, node)
+  const bucket = await lookUpTarget(connection, name, node)
   const [held, wanted] = [bucket.settings, settings].map(({ conflict }) => escapeText(String(conflict)))
   if (held !== wanted) {
     const advice = `the source has conflict=${wanted}; delete the bucket, or create it in that mode`

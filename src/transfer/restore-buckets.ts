@@ -10,6 +10,7 @@ import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, type BucketEntry, configuredBuckets, lookUpBucket, type Settings } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
+import { lookUpTarget, policyFor } from './new-bucket.ts'
 
 export interface SettingsOptions {
   readonly overwrite?: boolean
@@ -31,7 +32,7 @@ export async function prepareBuckets(
   const conflicts: string[] = []
   for (const { name, settings, configured: wasConfigured } of entries) {
     if (keepSettings && configured.has(name)) continue
-    const current = await lookUpBucket(connection, name)
+    const current = await (keepSettings ? lookUpTarget : lookUpBucket)(connection, name)
     const wanted = (setting: string): unknown => settings[setting] ?? DEFAULTS[setting]
     const held = (setting: string): unknown => current.settings[setting] ?? DEFAULTS[setting]
     const differing = Object.keys({ ...settings, ...current.settings }).filter(
@@ -47,7 +48,9 @@ export async function prepareBuckets(
     if (keepSettings) {
       if (fixed.length > 0) warn(describe(fixed, 'is not configured, so --keep-settings leaves it with'))
     } else if (differing.length === 0) {
-      if (wasConfigured && !configured.has(name)) changes.set(name, settings)
+      // Under `--new-buckets`, the first write would not give the bucket the default settings.
+      if (!configured.has(name) && (wasConfigured || (await policyFor(connection, current)) !== null))
+        changes.set(name, settings)
     } else if (!configured.has(name) && !(await holdsKeys(connection, current))) changes.set(name, settings)
     else if (fixed.length > 0) conflicts.push(describe(fixed))
     else if (overwrite) changes.set(name, Object.fromEntries(differing.map((one) => [one, wanted(one)])))
@@ -66,7 +69,7 @@ export async function prepareBuckets(
     const settings = changes.get(name)
     // Other nodes may not have heard of a change yet, so the bucket is looked up on the node that made it.
     const node = settings === undefined ? undefined : await configure(connection, name, settings)
-    buckets.set(name, await lookUpBucket(connection, name, node))
+    buckets.set(name, await lookUpTarget(connection, name, node))
   }
   const short = [...buckets.values()].filter(({ replicas, settings }) => replicas < Number(settings['n']))
   if (short[0] !== undefined) {

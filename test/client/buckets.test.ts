@@ -6,8 +6,8 @@ import { releases } from '../../scripts/release/releases.ts'
 import { Cluster } from '../../scripts/harness/cluster.ts'
 import { KeyvQuorate } from '../../src/adapters/keyv.ts'
 import { type BucketChanges, type Client, connect } from '../../src/client/index.ts'
-import { FIXED_BY_PRESET, SETTING_NAMES } from '../../src/client/settings.ts'
-import { DEFAULT_BUCKET, FIXED_SETTINGS, PRESETS } from '../../src/core/membership/bucket-settings.ts'
+import { OMITTED_SETTINGS, SETTING_NAMES, SETTINGS_BY_PRESET } from '../../src/client/settings.ts'
+import { DEFAULT_BUCKET, externalSettings, PRESETS } from '../../src/core/membership/bucket-settings.ts'
 import { startCluster } from '../../src/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 })
@@ -73,9 +73,8 @@ describe('settings', () => {
 
   test('are known to the client as the server defines them', () => {
     expect(SETTING_NAMES.toSorted()).toEqual([...Object.keys(DEFAULT_BUCKET), 'preset'].sort())
-    const fixedOf = (settings: object): object =>
-      Object.fromEntries(Object.entries(settings).filter(([name]) => FIXED_SETTINGS.some((fixed) => fixed === name)))
-    expect([...FIXED_BY_PRESET]).toEqual(Object.entries(PRESETS).map(([name, preset]) => [name, fixedOf(preset)]))
+    expect([...SETTINGS_BY_PRESET]).toEqual(Object.entries(PRESETS))
+    expect({ ...OMITTED_SETTINGS, ...externalSettings(DEFAULT_BUCKET) }).toEqual(DEFAULT_BUCKET)
   })
 })
 

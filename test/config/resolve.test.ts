@@ -64,6 +64,7 @@ describe('precedence', () => {
       processes: ['2', 'auto'],
       logLevel: ['debug', 'warn'],
       logFormat: ['json', 'text'],
+      newBuckets: ['lww', 'refuse'],
       peerEncryption: ['preferred', 'preferred'],
       secretRollout: ['off', 'off'],
     }

@@ -44,6 +44,37 @@ const put = (key: string, more: Fields = {}): Fields => ({ op: 'put', bucket: 'b
 const remove = (key: string, more: Fields = {}): Fields => ({ op: 'delete', bucket: 'b', key, ...more })
 const statuses = (results: readonly Fields[]): unknown[] => results.map(({ status }) => status)
 
+describe('json', () => {
+  const putJson = (key: string, json: unknown, more: Fields = {}): Fields =>
+    put(key, { text: undefined, json, ...more })
+
+  test.for([batch, packedBatch])('stores any JSON value as application/json', async (send) => {
+    const values = [{ a: [1, 'é', { b: null }] }, [], 'text', '', 0, 1.5, false, null]
+    const results = await send(values.flatMap((json, at) => [putJson(`k${at}`, json), get(`k${at}`)]))
+    const stored = results
+      .filter((_, at) => at % 2 === 1)
+      .map((one) => [one['contentType'], String(one['text'] ?? one['bytes'])])
+    expect(stored).toEqual(values.map((json) => ['application/json', JSON.stringify(json)]))
+  })
+
+  test('keeps the digits of numbers, and the other fields as they were', async () => {
+    const json = '{"id":12345678901234567890,"price":1.10,"huge":1e999,"zero":-0,"__proto__":[1000000000000000000]}'
+    const op = `{"op":"put","bucket":"b","key":"k","ttl":60.5,"contentType":"a/b","json": ${json}}`
+    const { results } = (await post(`{"ops":[${op},${JSON.stringify(get('k'))}]}`)).json<{ results: Fields[] }>()
+    expect(results).toMatchObject([{ status: 201 }, { text: json, contentType: 'a/b' }])
+  })
+
+  test('is refused beside another value, unless it is null', async () => {
+    expect(statuses(await batch([put('a', { json: 1 }), put('b', { json: null })]))).toEqual([400, 201])
+  })
+
+  test('is refused if it holds what only MessagePack has', async () => {
+    const values = [Buffer.of(1), new Date(0), Number.NaN, Infinity, 2n ** 60n + 1n]
+    const results = await packedBatch(values.map((value) => putJson('k', { nested: [value] })))
+    expect(results).toMatchObject(values.map(() => ({ status: 400, code: 'bad-body', property: 'json' })))
+  })
+})
+
 describe('results', () => {
   test('equal reads of a key share one, but not across a write or with other options', async () => {
     const reads = vi.spyOn(node.coordinator, 'get')

@@ -38,6 +38,7 @@ services:
       QUORATE_SENTINEL_PORT:
       QUORATE_REMOVE_AFTER:
       QUORATE_HOSTS_MIN:
+      QUORATE_NEW_BUCKETS:
       # The members on each host. They share the volume, the client ports and the memory budget.
       QUORATE_PROCESSES:
     secrets: [quorate, auth, tls-cert, tls-key]

@@ -28,6 +28,7 @@ interface DevFlags {
   readonly memory?: boolean
   readonly verbose?: boolean
   readonly readyWithin: number
+  readonly newBuckets?: string
   readonly authFile?: string
   readonly tlsCert?: string
   readonly tlsKey?: string
@@ -57,6 +58,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--memory [boolean]', 'keep nothing on disk', boolean)
     .option('--verbose [boolean]', "show the nodes' logs here as well", boolean)
     .option('--ready-within <seconds>', 'give up if the cluster is not ready within this time', seconds, 60)
+    .option('--new-buckets <mode>', 'what a first write makes of a bucket: siblings (default), lww, atomic or refuse')
     .option('--auth-file <path>', 'require the tokens in this file')
     .option('--tls-cert <path>', 'serve HTTPS with this certificate chain')
     .option('--tls-key <path>', 'the private key of the certificate')
@@ -69,15 +71,15 @@ export function register(command: Command, io: CommandIo): void {
       warnOfLittleMemory(flags.nodes, io)
       const folder = flags.memory ? mkdtempSync(join(tmpdir(), 'quorate-dev-')) : resolve(flags.data ?? './.quorate')
       try {
-        await runCluster(await plans(folder, flags, [...securityOptions(flags), ...startOptions], io), io, flags)
+        await runCluster(await plans(folder, flags, [...passedOptions(flags), ...startOptions], io), io, flags)
       } finally {
         if (flags.memory) rmSync(folder, { recursive: true, force: true })
       }
     })
 }
 
-function securityOptions({ authFile, tlsCert, tlsKey }: DevFlags): string[] {
-  const given = { 'auth-file': authFile, 'tls-cert': tlsCert, 'tls-key': tlsKey }
+function passedOptions({ newBuckets, authFile, tlsCert, tlsKey }: DevFlags): string[] {
+  const given = { 'new-buckets': newBuckets, 'auth-file': authFile, 'tls-cert': tlsCert, 'tls-key': tlsKey }
   return Object.entries(given).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]))
 }
 
@@ -260,12 +262,14 @@ function tryNext(
   const curl = `curl${certificate === null ? '' : ` --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
   const redis = `redis-cli${certificate === null ? '' : ` --tls --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -a "$QUORATE_TOKEN"'}`
   const sentinels = nodes.flatMap(({ plan }) => Number(settingOf(plan.args, '--sentinel-port', undefined)) || [])
+  const isRefusing = settingOf(last?.plan.args ?? [], '--new-buckets', env['QUORATE_NEW_BUCKETS']) === 'refuse'
+  const creating = isRefusing ? `  ${curl} -X PUT ${url(0)}/v1/buckets/greetings -d '{"conflict": "lww"}'\n` : ''
   const killing =
     nodes.length > 2
       ? `  kill -9 ${last?.pid}   # kills ${last?.plan.name}; reads and writes still work\n`
       : '  # with three or more nodes, you can kill one and keep reading and writing\n'
   return (
-    `\n${nodes.length === 1 ? 'One node serves' : `${nodes.length} nodes serve`}, data ${kept}. Try:\n` +
+    `\n${nodes.length === 1 ? 'One node serves' : `${nodes.length} nodes serve`}, data ${kept}. Try:\n${creating}` +
     `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day' -H 'Quorate-Context: latest'\n` +
     `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
     `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +

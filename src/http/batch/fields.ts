@@ -1,6 +1,6 @@
 // Reads the fields of one operation of a batch into the requests of `KvService`. An option is spelled as in its header,
 // or as a number or boolean, and the batch's own headers supply what is absent. A field that is null counts as absent,
-// except for `ttl`. Every function throws a `Refusal` that names the field.
+// except for `ttl` and `json`. Every function throws a `Refusal` that names the field.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../core/causality/version.ts'
@@ -160,11 +160,14 @@ export function readTouch(fields: Fields, defaults: Defaults, conditions: Incomi
 export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
   const request = readWriteWithTtl(fields, defaults, conditions)
   request.contentEncoding = optionalToken('contentEncoding', fields['contentEncoding'])
+  const { json } = fields
+  const isJson = json !== undefined && !hasValue(fields)
+  if (!isJson && (json ?? null) !== null) throw notOneValue()
+  const defaultType = isJson ? 'application/json' : 'application/octet-stream'
   const content = {
-    contentType:
-      asHeader(optionalText('contentType', fields['contentType']) ?? '', defaults) || 'application/octet-stream',
+    contentType: asHeader(optionalText('contentType', fields['contentType']) ?? '', defaults) || defaultType,
     meta: readMeta(fields['meta'], defaults),
-    bytes: readValue(fields),
+    bytes: isJson ? readJson(json) : readValue(fields),
   }
   // A copy keeps what its source holds, even if no header can carry it.
   if (!request.relaxesLimits) requireRoomInHeaders(request, content, defaults.limits.headerBytesMax)
@@ -230,10 +233,36 @@ function readMeta(value: unknown, defaults: Defaults): Content['meta'] {
   return [...inherited.filter(([name]) => !meta.has(name)), ...meta]
 }
 
+/** Whether the operation has one of the fields that `readValue` reads. */
+export function hasValue(fields: Fields): boolean {
+  return (fields['text'] ?? fields['base64'] ?? fields['bytes'] ?? null) !== null
+}
+
+function notOneValue(): Refusal {
+  return new Refusal(
+    'bad-body',
+    'a put needs its value in exactly one of: text, json, base64, bytes (MessagePack only)',
+  )
+}
+
+function readJson(json: unknown): Buffer {
+  if (isExactInJson(json)) return Buffer.from(JSON.stringify(json))
+  const detail =
+    'json cannot hold MessagePack’s binary data, timestamps, NaN, infinities or 64-bit integers beyond 2^53; send the value as text or bytes'
+  throw new Refusal('bad-body', detail, { fields: { property: 'json' } })
+}
+
+/** The decoder of MessagePack has rounded a large integer. That of JSON keeps its digits (`formats.ts`). */
+function isExactInJson(value: unknown): boolean {
+  if (typeof value === 'number')
+    return Math.abs(value) <= Number.MAX_SAFE_INTEGER || (Math.abs(value) > 2 ** 64 && Number.isFinite(value))
+  if (typeof value !== 'object' || value === null) return true
+  return !(value instanceof Uint8Array || value instanceof Date) && Object.values(value).every(isExactInJson)
+}
+
 export function readValue(fields: Fields): Buffer {
   const [asText, base64, bytes] = [fields['text'] ?? null, fields['base64'] ?? null, fields['bytes'] ?? null]
-  if (Number(asText !== null) + Number(base64 !== null) + Number(bytes !== null) !== 1)
-    throw new Refusal('bad-body', 'a put needs its value in exactly one of: text, base64, bytes (MessagePack only)')
+  if (Number(asText !== null) + Number(base64 !== null) + Number(bytes !== null) !== 1) throw notOneValue()
   if (bytes !== null) {
     // The copy keeps a stored value from holding on to the whole batch.
     if (bytes instanceof Uint8Array) return Buffer.from(bytes)

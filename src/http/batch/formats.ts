@@ -2,12 +2,14 @@
 // and a value is not kept beyond its result.
 
 import { Packr, Unpackr } from 'msgpackr'
+import { parseKeepingDigits } from '../../core/exact-json.ts'
 import { unpack } from '../../message-pack.ts'
 import { acceptWeight } from '../accept.ts'
 import { decodeJson, JSON_TYPE, UNDECLARED_TYPE } from '../json-body.ts'
 import { Refusal } from '../problems.ts'
 import { textOrBase64 } from '../version-reply.ts'
 import { quoted } from '../wording.ts'
+import { type Fields, isFields } from './fields.ts'
 import { prescanJson, prescanMessagePack } from './prescan.ts'
 
 export interface Format {
@@ -25,11 +27,28 @@ const JSON_FORMAT: Format = {
   mediaType: 'application/json',
   decode: (body): unknown => {
     prescanJson(body)
-    return decodeJson(body.toString())
+    const text = body.toString()
+    return withExactNumbers(decodeJson(text), text)
   },
   valueField: textOrBase64,
   encodeResult: (result) => Buffer.from(JSON.stringify(result)),
   encodeResponse: (results) => endingInList('{"results":[', results),
+}
+
+/** Matches every number that a round trip through a double may change, such as 1.0, -0 or one with many digits. */
+const INEXACT_NUMBER = /[:,[]\s*(?:-0|-?\d+[.eE]|-?\d{16})/
+
+/** Gives the numbers in each `json` field the digits that were sent. That takes a second, slower parse. */
+function withExactNumbers(batch: unknown, text: string): unknown {
+  const ops = operationsIn(batch)
+  if (!ops.some((op) => isFields(op) && op['json'] !== undefined) || !INEXACT_NUMBER.test(text)) return batch
+  for (const [at, exact] of operationsIn(decodeJson(text, parseKeepingDigits)).entries())
+    if (isFields(exact) && exact['json'] !== undefined) ops[at] = { ...(ops[at] as Fields), json: exact['json'] }
+  return batch
+}
+
+function operationsIn(batch: unknown): unknown[] {
+  return isFields(batch) && Array.isArray(batch['ops']) ? batch['ops'] : []
 }
 
 const packr = new Packr({ useRecords: false, variableMapSize: true })

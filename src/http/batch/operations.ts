@@ -15,6 +15,7 @@ import {
   type Defaults,
   FIELD_NAMES,
   type Fields,
+  hasValue,
   isFields,
   type ParsedRequest,
   readConditions,
@@ -127,7 +128,7 @@ function readIncrement(fields: Fields, defaults: Defaults, conditions: IncomingH
 /** A body is parsed only when its update runs, because the batch's limits do not bound the items inside strings. */
 function parseUpdate(fields: Fields, defaults: Defaults): Operation {
   const conditions = readConditions(fields, defaults)
-  const hasBody = (fields['text'] ?? fields['base64'] ?? fields['bytes'] ?? null) !== null
+  const hasBody = hasValue(fields)
   if (hasBody && (fields['add'] ?? fields['set'] ?? fields['remove'] ?? null) !== null)
     throw new Refusal('bad-body', 'an update takes either add, set and remove, or its JSON body as text, not both')
   const bytesMax = Math.min(UPDATE_BYTES_MAX, defaults.request.relaxesLimits ? Infinity : defaults.limits.valueBytesMax)

@@ -97,11 +97,17 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     operationId: 'getBucket',
     description: 'A bucket that was never configured uses the cluster’s defaults.',
     params: BucketPath,
-    answer: jsonDoc('The current settings.', BucketJson, headerDocs('ETag', 'Quorate-Generation')),
+    answer: jsonDoc(
+      'The current settings.',
+      BucketJson,
+      headerDocs('ETag', 'Quorate-Generation', 'Quorate-New-Buckets'),
+    ),
     problems: ['bad-key', 'key-too-long'],
     handler: (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
+      const policy = service.newBuckets?.policyFor(bucket)
+      if (policy) reply.header('quorate-new-buckets', policy)
       return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), node.getBucket(bucket))
     },
   })

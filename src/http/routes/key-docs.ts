@@ -36,6 +36,10 @@ function responses(
   return { ...docs, ...own }
 }
 
+/** A write may be the first to its bucket (`--new-buckets`). */
+const writeResponses: typeof responses = (own, ...problems) =>
+  responses(own, ...new Set([...problems, 'no-such-bucket', 'members-unreachable', 'upgrade-required'] as const))
+
 /** The headers that a problem response for a key carries besides the receipt, by status. */
 const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
   404: headerDocs('Quorate-Context', 'Quorate-Lease-Token', 'Quorate-Negative', 'Retry-After'),
@@ -180,7 +184,7 @@ export const PUT_SCHEMA: FastifySchema = {
     description: `The value, which may be empty. The default limit is ${HTTP_LIMITS.valueBytesMax} bytes.`,
     content: bytes,
   },
-  response: responses(
+  response: writeResponses(
     {
       200: {
         description: 'With `Prefer: return=representation`: the stored value, or the siblings as JSON.',
@@ -210,7 +214,7 @@ export const DELETE_SCHEMA: FastifySchema = {
   operationId: 'deleteKey',
   description:
     'Supersedes the versions that Quorate-Context covers. Without a context, it supersedes what a read of R primary replicas finds (`latest`). The request is idempotent: if nothing is found, nothing is written. `?sibling=` is refused, as on PUT, because the context selects the versions.',
-  response: responses(
+  response: writeResponses(
     {
       204: empty(
         'Deleted; the receipt says how many live versions were superseded.',
@@ -233,7 +237,7 @@ export const TOUCH_SCHEMA: FastifySchema = {
   operationId: 'touchKey',
   description:
     'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets. A key without a live value is 404, except with If-Match in an `atomic` bucket, where it is 412.',
-  response: responses(
+  response: writeResponses(
     { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Expires', 'ETag') },
     'not-found',
     'context-not-reached',
@@ -261,7 +265,7 @@ export const INCREMENT_SCHEMA: FastifySchema = {
   description:
     'Adds `by` to the value in an `atomic` or `counter` bucket, and returns the sum. A key without a value counts as 0. Quorate-TTL, or else the bucket’s default, applies only if the increment creates the key. With an Idempotency-Key, a retry through any node counts once. An `atomic` bucket stores decimal text and answers a retry with the first sum; a `counter` bucket returns the sum as far as the replicas that it read know it.',
   body: jsonBody(only({ by: optional(int64('Default: 1.')) })),
-  response: responses(
+  response: writeResponses(
     {
       200: jsonDoc(
         'The sum.',
@@ -309,7 +313,7 @@ export const UPDATE_SCHEMA: FastifySchema = {
   description:
     'Removes elements or fields, and then adds or sets others. A remove takes only what this request’s read, or else Quorate-Context, has seen, so a concurrent add survives. Quorate-TTL replaces the key’s expiry; the bucket’s default applies only if the update creates the key. A set or map has at most 10,000 entries and 256 KiB, and an element or field name at most 1024 bytes.',
   body: jsonBody(only(UPDATE_FIELDS)),
-  response: responses(
+  response: writeResponses(
     {
       200: jsonDoc(
         'The value after the update.',

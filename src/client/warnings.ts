@@ -1,0 +1,39 @@
+// Process warnings about calls that succeed but probably do not do what their caller meant. Each is given once for a bucket.
+
+import { shown } from './arguments.ts'
+
+/** A program may use any number of buckets. After this many warnings there are no more. */
+const WARNINGS_MAX = 1000
+
+export class Warnings {
+  readonly #given: Set<string> | null
+
+  constructor(isOn: boolean) {
+    this.#given = isOn ? new Set() : null
+  }
+
+  lossyUpdate(bucket: string, isLww: boolean): void {
+    const why = isLww ? 'has conflict=lww' : 'is not atomic and its handle has no merge function'
+    const advice = `use a bucket with conflict=atomic, or ${isLww ? 'a siblings bucket with ' : ''}a merge function`
+    this.#warn('QUORATE_LOSSY_UPDATE', bucket, `${why}, so update can lose a concurrent change; ${advice}`)
+  }
+
+  inexactCondition(bucket: string): void {
+    const effect = 'ifMatch and ifNoneMatch are not exact, and two concurrent writes can both pass a condition'
+    this.#warn('QUORATE_INEXACT_CONDITION', bucket, `is not atomic, so ${effect}; use a bucket with conflict=atomic`)
+  }
+
+  settingsKept(bucket: string, differences: readonly string[]): void {
+    if (differences.length === 0) return
+    const advice = 'to change them, call createBucket without keepExisting'
+    this.#warn('QUORATE_SETTINGS_KEPT', bucket, `exists, so keepExisting leaves ${differences.join(', ')}; ${advice}`)
+  }
+
+  #warn(code: string, bucket: string, predicate: string): void {
+    const id = `${code} ${bucket}`
+    if (this.#given === null || this.#given.has(id) || this.#given.size >= WARNINGS_MAX) return
+    this.#given.add(id)
+    const message = `bucket ${shown(bucket)} ${predicate}. The client option "warnings: false" turns this warning off.`
+    process.emitWarning(message, { type: 'QuorateWarning', code })
+  }
+}
