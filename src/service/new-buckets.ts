@@ -10,12 +10,14 @@ import { type Rejected, rejected } from './requests.ts'
 
 export type NewBucketPolicy = 'siblings' | NewBucketMode | 'refuse'
 
-type NewBucketsNode = Pick<NodeApi, 'getBucket' | 'generationOf' | 'prepareFirstWrite'>
+type NewBucketsNode = Pick<NodeApi, 'getBucket' | 'generationOf' | 'prepareFirstWrite' | 'devLinks'>
 
 type Write = Pick<DeleteOptions, 'bucket' | 'timeoutMs' | 'expectConflict' | 'precondition' | 'lease'>
 
 /** A mirror keeps its cursor here, with a token that may not create buckets. */
 const MIRROR_BUCKET = 'quorate-mirror'
+/** The console's playground, which only development mode has, demonstrates siblings here. */
+const PLAYGROUND_BUCKET = 'playground'
 
 const BOTH: readonly NewBucketMode[] = ['lww', 'atomic']
 /** The writes, each with the new modes that take it. */
@@ -40,7 +42,8 @@ export class NewBuckets {
   /** The policy that a write to this bucket would meet now. Null if the bucket's mode is decided. */
   policyFor(bucket: string): NewBucketPolicy | null {
     const { configured, reserved = false } = this.#node.getBucket(bucket)
-    return configured || reserved || bucket === MIRROR_BUCKET ? null : this.#policy
+    if (configured || reserved || bucket === MIRROR_BUCKET) return null
+    return bucket === PLAYGROUND_BUCKET && this.#node.devLinks !== null ? null : this.#policy
   }
 
   /**

@@ -100,7 +100,7 @@ test.for([true, false])('a URL may have a path prefix, with discover=%s', async 
     incoming.pipe(forwarded.on('error', () => response.destroy()))
   })
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void proxy.close().closeAllConnections())
+  onTestFinished(() => proxy.close().closeAllConnections())
   const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/a/b`
   await using client = await connect(discover ? `${url}/` : url.replace('http://', ''), { discover, timeout })
   const bucket = client.bucket(`proxied-${discover}`)

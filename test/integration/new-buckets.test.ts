@@ -116,6 +116,13 @@ describe('over HTTP', () => {
   })
 })
 
+test('the playground of the console keeps its siblings', async () => {
+  for (const site of [lww, refuse]) {
+    for (const n of [1, 2]) await ask(site, 'PUT', '/kv/playground/k', { n })
+    expect(await ask(site, 'GET', '/kv/playground/k')).toMatchObject({ status: 300 })
+  }
+})
+
 test('the Redis port creates its databases under refuse', async () => {
   const socket = connectSocket(refuse.cluster.node(0).sparePort, '127.0.0.1')
   socket.write(`AUTH ${writeToken}\r\nSELECT 3\r\nINCR n\r\nQUIT\r\n`)

@@ -1,7 +1,10 @@
 // What a first write makes of a bucket under `--new-buckets`, with members dead, cut off and outdated.
 
 import { expect, test } from 'vitest'
+import { TABLE } from '../../../src/cluster/bucket-messages.ts'
+import { encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
 import type { FirstWriteOutcome, NewBucketMode } from '../../../src/node/api.ts'
+import { CREATED_BUCKETS_MAX } from '../../../src/node/first-writes.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, hears, nodeOf, Scenario } from './scenario.ts'
 
@@ -66,6 +69,15 @@ test('a node that has missed the creation learns of it instead of refusing', asy
   const { buckets } = r1.node!.components!
   buckets.mergeEntry(BUCKET, { ...buckets.entryOf(BUCKET), revision: 1 })
   expect(await prepare(scenario, r0, null)).toEqual(READY)
+})
+
+test('a first write creates no bucket beyond the limit', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { buckets } = scenario.r0.node!.components!
+  const entry = { ...buckets.entryOf(BUCKET), revision: 1 }
+  const table = new Map(Array.from({ length: CREATED_BUCKETS_MAX }, (_, at) => [`b${at}`, entry]))
+  buckets.mergeMessage(Buffer.concat([Buffer.of(TABLE), encodeBucketTable(table)]))
+  expect(await prepare(scenario, scenario.r0, 'lww')).toEqual({ type: 'no-such-bucket', limit: CREATED_BUCKETS_MAX })
 })
 
 test('a write stops waiting at its timeout', async () => {
