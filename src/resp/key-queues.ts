@@ -4,7 +4,7 @@
 // Invariant: one call to the service at a time is in progress for a key.
 
 import type { Receiver } from '../core/receiver.ts'
-import { decodeHash } from '../core/atomic/hash.ts'
+import { collectionTypeOf } from '../core/atomic/collections.ts'
 import type { KvService } from '../service/kv-service.ts'
 import type { GetResult, PutResult } from '../service/requests.ts'
 import type { RedisCounters } from '../telemetry/traffic.ts'
@@ -108,7 +108,7 @@ export class KeyQueues<Tag = unknown> {
         return reject(errorOf(outcome), at)
       const content = outcome.type === 'found' ? outcome.versions[0]?.content : null
       if (method === 'get') this.#counters.countRead(Boolean(content))
-      const value = content ? (decodeHash(content) ? WRONG_TYPE : content.bytes) : null
+      const value = content ? (collectionTypeOf(content) ? WRONG_TYPE : content.bytes) : null
       this.#ends.resolve(outcome.type === 'stored' ? OK : value, tags[at] as Tag)
       this.#next((items[at] as Plain).key)
     }

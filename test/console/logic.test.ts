@@ -8,7 +8,7 @@ import { fromEditable, indented, isHash, textOf, toEditable } from '../../src/co
 import { type Facts, findingsAbout, findingsOf } from '../../src/console/overview/health.ts'
 import { extended } from '../../src/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../src/console/state/events.ts'
-import { decodeHash, HASH_TYPE } from '../../src/core/atomic/hash.ts'
+import { collectionTypeOf, HASH } from '../../src/core/atomic/collections.ts'
 import { Scopes } from '../../src/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -228,7 +228,7 @@ test('the editor takes the same values for a Redis hash as a node does', () => {
     fc.string(),
   )
   const agree = (bytes: Buffer): boolean =>
-    isHash(bytes) === (decodeHash({ contentType: HASH_TYPE, meta: [], bytes }) !== null)
+    isHash(bytes) === (collectionTypeOf({ contentType: HASH.contentType, meta: [], bytes }) !== null)
   fc.assert(
     fc.property(
       text.map((one) => Buffer.from(one)),

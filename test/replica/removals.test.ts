@@ -1,15 +1,15 @@
 // A full replica must judge a write without loading the value that it holds on disk.
 
 import { expect, test } from 'vitest'
-import { HASH_TYPE } from '../../src/core/atomic/hash.ts'
+import { HASH } from '../../src/core/atomic/collections.ts'
 import { withValue } from '../../src/core/causality/value-ref.ts'
 import { onlyRemoves } from '../../src/replica/removals.ts'
 import { A, version, write } from './memory-primary.ts'
 
 test.each([
   ['text/plain', 10, false],
-  [HASH_TYPE, 11, false],
-  [HASH_TYPE, 9, true],
+  [HASH.contentType, 11, false],
+  [HASH.contentType, 9, true],
 ])('an expiring %s of %i bytes over ten bytes on disk only removes: %s', (contentType, length, expected) => {
   const content = { contentType, meta: [], bytes: Buffer.alloc(length) }
   const next = { ...version({ actor: A, counter: 2 }, ''), content, expiresAtMs: 1000 }

@@ -118,7 +118,7 @@ function hexOf(bytes: Bytes): string {
 
 export const HASH_TYPE = 'application/vnd.quorate.hash+json'
 
-/** Whether Redis clients see a value of that type as a hash. These are the rules of `core/atomic/hash.ts`. */
+/** Whether Redis clients see a value of that type as a hash. These are the rules of `core/atomic/collections.ts`. */
 export function isHash(bytes: Uint8Array): boolean {
   const base64Of = (item: unknown): string | null => {
     if (typeof item === 'string')

@@ -4,7 +4,7 @@
 // A proposal that failed may still be adopted by a later round, so nothing may simply be applied again. A proposer finds
 // its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
 
-import { isSmallerHash } from './hash.ts'
+import { isSmallerCollection } from './collections.ts'
 import type { IdempotencyToken } from '../causality/version.ts'
 import type { Ballot } from './paxos.ts'
 import type { Register } from './register.ts'
@@ -97,7 +97,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   return {
     register: { revision, value, writers: [...others, { run, ballot }], results: window.close() },
     isChange: isRemembering || cell !== first,
-    addsData: value !== null && value.content !== held && !isSmallerHash(value.content, held),
+    addsData: value !== null && value.content !== held && !isSmallerCollection(value.content, held),
     results,
   }
 }

@@ -6,7 +6,7 @@
 // so the lists are append-only. An operation's name is also hashed into the fingerprint of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'
-import { decodeHash } from './hash.ts'
+import { collectionTypeOf } from './collections.ts'
 
 export const OPS = [
   'get',
@@ -57,7 +57,7 @@ export interface Step {
   readonly expiresAtMs: number | null
   /** For `increment`, the amount. For `append`, the greatest length that the value may reach. */
   readonly by: bigint | null
-  /** If set, the step fails with `wrong-type` when the value is a hash. */
+  /** If set, the step fails with `wrong-type` when the value is a hash, set or sorted set. */
   readonly needsString?: true | undefined
 }
 
@@ -175,7 +175,7 @@ export function applyStep(
 ): { readonly cell: Cell; readonly result: StepResult } {
   const version = before.revision + 1
   const at = { nowMs, version }
-  const isWrongType = step.needsString && before.value && decodeHash(before.value.content)
+  const isWrongType = step.needsString && before.value && collectionTypeOf(before.value.content)
   const holds = HOLDS[step.condition](before.value, step, at)
   const next = isWrongType ? 'wrong-type' : holds ? CHANGES[step.op](before.value, step, at) : 'unmet'
   const status = typeof next === 'string' ? next : 'done'

@@ -1,6 +1,6 @@
-// The commands on hashes. A hash is one value (`core/atomic/hash.ts`), so each command reads or rewrites all of it.
+// The commands on hashes. A hash is one value (`core/atomic/collections.ts`), so each command reads or rewrites all of it.
 
-import { decodeHash, encodeHash, type Hash } from '../../core/atomic/hash.ts'
+import { decodeCollection, encodeHash, HASH } from '../../core/atomic/collections.ts'
 import { GET, isInt64, parseInt64 } from '../../core/atomic/steps.ts'
 import type { Draft } from '../draft.ts'
 import { REPLY_TOO_LARGE } from '../failures.ts'
@@ -14,6 +14,8 @@ import { addFloats, floatOf, NOT_A_FLOAT } from './floats.ts'
 import { changing, DELETE, onKey, reading } from './plans.ts'
 import { scanOptionsOf } from './scans.ts'
 
+type Hash = Map<string, string>
+
 function textsOf(words: Words): string[] {
   return words.slice(2).map((word) => word.toString('latin1'))
 }
@@ -23,9 +25,9 @@ function bytesOf(text: string): Buffer {
 }
 
 function hashIn({ content }: Result): Hash {
-  const hash = content ? decodeHash(content) : new Map()
-  if (hash === null) throw WRONG_TYPE
-  return hash
+  const hash = content ? decodeCollection(HASH, content)?.values : []
+  if (hash === undefined) throw WRONG_TYPE
+  return new Map(hash)
 }
 
 function readingHash(arity: number, reply: (hash: Hash, texts: readonly string[]) => Reply): KeyCommand {

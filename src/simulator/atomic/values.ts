@@ -1,6 +1,6 @@
 // Converts between what nodes store and answer, and the numbers and answers of the linearizability checker.
 
-import { decodeHash, encodeHash } from '../../core/atomic/hash.ts'
+import { decodeCollection, encodeHash, HASH } from '../../core/atomic/collections.ts'
 import type { Step, StepResult } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import type { Answer } from '../checkers/linearizability.ts'
@@ -12,7 +12,7 @@ export function contentOf(value: number): Content {
 }
 
 export function valueOf(content: Content): number {
-  return Number(decodeHash(content)?.get('value') ?? Buffer.from(content.bytes).toString())
+  return Number(decodeCollection(HASH, content)?.values.get('value') ?? Buffer.from(content.bytes).toString())
 }
 
 export function answerOfStep({ op, needsString }: Step, result: StepResult): Answer {

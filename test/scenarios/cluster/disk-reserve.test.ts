@@ -1,7 +1,7 @@
 // Whatever writes to a small disk leaves its reserve, so that the node can restart, remove data and catch up.
 
 import { describe, expect, test } from 'vitest'
-import { encodeHash } from '../../../src/core/atomic/hash.ts'
+import { encodeHash } from '../../../src/core/atomic/collections.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
 import { BUCKET } from './atomic-helpers.ts'

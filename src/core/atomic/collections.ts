@@ -1,0 +1,146 @@
+// A Redis hash, set or sorted set as one value: a JSON array, whose content type says which of them it is.
+//
+//   hash        [[field, value], …]    in the order in which the fields were added
+//   set         [member, …]
+//   sorted set  [[member, score], …]   by score and then by member; a score is a number, "inf" or "-inf"
+//
+// A field, value or member is a string if it is valid UTF-8, and otherwise {"base64": "…"}. Any other value is a string
+// to Redis clients, also one with such a content type that is malformed, is empty or repeats a member.
+//
+// In memory, fields, values and members are binary strings: each character stands for one byte.
+
+import { valueLengthOf } from '../causality/value-ref.ts'
+import { type Content, NO_META } from '../causality/version.ts'
+import { DecodedValues } from './decoded-values.ts'
+
+/** The fields of a hash are its members. */
+export type Entry<Value> = readonly [member: string, value: Value]
+
+export interface Collection<Value> {
+  readonly members: readonly string[]
+  /** In the order of `members`. */
+  readonly values: ReadonlyMap<string, Value>
+}
+
+export interface CollectionType<Value> {
+  /** What `TYPE` answers. */
+  readonly name: 'hash' | 'set' | 'zset'
+  readonly contentType: string
+  /** Reads an element of the array. Null if it is malformed. */
+  entryOf(json: unknown): Entry<Value> | null
+  jsonOf(entry: Entry<Value>): unknown
+  /** Without it, members keep the order in which they were given. */
+  compare?(this: void, a: Entry<Value>, b: Entry<Value>): number
+}
+
+export const HASH: CollectionType<string> = {
+  name: 'hash',
+  contentType: 'application/vnd.quorate.hash+json',
+  entryOf: (json) => pairOf(json, bytesOf),
+  jsonOf: ([field, value]) => [jsonOf(field), jsonOf(value)],
+}
+
+export const SET: CollectionType<true> = {
+  name: 'set',
+  contentType: 'application/vnd.quorate.set+json',
+  entryOf: (json) => pairOf([json, true], () => true),
+  jsonOf: ([member]) => jsonOf(member),
+}
+
+export const SORTED_SET: CollectionType<number> = {
+  name: 'zset',
+  contentType: 'application/vnd.quorate.zset+json',
+  entryOf: (json) => pairOf(json, scoreOf),
+  jsonOf: ([member, score]) => [jsonOf(member), Number.isFinite(score) ? score : score > 0 ? 'inf' : '-inf'],
+  compare: (a, b) => (a[1] === b[1] ? (a[0] < b[0] ? -1 : 1) : a[1] < b[1] ? -1 : 1),
+}
+
+const TYPES: readonly CollectionType<unknown>[] = [HASH, SET, SORTED_SET]
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const ASCII = /^[^\x80-\uffff]*$/
+const decoded = new DecodedValues<Collection<unknown> | null>((collection) => collection?.members.length ?? 0)
+
+/** Null if the content is a string. */
+export function collectionTypeOf(content: Content): CollectionType<unknown> | null {
+  for (const type of TYPES) if (decodeCollection(type, content)) return type
+  return null
+}
+
+/** Whether both values are collections of one type and the first is smaller, as after `HDEL`. */
+export function isSmallerCollection(next: Content, held: Content | undefined): boolean {
+  if (next.contentType !== held?.contentType) return false
+  return TYPES.some(({ contentType }) => contentType === next.contentType) && valueLengthOf(next) < valueLengthOf(held)
+}
+
+/** Null if the content is not of this type. */
+export function decodeCollection<Value>(type: CollectionType<Value>, content: Content): Collection<Value> | null {
+  if (content.contentType !== type.contentType) return null
+  return decoded.get(content, () => parse(type, content.bytes)) as Collection<Value> | null
+}
+
+/** `values` must not be empty, and must not change afterwards. */
+export function encodeCollection<Value>(type: CollectionType<Value>, values: ReadonlyMap<string, Value>): Content {
+  const entries = type.compare ? [...values].sort(type.compare) : [...values]
+  const bytes = Buffer.from(JSON.stringify(entries.map((entry) => type.jsonOf(entry))))
+  const content = { contentType: type.contentType, meta: NO_META, bytes }
+  // The next command is likely to need what this one wrote.
+  decoded.get(content, () => collectionOf(type.compare ? new Map(entries) : values))
+  return content
+}
+
+export function encodeHash(fields: Iterable<Entry<string>>): Content {
+  return encodeCollection(HASH, new Map(fields))
+}
+
+export function encodeSet(members: Iterable<string>): Content {
+  return encodeCollection(SET, new Map(Array.from(members, (member) => [member, true])))
+}
+
+/** No score may be NaN. */
+export function encodeSortedSet(scores: Iterable<Entry<number>>): Content {
+  return encodeCollection(SORTED_SET, new Map(scores))
+}
+
+function collectionOf<Value>(values: ReadonlyMap<string, Value>): Collection<Value> {
+  return { members: [...values.keys()], values }
+}
+
+function parse<Value>(type: CollectionType<Value>, bytes: Uint8Array): Collection<Value> | null {
+  let json: unknown
+  try {
+    json = JSON.parse(utf8.decode(bytes))
+  } catch {
+    return null
+  }
+  if (!Array.isArray(json) || json.length === 0) return null
+  const entries = json.map((element) => type.entryOf(element))
+  if (!entries.every((entry) => entry !== null)) return null
+  const values = new Map(type.compare ? entries.sort(type.compare) : entries)
+  return values.size === entries.length ? collectionOf(values) : null
+}
+
+function pairOf<Value>(json: unknown, valueOf: (json: unknown) => Value | null): Entry<Value> | null {
+  if (!Array.isArray(json) || json.length !== 2) return null
+  const [member, value] = [bytesOf(json[0]), valueOf(json[1])]
+  return member === null || value === null ? null : [member, value]
+}
+
+function scoreOf(json: unknown): number | null {
+  return typeof json === 'number' ? json : json === 'inf' ? Infinity : json === '-inf' ? -Infinity : null
+}
+
+function bytesOf(json: unknown): string | null {
+  if (typeof json === 'string')
+    return ASCII.test(json) ? json : json.isWellFormed() ? Buffer.from(json).toString('latin1') : null
+  const base64: unknown = (json as { readonly base64?: unknown } | null)?.base64
+  const bytes = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
+  return bytes && bytes.toString('base64') === base64 ? bytes.toString('latin1') : null
+}
+
+function jsonOf(text: string): string | { readonly base64: string } {
+  if (ASCII.test(text)) return text
+  const bytes = Buffer.from(text, 'latin1')
+  const unicode = bytes.toString()
+  return bytes.equals(Buffer.from(unicode)) ? unicode : { base64: bytes.toString('base64') }
+}

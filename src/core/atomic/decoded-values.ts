@@ -1,0 +1,53 @@
+// Remembers what large values decode to, so that a read of one member does not parse a whole collection. A value is
+// found by its bytes and not by its key, so an entry cannot be stale and nothing has to invalidate it.
+
+import type { Content } from '../causality/version.ts'
+import { hashOfLongBytes } from '../hash64.ts'
+
+/** A smaller value decodes in microseconds. */
+const VALUE_BYTES_MIN = 2048
+/** The estimated memory of all entries. An entry that is larger by itself stays until the next one is added. */
+export const DECODED_BYTES_MAX: number = 32 << 20
+const MEMBER_OVERHEAD_BYTES = 100
+
+interface Remembered<Decoded> {
+  readonly bytes: Uint8Array
+  readonly decoded: Decoded
+  readonly weight: number
+}
+
+export class DecodedValues<Decoded> {
+  /** By content type and hash. The least recently used comes first. */
+  readonly #entries = new Map<string, Remembered<Decoded>>()
+  readonly #countMembers: (decoded: Decoded) => number
+  /** A script's time limit can stop this class between any two statements, so the sum may be too high, but never too low. */
+  #weight = 0
+
+  constructor(countMembers: (decoded: Decoded) => number) {
+    this.#countMembers = countMembers
+  }
+
+  get({ contentType, bytes }: Content, decode: () => Decoded): Decoded {
+    if (bytes.length < VALUE_BYTES_MIN) return decode()
+    const name = `${contentType} ${hashOfLongBytes(bytes).lo}`
+    let entry = this.#entries.get(name)
+    this.#forget(name)
+    if (entry === undefined || Buffer.compare(entry.bytes, bytes) !== 0) {
+      const decoded = decode()
+      const weight = 2 * bytes.length + MEMBER_OVERHEAD_BYTES * this.#countMembers(decoded)
+      // The bytes may be a view of a larger buffer, or of one that is used again.
+      entry = { bytes: new Uint8Array(bytes), decoded, weight }
+    }
+    while (this.#entries.size > 0 && this.#weight + entry.weight > DECODED_BYTES_MAX)
+      this.#forget(this.#entries.keys().next().value as string)
+    this.#weight += entry.weight
+    this.#entries.set(name, entry)
+    return entry.decoded
+  }
+
+  #forget(name: string): void {
+    const weight = this.#entries.get(name)?.weight ?? 0
+    this.#entries.delete(name)
+    this.#weight = this.#entries.size === 0 ? 0 : this.#weight - weight
+  }
+}
