@@ -142,6 +142,9 @@ export class QuorateNode implements NodeApi {
     return (this.#completenessPoll ??= whyIncomplete(this.#opened()).finally(() => (this.#completenessPoll = null)))
   }
 
+  readonly membersBelow = (level: number): readonly string[] =>
+    this.lifecycle.components?.featureLevels.membersBelow(level) ?? []
+
   nowMs(): number {
     return this.#options.clock.now()
   }

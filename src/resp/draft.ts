@@ -9,11 +9,13 @@ export class Draft {
   /** Time stands still, as in a Redis script. */
   readonly node: { nowMs(): number }
   readonly limits: { readonly valueBytesMax: number }
+  readonly random: () => number
 
-  constructor(cell: Cell, nowMs: number, valueBytesMax: number) {
+  constructor(cell: Cell, nowMs: number, valueBytesMax: number, random: () => number) {
     this.cell = cell
     this.node = { nowMs: () => nowMs }
     this.limits = { valueBytesMax }
+    this.random = random
   }
 
   apply(step: Step): StepResult {

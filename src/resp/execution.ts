@@ -35,7 +35,7 @@ export function jobOf(plan: CommandPlan, shared: Shared): Job {
     return exclusiveJob(async (execution) => plan.reply(await runOperations(operations, execution)))
   let gets = 0
   for (const { steps } of operations) for (const { op } of steps) if (op === 'get' || op === 'program') gets++
-  return new PlanJob(plan, gets === 0 ? 0 : gets * shared.node.largestValueBytes)
+  return new PlanJob(plan, gets === 0 ? 0 : gets * shared.node.largestValueBytes + (plan.reservedBytes ?? 0))
 }
 
 /** The job of the usual command, which has one key. It avoids allocating a promise. */

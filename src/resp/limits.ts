@@ -22,6 +22,9 @@ export const TRANSACTION_COMMANDS_MAX = 10_000
 export const PATTERN_BYTES_MAX: number = 4 * KIB
 /** The values or keys in one reply. */
 export const REPLY_BYTES_MAX: number = 64 * MIB
+/** The reply to SRANDMEMBER or HRANDFIELD with a negative count. */
+export const SAMPLE_MEMBERS_MAX = 100_000
+export const SAMPLE_BYTES_MAX: number = 16 * MIB
 
 /** The key operations of one connection that have started and whose replies are not written yet. */
 export const WINDOW_OPERATIONS = 256

@@ -10,7 +10,7 @@ import { type Context, createContext, Script } from 'node:vm'
 import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
 import type { ScriptRequest } from '../node/api.ts'
 import { wordOf } from './commands/arguments.ts'
-import { runOnDraft } from './commands/plans.ts'
+import { type MembersBelow, runOnDraft } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Draft } from './draft.ts'
 import { SCRIPT_MS_MAX } from './limits.ts'
@@ -34,8 +34,9 @@ interface Task {
 
 export class RedisPrograms implements Programs {
   readonly scripts: ScriptCache
+  readonly random: () => number
   readonly #valueBytesMax: number
-  readonly #random: () => number
+  readonly #membersBelow: MembersBelow
   readonly #tasks: Task[] = []
   #watchdog: { readonly script: Script; readonly context: Context } | null = null
   #needsLua = false
@@ -44,8 +45,9 @@ export class RedisPrograms implements Programs {
   #isWatched = false
   #runner: ScriptRunner | null = null
 
-  constructor(valueBytesMax: number, ask: AskMembers, random: () => number) {
-    this.#random = random
+  constructor(valueBytesMax: number, ask: AskMembers, random: () => number, membersBelow: MembersBelow) {
+    this.#membersBelow = membersBelow
+    this.random = random
     this.#valueBytesMax = valueBytesMax
     this.scripts = new ScriptCache(ask)
   }
@@ -74,7 +76,7 @@ export class RedisPrograms implements Programs {
       await setImmediate()
       // If Lua cannot be loaded, scripts fail and other commands still run.
       if (this.#needsLua && this.#runner?.isUsable !== true)
-        this.#runner = await ScriptRunner.load(this.scripts, this.#random()).catch(() => null)
+        this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#membersBelow).catch(() => null)
       for (const { resolve } of tasks.splice(0, this.#runSlice())) resolve()
     }
   }
@@ -127,7 +129,7 @@ export class RedisPrograms implements Programs {
 
   readonly #interpret: Interpreter = (bytes, cell, nowMs, replyBytesMax) => {
     const program = decodeProgram(bytes)
-    const draft = new Draft(cell, nowMs, this.#valueBytesMax)
+    const draft = new Draft(cell, nowMs, this.#valueBytesMax, this.random)
     const command = COMMANDS.get(wordOf(program.words[0]))
     const reply = packReply(
       command?.kind === 'key' ? runOnDraft(draft, command, program.words) : this.#runScript(program, draft),

@@ -21,6 +21,11 @@ export type Reply =
   /** Text for people, which RESP3 marks as such. */
   | { readonly verbatim: string }
   | { readonly map: readonly (readonly [Reply, Reply])[] }
+  | { readonly set: readonly Reply[] }
+  /** An array of pairs, which is flat in RESP2. */
+  | { readonly pairs: readonly (readonly [Reply, Reply])[] }
+  /** A floating-point number as Redis prints it, which is a bulk string in RESP2. */
+  | { readonly double: string }
   /** Several messages that answer one command, as after SUBSCRIBE. */
   | { readonly pushes: readonly (readonly Reply[])[] }
   | typeof NULL_ARRAY
@@ -31,6 +36,7 @@ export type Reply =
 export const NULL_ARRAY: unique symbol = Symbol('null array')
 export const OK: Reply = { status: 'OK' }
 
+const ELEMENT_BYTES = 16
 const ENCODED_OK = Buffer.from('+OK\r\n')
 
 export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
@@ -78,19 +84,40 @@ function encodeAny(reply: Reply, protocol: Protocol): Buffer {
     } else if (isArray(item)) {
       text += `*${item.length}\r\n`
       for (const element of item) add(element)
-    } else if ('map' in item) {
-      const entries = item.map
-      text += protocol === 3 ? `%${entries.length}\r\n` : `*${2 * entries.length}\r\n`
-      for (const entry of entries) for (const element of entry) add(element)
     } else if ('pushes' in item) {
       for (const push of item.pushes) {
         text += `${protocol === 3 ? '>' : '*'}${push.length}\r\n`
         for (const element of push) add(element)
       }
+    } else if (protocol === 2) add(asResp2(item))
+    else if ('double' in item) text += `,${item.double}\r\n`
+    else if ('pairs' in item) add(item.pairs)
+    else if ('set' in item) {
+      text += `~${item.set.length}\r\n`
+      for (const element of item.set) add(element)
+    } else if ('map' in item) {
+      text += `%${item.map.length}\r\n`
+      for (const entry of item.map) for (const element of entry) add(element)
     }
   }
   add(reply)
   return parts.length === 0 ? Buffer.from(text) : Buffer.concat([...parts, Buffer.from(text)])
+}
+
+/** Replaces a type that only RESP3 has, but not its elements. Null for any other reply. */
+export function asResp2(reply: Extract<Reply, object>): string | readonly Reply[] | null {
+  if (isArray(reply) || reply instanceof Uint8Array) return null
+  if ('double' in reply) return reply.double
+  if ('set' in reply) return reply.set
+  return 'pairs' in reply ? reply.pairs.flat() : 'map' in reply ? reply.map.flat() : null
+}
+
+/** An estimate of the memory that a reply takes. */
+export function weightOf(reply: Reply): number {
+  if (typeof reply === 'string' || reply instanceof Uint8Array) return ELEMENT_BYTES + reply.length
+  if (typeof reply !== 'object' || reply === null) return ELEMENT_BYTES
+  if (!isArray(reply)) return weightOf(asResp2(reply))
+  return reply.reduce<number>((sum, element) => sum + weightOf(element), ELEMENT_BYTES)
 }
 
 export function isArray(reply: Reply): reply is readonly Reply[] {

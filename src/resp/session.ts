@@ -6,6 +6,7 @@ import { STEP_BYTES_MAX } from '../service/limits.ts'
 import type { Caller } from '../service/requests.ts'
 import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
+import { whyTooNew } from './commands/plans.ts'
 import { scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
 import { UNSUPPORTED } from './commands/table.ts'
@@ -76,6 +77,8 @@ export class Session {
       })
       return this.#refuse(NO_AUTH, name)
     }
+    const tooNew = command.kind === 'key' && whyTooNew(command, name, this.#shared.node.membersBelow)
+    if (tooNew) return this.#refuseSupport(new ReplyError(tooNew))
     try {
       if (command.kind === 'control') return this.#control(name, words)
       if (this.#transaction !== null) return { reply: this.#transaction.add(command, words, bytes) }

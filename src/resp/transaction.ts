@@ -11,9 +11,10 @@ import { keysOf, programPlan } from './commands/plans.ts'
 import { declaredKeyOf, runScript } from './commands/scripts.ts'
 import { needsAtomic } from './databases.ts'
 import { exclusiveJob, groupSizeOf, type Job, jobOf, runOperations, type Task } from './execution.ts'
-import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
+import { REPLY_TOO_LARGE } from './failures.ts'
+import { COMMAND_BYTES_MAX, REPLY_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
 import type { Words } from './parser.ts'
-import { asReply, NULL_ARRAY, type Reply, ReplyError } from './reply.ts'
+import { asReply, NULL_ARRAY, type Reply, ReplyError, weightOf } from './reply.ts'
 import type { Watch } from './watch.ts'
 
 const QUEUED: Reply = { status: 'QUEUED' }
@@ -39,6 +40,7 @@ export class Transaction {
   #queued: { readonly command: Queueable; readonly words: Words }[] = []
   #count = 0
   #bytes = 0
+  #readBytes = 0
   #isAborted = false
   #refusal: ReplyError | null = null
 
@@ -140,7 +142,10 @@ export class Transaction {
     if (command.kind === 'scan') return (execution) => command.run(words, execution)
     let reply: Reply
     try {
-      if (command.kind === 'key') return command.plan(words, this.#shared)
+      if (command.kind === 'key') {
+        const plan = command.plan(words, this.#shared)
+        return command.access === 'write' ? plan : this.#limited(plan)
+      }
       if (command.kind === 'script') {
         const key = declaredKeyOf(words)
         return key ? programPlan(keyOf(key), words) : (execution) => runScript(command, words, execution)
@@ -150,6 +155,17 @@ export class Transaction {
       reply = asReply(error)
     }
     return { operations: [], reply: () => reply }
+  }
+
+  /** A reply can be far larger than the value that was read, because HMGET and SRANDMEMBER may repeat a member. */
+  #limited(plan: CommandPlan): CommandPlan {
+    const reply: CommandPlan['reply'] = (results) => {
+      if (this.#readBytes > REPLY_BYTES_MAX) return REPLY_TOO_LARGE
+      const read = plan.reply(results)
+      this.#readBytes += weightOf(read)
+      return read
+    }
+    return { ...plan, reply }
   }
 }
 

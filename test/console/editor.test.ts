@@ -70,6 +70,25 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     expect([await textOf('both', 'meta'), await stored()]).toMatchObject(['c', meta])
   })
 
+  test.for([
+    ['set', '["<b>red</b>",{"base64":"/w=="}]', '["a","a"]', '["a","b"]'],
+    ['zset', '[["<b>red</b>",1.5],["top","inf"]]', '[["a","high"]]', '[["a",2]]'],
+  ] as const)('a Redis %s is shown, and an edit keeps it one', async ([type, stored, malformed, edited]) => {
+    const contentType = `application/vnd.quorate.${type}+json`
+    await put('lww', type, stored, { 'content-type': contentType })
+    await open('lww', type)
+    await shows(page, '"<b>red</b>"')
+    await press(page, 'Edit')
+    await editor().fill(malformed)
+    await press(page, 'Save')
+    await shows(page, 'set is a list of different strings')
+    await editor().fill(edited)
+    await press(page, 'Save')
+    await saved()
+    expect(JSON.parse(await textOf('lww', type))).toEqual(JSON.parse(edited))
+    expect((await head('lww', type)).headers.get('content-type')).toBe(contentType)
+  })
+
   test.for(['edited', 'created'])('a draft of a key that is %s outlives a concurrent write', async (key) => {
     if (key === 'edited') await put('lww', key, 'old')
     await open('lww', key)

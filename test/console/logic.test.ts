@@ -4,11 +4,11 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { mayRead, mayWrite } from '../../src/console/api/scopes.ts'
 import type { Member, Vitals } from '../../src/console/api/types.ts'
-import { fromEditable, indented, isHash, textOf, toEditable } from '../../src/console/data/bytes.ts'
+import { fromEditable, indented, brokenRedisRule, textOf, toEditable } from '../../src/console/data/bytes.ts'
 import { type Facts, findingsAbout, findingsOf } from '../../src/console/overview/health.ts'
 import { extended } from '../../src/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../src/console/state/events.ts'
-import { collectionTypeOf, HASH } from '../../src/core/atomic/collections.ts'
+import { COLLECTION_TYPES, collectionTypeOf } from '../../src/core/atomic/collections.ts'
 import { Scopes } from '../../src/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -209,12 +209,13 @@ test('the console reads scopes as the node does', () => {
   )
 })
 
-test('the editor takes the same values for a Redis hash as a node does', () => {
+test.for(COLLECTION_TYPES)('the editor takes the same values for a Redis $name as a node does', ({ contentType }) => {
   const item = fc.constantFrom<unknown>(
     'a',
     'é',
     '\ud800',
     1,
+    'inf',
     null,
     { base64: 'YQ==' },
     { base64: 'w6k=' },
@@ -228,7 +229,7 @@ test('the editor takes the same values for a Redis hash as a node does', () => {
     fc.string(),
   )
   const agree = (bytes: Buffer): boolean =>
-    isHash(bytes) === (collectionTypeOf({ contentType: HASH.contentType, meta: [], bytes }) !== null)
+    (brokenRedisRule(contentType, bytes) === null) === (collectionTypeOf({ contentType, meta: [], bytes }) !== null)
   fc.assert(
     fc.property(
       text.map((one) => Buffer.from(one)),

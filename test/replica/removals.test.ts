@@ -1,7 +1,7 @@
 // A full replica must judge a write without loading the value that it holds on disk.
 
 import { expect, test } from 'vitest'
-import { HASH } from '../../src/core/atomic/collections.ts'
+import { HASH, SET, SORTED_SET } from '../../src/core/atomic/collections.ts'
 import { withValue } from '../../src/core/causality/value-ref.ts'
 import { onlyRemoves } from '../../src/replica/removals.ts'
 import { A, version, write } from './memory-primary.ts'
@@ -10,6 +10,9 @@ test.each([
   ['text/plain', 10, false],
   [HASH.contentType, 11, false],
   [HASH.contentType, 9, true],
+  [SET.contentType, 11, false],
+  [SET.contentType, 9, true],
+  [SORTED_SET.contentType, 9, true],
 ])('an expiring %s of %i bytes over ten bytes on disk only removes: %s', (contentType, length, expected) => {
   const content = { contentType, meta: [], bytes: Buffer.alloc(length) }
   const next = { ...version({ actor: A, counter: 2 }, ''), content, expiresAtMs: 1000 }

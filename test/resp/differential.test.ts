@@ -12,6 +12,7 @@ import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { type PortBlock, reservePorts } from '../../src/testing/port-blocks.ts'
 import { configure, startRespCluster } from './cluster.ts'
+import { collectionCommand, COLLECTION_CASES } from './collection-commands.ts'
 import { SCRIPTS } from './lua-scripts.ts'
 import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 import { probe, TOOLS_ENV } from './tools.ts'
@@ -124,6 +125,7 @@ class Generator {
       () => [this.pick(['HMGET', 'HDEL']), key(), ...this.#some(4, field)],
       () => [this.pick(['HGETALL', 'HLEN', 'HKEYS', 'HVALS']), key()],
       () => ['HSCAN', key(), this.pick([0, 0, 'x']), ...this.pick([[], ['MATCH', '?'], ['COUNT', 1], ['TYPE', 'a']])],
+      ...Array.from({ length: 8 }, () => () => collectionCommand((items) => this.pick(items), key())),
       () => [this.pick(['EVAL', 'EVAL', 'EVAL_RO']), this.pick(SCRIPTS), 1, key(), value()],
       () => [
         this.pick(['EVALSHA', 'EVALSHA_RO']),
@@ -198,9 +200,12 @@ class Generator {
   }
 }
 
+const UNORDERED = new Set(['KEYS', 'SMEMBERS', 'SPOP', 'SRANDMEMBER'])
+
 function normalized(commands: readonly Word[][], replies: readonly Wire[]): Wire[] {
   const one = ([name]: readonly Word[], reply: Wire): Wire => {
-    if (name === 'KEYS' && Array.isArray(reply)) return (reply as string[]).toSorted()
+    if (UNORDERED.has(String(name)) && Array.isArray(reply)) return (reply as string[]).toSorted()
+    if (name === 'SSCAN' && Array.isArray(reply)) return reply.with(2, (reply[2] as string[]).toSorted())
     if (!/^P?(?:TTL|EXPIRETIME)$/.test(String(name)) || typeof reply !== 'string' || !/^:\d/.test(reply)) return reply
     const seconds = Number(reply.slice(1)) / (String(name).startsWith('P') ? 1000 : 1)
     return `about ${Math.round((seconds - (String(name).endsWith('TTL') ? 0 : Date.now() / 1000)) / STEP_S)} steps`
@@ -238,7 +243,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
     ports?.release()
   })
 
-  it('for every script, on a missing key, a string and a hash', async ({ skip }) => {
+  it('for every script, on a missing key, and each type', async ({ skip }) => {
     if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
     const { port } = ports
     using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
@@ -248,6 +253,8 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
         ['TIME', 'x'],
         ['SET', 'k', '7'],
         ['HSET', 'k', 'a', 'b'],
+        ['SADD', 'k', 'a'],
+        ['ZADD', 'k', 1, 'a'],
       ].flatMap((first) => [['DEL', 'k'], first, ['EVAL', script, 1, 'k', '7']]),
     )
     commands.push(['HELLO', 4], ['SELECT', 5], ['MULTI'], ['WATCH', 'k'], ['RESET'], ['EXEC'], ['TYPE', 'k'])
@@ -255,6 +262,21 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
       normalized(commands, await theirs.pipeline(...commands)),
     )
   })
+
+  for (const [mode, database] of Object.entries({ atomic: 0, cache: 3 }))
+    for (const protocol of [2, 3])
+      it(`for sets and sorted sets in a bucket of the kind ${mode}, RESP${protocol}`, async ({ skip }) => {
+        if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
+        const { port } = ports
+        using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+        using ours = await RawClient.connect(cluster.node(protocol % 3).sparePort)
+        for (const client of [theirs, ours]) await client.pipeline(`HELLO ${protocol}`, `SELECT ${database}`, 'FLUSHDB')
+        const generator = new Generator(database + protocol, mode)
+        const random = Array.from({ length: 1500 * SEEDS }, () => collectionCommand((items) => generator.pick(items)))
+        const commands = [...COLLECTION_CASES, ...random]
+        const [expected, actual] = await Promise.all([theirs.pipeline(...commands), ours.pipeline(...commands)])
+        expect(normalized(commands, actual)).toEqual(normalized(commands, expected))
+      })
 
   for (const mode of ['atomic', 'lww', 'cache'])
     for (const protocol of [2, 3])
@@ -288,7 +310,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
               generator.pick(PATTERNS),
               'COUNT',
               generator.pick([1, 3, 100]),
-              ...generator.pick([[], ['TYPE', 'hash'], ['TYPE', 'string']]),
+              ...generator.pick([[], ...['hash', 'string', 'set', 'zset'].map((type) => ['TYPE', type])]),
             ]
             expect(await scanAll([ours], ...options)).toEqual([...new Set(await scanAll([theirs], ...options))])
           }

@@ -10,6 +10,10 @@ redis.call('hset', KEYS[1], 'n', ARGV[1]) return { redis.pcall('hincrby', KEYS[1
 return { redis.call('type', KEYS[1]), redis.pcall('strlen', KEYS[1]), redis.call('mget', KEYS[1]), redis.call('persist', KEYS[1]) }
 redis.call('set', KEYS[1], cjson.encode({ ARGV[1], 1.5, { a = true } })) return cjson.decode(redis.call('get', KEYS[1]))
 for _, n in ipairs { 0.1, 1e17, -3, 2 ^ 53, 1e-5, 123456789012345 } do redis.call('append', KEYS[1], n) end return redis.call('get', KEYS[1])
+redis.call('zadd', KEYS[1], 0.1, 'a', 1e17, 'b', math.huge, 'c', -1 / 0, 'd', -0, 'e', 1798431251000.5, 'f', 2 ^ 50 + 0.25, 'g') return { redis.call('zrange', KEYS[1], 0, -1, 'withscores'), redis.call('zmscore', KEYS[1], 'b', 'none'), redis.call('zincrby', KEYS[1], 0.2, 'a'), redis.call('zpopmin', KEYS[1]), redis.call('zpopmax', KEYS[1], 2) }
+redis.call('zadd', KEYS[1], 'inf', 'a') local score = redis.call('zscore', KEYS[1], 'a') return { type(score), tonumber(score) == math.huge, type(redis.call('zscore', KEYS[1], 'none')), type(redis.call('zrank', KEYS[1], 'a')), redis.pcall('zincrby', KEYS[1], '-inf', 'a'), redis.pcall('zadd', KEYS[1], 0 / 0, 'a') }
+redis.call('sadd', KEYS[1], 10, -2, 3) local all = redis.call('smembers', KEYS[1]) table.sort(all) return { all, redis.call('smismember', KEYS[1], 3, 4), #redis.call('spop', KEYS[1], 99), type(redis.call('spop', KEYS[1])), redis.call('type', KEYS[1]) }
+redis.call('del', KEYS[1]) redis.call('hset', KEYS[1], 'a', ARGV[1]) return { redis.call('hrandfield', KEYS[1], -2, 'withvalues'), redis.call('hrandfield', KEYS[1]) }
 return { pcall(redis.call, 'hget', KEYS[1], 'a') }
 return { pcall(error, { err = 'a b' }) }
 return coroutine.wrap(function() coroutine.yield(redis.call('exists', KEYS[1])) end)()

@@ -116,28 +116,53 @@ function hexOf(bytes: Bytes): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ')
 }
 
-export const HASH_TYPE = 'application/vnd.quorate.hash+json'
+interface RedisType {
+  /** Completes "A Redis …". */
+  readonly rule: string
+  /** The member in an element of the array, in base64. It throws or returns null if the element is malformed. */
+  readonly memberOf: (element: unknown) => string | null
+}
 
-/** Whether Redis clients see a value of that type as a hash. These are the rules of `core/atomic/collections.ts`. */
-export function isHash(bytes: Uint8Array): boolean {
-  const base64Of = (item: unknown): string | null => {
-    if (typeof item === 'string')
-      return item.isWellFormed()
-        ? btoa(Array.from(new TextEncoder().encode(item), (byte) => String.fromCharCode(byte)).join(''))
-        : null
-    const { base64 } = item as { readonly base64: string }
-    return btoa(atob(base64)) === base64 ? base64 : null
-  }
+/** By content type. These are the rules of `core/atomic/collections.ts`. */
+const REDIS_TYPES = new Map<string, RedisType>(
+  Object.entries({
+    'application/vnd.quorate.hash+json': {
+      rule: 'hash is a list of pairs of strings with different fields, such as [["age", "7"]]',
+      memberOf: firstOfPair((value) => canonicalOf(value) !== null),
+    },
+    'application/vnd.quorate.set+json': {
+      rule: 'set is a list of different strings, such as ["red", "green"]',
+      memberOf: canonicalOf,
+    },
+    'application/vnd.quorate.zset+json': {
+      rule: 'sorted set is a list of different strings, each paired with its score, such as [["ada", 7], ["bob", "inf"]]',
+      memberOf: firstOfPair((score) => typeof score === 'number' || score === 'inf' || score === '-inf'),
+    },
+  }),
+)
+
+function firstOfPair(isSecond: (item: unknown) => boolean): RedisType['memberOf'] {
+  return (pair) => (Array.isArray(pair) && pair.length === 2 && isSecond(pair[1]) ? canonicalOf(pair[0]) : null)
+}
+
+function canonicalOf(item: unknown): string | null {
+  if (typeof item === 'string')
+    return item.isWellFormed()
+      ? btoa(Array.from(new TextEncoder().encode(item), (byte) => String.fromCharCode(byte)).join(''))
+      : null
+  const { base64 } = item as { readonly base64: string }
+  return btoa(atob(base64)) === base64 ? base64 : null
+}
+
+/** The rule that a value breaks if its content type is that of a Redis collection, but clients would see a string. */
+export function brokenRedisRule(contentType: string, bytes: Uint8Array): string | null {
+  const type = REDIS_TYPES.get(contentType)
+  if (type === undefined) return null
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-    const pairs = (JSON.parse(text) as unknown[][]).map((pair) => pair.map(base64Of))
-    const fields = new Set(pairs.map(([field]) => field))
-    return (
-      pairs.length > 0 &&
-      fields.size === pairs.length &&
-      pairs.every((pair) => pair.length === 2 && !pair.includes(null))
-    )
+    const members = (JSON.parse(text) as unknown[]).map(type.memberOf)
+    return members.length > 0 && new Set(members).size === members.length && !members.includes(null) ? null : type.rule
   } catch {
-    return false
+    return type.rule
   }
 }

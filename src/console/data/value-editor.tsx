@@ -8,7 +8,7 @@ import { formatBytes } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Button, Failure, IconButton, Loading, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
-import { bestFormat, type Format, FORMATS, fromEditable, HASH_TYPE, isHash, isJson, toEditable } from './bytes.ts'
+import { bestFormat, brokenRedisRule, type Format, FORMATS, fromEditable, isJson, toEditable } from './bytes.ts'
 import { headersOf, type NewValue, remainingTtl } from './new-value.ts'
 
 const TYPES: Readonly<Record<Format, string>> = {
@@ -72,10 +72,8 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
   }
   const save = async (): Promise<void> => {
     const edited = draft && !file ? bytesOf(draft) : null
-    if (edited && contentType === HASH_TYPE && !isHash(edited))
-      throw new Error(
-        'A Redis hash is a list of pairs of strings with different fields, such as [["age", "7"]]. To store a string, change the content type.',
-      )
+    const rule = edited && brokenRedisRule(contentType, edited)
+    if (rule) throw new Error(`A Redis ${rule}. To store a string, change the content type.`)
     const isReplaced = file !== null || edited !== original
     const time = expiry === 'keep' && base ? remainingTtl(base) : expiry === 'ttl' ? ttl.trim() : expiry
     const entries = meta.filter(([name, value]) => name !== '' || value !== '')

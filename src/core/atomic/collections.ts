@@ -52,25 +52,28 @@ export const SORTED_SET: CollectionType<number> = {
   contentType: 'application/vnd.quorate.zset+json',
   entryOf: (json) => pairOf(json, scoreOf),
   jsonOf: ([member, score]) => [jsonOf(member), Number.isFinite(score) ? score : score > 0 ? 'inf' : '-inf'],
-  compare: (a, b) => (a[1] === b[1] ? (a[0] < b[0] ? -1 : 1) : a[1] < b[1] ? -1 : 1),
+  compare: compareScored,
 }
 
-const TYPES: readonly CollectionType<unknown>[] = [HASH, SET, SORTED_SET]
+/** A position in this list travels in the result of a step, so the list is append-only. */
+export const COLLECTION_TYPES: readonly CollectionType<unknown>[] = [HASH, SET, SORTED_SET]
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const ASCII = /^[^\x80-\uffff]*$/
 const decoded = new DecodedValues<Collection<unknown> | null>((collection) => collection?.members.length ?? 0)
 
 /** Null if the content is a string. */
 export function collectionTypeOf(content: Content): CollectionType<unknown> | null {
-  for (const type of TYPES) if (decodeCollection(type, content)) return type
+  for (const type of COLLECTION_TYPES) if (decodeCollection(type, content)) return type
   return null
 }
 
 /** Whether both values are collections of one type and the first is smaller, as after `HDEL`. */
 export function isSmallerCollection(next: Content, held: Content | undefined): boolean {
   if (next.contentType !== held?.contentType) return false
-  return TYPES.some(({ contentType }) => contentType === next.contentType) && valueLengthOf(next) < valueLengthOf(held)
+  return (
+    COLLECTION_TYPES.some(({ contentType }) => contentType === next.contentType) &&
+    valueLengthOf(next) < valueLengthOf(held)
+  )
 }
 
 /** Null if the content is not of this type. */
@@ -79,7 +82,7 @@ export function decodeCollection<Value>(type: CollectionType<Value>, content: Co
   return decoded.get(content, () => parse(type, content.bytes)) as Collection<Value> | null
 }
 
-/** `values` must not be empty, and must not change afterwards. */
+/** `values` must not be empty, must have no score of −0, and must not change afterwards. */
 export function encodeCollection<Value>(type: CollectionType<Value>, values: ReadonlyMap<string, Value>): Content {
   const entries = type.compare ? [...values].sort(type.compare) : [...values]
   const bytes = Buffer.from(JSON.stringify(entries.map((entry) => type.jsonOf(entry))))
@@ -97,9 +100,18 @@ export function encodeSet(members: Iterable<string>): Content {
   return encodeCollection(SET, new Map(Array.from(members, (member) => [member, true])))
 }
 
-/** No score may be NaN. */
+/** No score may be NaN. As in a small sorted set of Redis, −0 becomes 0. */
 export function encodeSortedSet(scores: Iterable<Entry<number>>): Content {
-  return encodeCollection(SORTED_SET, new Map(scores))
+  return encodeCollection(SORTED_SET, new Map(Array.from(scores, ([member, score]) => [member, score + 0])))
+}
+
+export function compareScored(a: Entry<number>, b: Entry<number>): number {
+  if (a[1] !== b[1]) return a[1] < b[1] ? -1 : 1
+  return a[0] < b[0] ? -1 : Number(a[0] > b[0])
+}
+
+export function isAscii(text: string): boolean {
+  return !/[\x80-\uffff]/.test(text)
 }
 
 function collectionOf<Value>(values: ReadonlyMap<string, Value>): Collection<Value> {
@@ -126,20 +138,21 @@ function pairOf<Value>(json: unknown, valueOf: (json: unknown) => Value | null):
   return member === null || value === null ? null : [member, value]
 }
 
+/** Adding 0 turns −0 into 0. */
 function scoreOf(json: unknown): number | null {
-  return typeof json === 'number' ? json : json === 'inf' ? Infinity : json === '-inf' ? -Infinity : null
+  return typeof json === 'number' ? json + 0 : json === 'inf' ? Infinity : json === '-inf' ? -Infinity : null
 }
 
 function bytesOf(json: unknown): string | null {
   if (typeof json === 'string')
-    return ASCII.test(json) ? json : json.isWellFormed() ? Buffer.from(json).toString('latin1') : null
+    return isAscii(json) ? json : json.isWellFormed() ? Buffer.from(json).toString('latin1') : null
   const base64: unknown = (json as { readonly base64?: unknown } | null)?.base64
   const bytes = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
   return bytes && bytes.toString('base64') === base64 ? bytes.toString('latin1') : null
 }
 
 function jsonOf(text: string): string | { readonly base64: string } {
-  if (ASCII.test(text)) return text
+  if (isAscii(text)) return text
   const bytes = Buffer.from(text, 'latin1')
   const unicode = bytes.toString()
   return bytes.equals(Buffer.from(unicode)) ? unicode : { base64: bytes.toString('base64') }

@@ -6,7 +6,7 @@
 // so the lists are append-only. An operation's name is also hashed into the fingerprint of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'
-import { collectionTypeOf } from './collections.ts'
+import { COLLECTION_TYPES, collectionTypeOf } from './collections.ts'
 
 export const OPS = [
   'get',
@@ -84,7 +84,10 @@ export interface StepResult {
   readonly expiresAtMs: number | null
   /** For `get`. For `program`, its reply. */
   readonly content: Content | null
-  /** For `increment`, the new value. For `append` and `strlen`, the value's length in bytes. */
+  /**
+   * For `increment`, the new value. For `append` and `strlen`, the value's length in bytes. With `wrong-type`, the
+   * position of the value's type in `COLLECTION_TYPES`; a member of feature level 2 has only hashes, and sends null.
+   */
   readonly sum: bigint | null
 }
 
@@ -175,9 +178,9 @@ export function applyStep(
 ): { readonly cell: Cell; readonly result: StepResult } {
   const version = before.revision + 1
   const at = { nowMs, version }
-  const isWrongType = step.needsString && before.value && collectionTypeOf(before.value.content)
+  const wrongType = step.needsString && before.value && collectionTypeOf(before.value.content)
   const holds = HOLDS[step.condition](before.value, step, at)
-  const next = isWrongType ? 'wrong-type' : holds ? CHANGES[step.op](before.value, step, at) : 'unmet'
+  const next = wrongType ? 'wrong-type' : holds ? CHANGES[step.op](before.value, step, at) : 'unmet'
   const status = typeof next === 'string' ? next : 'done'
   const isSame = typeof next === 'string' || (next === before.value && step.op !== 'clear')
   const cell = isSame ? before : { revision: version, value: next }
@@ -191,7 +194,7 @@ export function applyStep(
     writtenAtMs: value?.writtenAtMs ?? 0,
     expiresAtMs: value?.expiresAtMs ?? null,
     content: shown && step.op === 'get' ? shown : null,
-    sum: shown ? sumOf(step.op, shown) : null,
+    sum: shown ? sumOf(step.op, shown) : wrongType ? BigInt(COLLECTION_TYPES.indexOf(wrongType)) : null,
   }
   return { cell, result }
 }

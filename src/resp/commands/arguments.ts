@@ -42,6 +42,15 @@ export function integerOf(word: Buffer = NOTHING): bigint {
   return value
 }
 
+/** The count of SPOP, ZPOPMIN and ZPOPMAX. Null if there is none. */
+export function popCountOf(words: Words): number | null {
+  if (words.length > 3) throw SYNTAX
+  if (words.length < 3) return null
+  const count = parseInt64(wordOf(words[2])) ?? -1n
+  if (count < 0n) throw new ReplyError('ERR value is out of range, must be positive')
+  return Number(count)
+}
+
 export function cursorOf(word: Buffer | undefined): number {
   const cursor = wordOf(word)
   if (!/^\d{1,20}$/.test(cursor) || BigInt(cursor) >= 2n ** 64n) throw new ReplyError('ERR invalid cursor')

@@ -18,13 +18,15 @@ import type { ScriptCache } from '../script-cache.ts'
 export interface Context {
   readonly node: Pick<NodeApi, 'nowMs'>
   readonly limits: Pick<RespLimits, 'valueBytesMax'>
+  /** Returns a number from 0 up to, but not including, 1. */
+  readonly random: () => number
 }
 
 /** State shared by all connections to a port. */
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
-    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket'
+    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket' | 'membersBelow'
   >
   readonly programs: Programs & { readonly scripts: ScriptCache }
   readonly counters: RedisCounters
@@ -62,6 +64,8 @@ export interface CommandPlan {
   readonly operations: readonly KeyOperation[]
   /** Gets the results of all steps, in order. */
   readonly reply: (results: readonly Result[]) => Reply
+  /** What the reply may take beyond the values that the steps read. */
+  readonly reservedBytes?: number
 }
 
 interface Described {
@@ -74,6 +78,8 @@ export interface KeyCommand extends Described {
   readonly access: 'readonly' | 'write'
   /** For a command with several keys: the distance in words between them. The first argument is always a key. */
   readonly keyStep?: 1 | 2
+  /** The feature level that every member needs for this command. */
+  readonly level?: number
   readonly plan: (words: Words, context: Context) => CommandPlan
   /** For a command whose change depends on the value: runs it on a copy of the key, at a primary (`programs.ts`). */
   readonly change?: (words: Words, draft: Draft) => Reply

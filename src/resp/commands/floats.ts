@@ -1,5 +1,5 @@
-// The arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints 17 decimals, so 0.1 + 0.2 is 0.3 there, and not
-// with JavaScript's numbers.
+// Floating-point numbers as Redis prints them, and the arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints 17
+// decimals, so 0.1 + 0.2 is 0.3 there, and not with JavaScript's numbers.
 
 import { ReplyError } from '../reply.ts'
 
@@ -12,6 +12,22 @@ const MANTISSA_BITS = 64
 const EXPONENT = { min: -16_445, max: 16_384 }
 const DECIMALS = 17
 const CHARS_MAX = 5 * 1024 - 1
+
+/** As C's `%.{digits}g`. */
+export function formatNumber(value: number, digits: number): string {
+  if (!Number.isFinite(value)) return Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf'
+  const [sign, size] = [value < 0 || Object.is(value, -0) ? '-' : '', Math.abs(value)]
+  if (Number.isSafeInteger(size) && size < 10 ** digits) return sign + size
+  // C rounds a tie to the even digit, and JavaScript rounds it up.
+  const isTie = (places: number): boolean => /^[02468]50*e/.test(size.toExponential(places).slice(digits))
+  const [mantissa = '', power] = size.toExponential(isTie(digits) && isTie(100) ? digits : digits - 1).split('e')
+  const exponent = Number(power)
+  const isPlain = exponent >= -4 && exponent < digits
+  const figures = '0'.repeat(isPlain && exponent < 0 ? -exponent : 0) + mantissa.replace('.', '').slice(0, digits)
+  const point = isPlain && exponent > 0 ? exponent + 1 : 1
+  const text = `${sign}${figures.slice(0, point)}.${figures.slice(point)}`.replace(/\.?0*$/, '')
+  return isPlain ? text : `${text}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`
+}
 
 /** Null if it is no decimal number within the range of such a float. */
 export function floatOf(bytes: Uint8Array): Float | null {

@@ -1,5 +1,6 @@
 // The commands on the existence and expiry of keys.
 
+import { COLLECTION_TYPES } from '../../core/atomic/collections.ts'
 import { type Condition, GET, type Step } from '../../core/atomic/steps.ts'
 import type { Result } from '../key-operation.ts'
 import { ReplyError } from '../reply.ts'
@@ -43,8 +44,9 @@ function expireCommand(unit: TimeUnit): KeyCommand {
 }
 
 /** For the result of `STRLEN`. */
-export function typeOf({ status, existed }: Result): string {
-  return status === 'wrong-type' ? 'hash' : existed ? 'string' : 'none'
+export function typeOf({ status, existed, sum }: Result): string {
+  if (status === 'wrong-type') return COLLECTION_TYPES[Number(sum ?? 0)]?.name ?? 'unknown'
+  return existed ? 'string' : 'none'
 }
 
 function timeToLive(unitMs: number, isAbsolute: boolean = false): KeyCommand {

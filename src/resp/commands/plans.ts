@@ -51,6 +51,18 @@ export function changing(arity: number, change: NonNullable<KeyCommand['change']
   return { ...writing(arity, (words) => programPlan(keyOf(words[1]), words)), change }
 }
 
+export type MembersBelow = (level: number) => readonly string[]
+
+/**
+ * The text of the refusal if a member is too old for the command. A database needs level 1, so level 0 only means that
+ * the member's level is not known yet. Such a member gets no commands.
+ */
+export function whyTooNew({ level }: KeyCommand, name: string, membersBelow: MembersBelow): string | null {
+  const older = level === undefined ? [] : membersBelow(level).filter((member) => !membersBelow(1).includes(member))
+  if (older.length === 0) return null
+  return `UPGRADE '${name}' needs a newer version of Quorate on every member; upgrade these first: ${older.join(', ')}`
+}
+
 /** The words of a key command that are keys. */
 export function keysOf({ keyStep }: KeyCommand, words: Words): readonly Buffer[] {
   return words.filter((_, at) => at > 0 && (at - 1) % (keyStep ?? Infinity) === 0)

@@ -2,6 +2,7 @@
 // through any node. It is below 2^53, because some clients keep it in a floating-point number.
 
 import type { Page } from '../../coordinator/operations.ts'
+import { COLLECTION_TYPES } from '../../core/atomic/collections.ts'
 import { checkPrefix } from '../../service/checks.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
 import type { ListRequest } from '../../service/requests.ts'
@@ -67,11 +68,11 @@ async function scan(words: Words, execution: Execution): Promise<Reply> {
   // follows.
   for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
     const { keys, next } = await pageOf(execution, glob, { fromOffset, limit })
-    if (type !== null && type !== 'string' && type !== 'hash') return ['0', []]
+    if (type !== null && type !== 'string' && !COLLECTION_TYPES.some(({ name }) => name === type)) return ['0', []]
     if (next !== undefined && next.offset <= fromOffset) continue
     const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(key))
     const reads = type === null ? [] : found.map((key) => ({ key, steps: [STRLEN] }))
-    // A lost value counts as a string, because the databases that have hashes keep no values on disk.
+    // A lost value counts as a string, because the databases that have collections keep no values on disk.
     const types = (await runOperations(reads, execution, [DONE])).map(typeOf)
     return [String(next?.offset ?? 0), found.filter((_, at) => type === null || types[at] === type)]
   }

@@ -31,7 +31,7 @@ function valueOf({ content }: Result): Reply {
   return content?.bytes ?? null
 }
 
-/** Runs `step` unless the key is a hash, and answers the value that it had. */
+/** Runs `step` unless the key is a collection, and answers the value that it had. */
 function afterGet(words: Words, step: Step, atomicFeature?: string): CommandPlan {
   return onKey(words, [GET_STRING, { ...step, needsString: true }], valueOf, atomicFeature)
 }

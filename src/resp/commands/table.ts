@@ -8,12 +8,16 @@ import { KEY_COMMANDS } from './keys.ts'
 import { SCAN_COMMANDS } from './scans.ts'
 import { SCRIPT_COMMANDS } from './scripts.ts'
 import { commandOver } from './server.ts'
+import { SET_COMMANDS } from './sets.ts'
+import { SORTED_SET_COMMANDS } from './sorted-sets.ts'
 import { STRING_COMMANDS } from './strings.ts'
 
 const table = new Map<string, Command>(
   Object.entries<Command>({
     ...STRING_COMMANDS,
     ...HASH_COMMANDS,
+    ...SET_COMMANDS,
+    ...SORTED_SET_COMMANDS,
     ...KEY_COMMANDS,
     ...SCRIPT_COMMANDS,
     ...SCAN_COMMANDS,
@@ -36,13 +40,12 @@ export const COMMANDS: ReadonlyMap<string, Command> = table
 export const UNSUPPORTED: ReadonlySet<string> = new Set(
   `acl asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop
   bzpopmax bzpopmin cluster copy debug dump failover fcall fcall_ro function geoadd geodist geohash geopos georadius
-  georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore getbit hrandfield lastsave latency lcs lindex
+  georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore getbit lastsave latency lcs lindex
   linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory migrate module monitor move msetnx object
   pfadd pfcount pfmerge psubscribe publish pubsub punsubscribe randomkey readonly readwrite rename renamenx replicaof restore
-  role rpop rpoplpush rpush rpushx sadd scard sdiff sdiffstore setbit sinter sintercard sinterstore sismember slaveof slowlog
-  smembers smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe subscribe substr sunion sunionstore
-  sunsubscribe swapdb unsubscribe wait xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup
-  xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore
-  zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank
-  zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore`.split(/\s+/),
+  role rpop rpoplpush rpush rpushx sdiff sdiffstore setbit sinter sintercard sinterstore slaveof slowlog smove sort
+  sort_ro spublish ssubscribe subscribe substr sunion sunionstore sunsubscribe swapdb unsubscribe wait xack xadd
+  xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zdiff zdiffstore zinter
+  zintercard zinterstore zlexcount zmpop zrandmember zrangebylex zrangestore zremrangebylex zrevrangebylex zunion
+  zunionstore`.split(/\s+/),
 )

@@ -1,21 +1,12 @@
 // `cjson.encode` and `cjson.decode` with the default settings of Lua CJSON. Strings are bytes, and need not be UTF-8.
 
 import { exceededLimit } from '../../core/json-shape.ts'
+import { formatNumber } from '../commands/floats.ts'
 import { LUA_JSON_ITEMS_MAX } from '../limits.ts'
 import { JSON_NULL, LuaError, type LuaTable, type LuaValue, type Opaque } from './vm.ts'
 
 /** A table with more gaps than elements is no array, unless it is this short. */
 const SPARSE_SAFE = 10
-
-/** As C's `%.{digits}g`. */
-export function formatNumber(value: number, digits: number): string {
-  if (!Number.isFinite(value)) return Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf'
-  const [mantissa = '', power] = value.toExponential(digits - 1).split('e')
-  const exponent = Number(power)
-  const trimmed = (text: string): string => (text.includes('.') ? text.replace(/\.?0*$/, '') : text)
-  if (exponent >= -4 && exponent < digits) return trimmed(value.toFixed(digits - 1 - exponent))
-  return `${trimmed(mantissa)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`
-}
 
 export function encodeJson(value: LuaValue): string {
   if (value === null || value === JSON_NULL) return 'null'

@@ -7,16 +7,17 @@ import { hash } from 'node:crypto'
 import { isInt64 } from '../../core/atomic/steps.ts'
 import { quoted, wordOf } from '../commands/arguments.ts'
 import { ping, timeOf } from '../commands/connection.ts'
-import { keysOf, runOnDraft } from '../commands/plans.ts'
+import { formatNumber } from '../commands/floats.ts'
+import { keysOf, type MembersBelow, runOnDraft, whyTooNew } from '../commands/plans.ts'
 import { keyCountOf } from '../commands/scripts.ts'
 import { hasArity } from '../commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
 import type { Draft } from '../draft.ts'
 import type { Words } from '../parser.ts'
 import type { Program } from '../program-codec.ts'
-import { attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
+import { asResp2, attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
-import { decodeJson, encodeJson, formatNumber } from './cjson.ts'
+import { decodeJson, encodeJson } from './cjson.ts'
 import { formatInteger, parseUnsigned, WIDE_INTEGERS } from './integers.ts'
 import { SANDBOX } from './sandbox.ts'
 import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './vm.ts'
@@ -39,16 +40,18 @@ interface Run {
 export class ScriptRunner {
   readonly #vm: LuaVm
   readonly #scripts: ScriptCache
+  readonly #membersBelow: MembersBelow
   #run!: Run
 
   /** `random` is from 0 to 1. It seeds `math.random`, or every new interpreter would repeat the same numbers. */
-  static async load(scripts: ScriptCache, random: number): Promise<ScriptRunner> {
-    return new ScriptRunner(await LuaVm.load(), scripts, random)
+  static async load(scripts: ScriptCache, random: number, membersBelow: MembersBelow): Promise<ScriptRunner> {
+    return new ScriptRunner(await LuaVm.load(), scripts, random, membersBelow)
   }
 
-  private constructor(vm: LuaVm, scripts: ScriptCache, random: number) {
+  private constructor(vm: LuaVm, scripts: ScriptCache, random: number, membersBelow: MembersBelow) {
     this.#vm = vm
     this.#scripts = scripts
+    this.#membersBelow = membersBelow
     vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
     vm.define('host_call', (...values) => {
       const reply = this.#command(values)
@@ -133,6 +136,8 @@ export class ScriptRunner {
     if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
+    const tooNew = whyTooNew(command, name, this.#membersBelow)
+    if (tooNew) return refuse(tooNew)
     const other = keysOf(command, words).find((key) => !run.key?.equals(key))
     if (other === undefined) {
       const reply = runOnDraft(run.draft, command, words)
@@ -158,7 +163,7 @@ function onlyOf(name: string, values: readonly LuaValue[]): LuaValue {
 /** Null unless it is a string or a number. */
 function textOf(value: LuaValue | undefined, digits: number = 17): string | null {
   if (typeof value !== 'number') return typeof value === 'string' ? value : null
-  return Number.isInteger(value) && Math.abs(value) < 1e14 ? String(value) : formatNumber(value, digits)
+  return formatNumber(value, digits)
 }
 
 function unicodeOf(text: string): string {
@@ -175,8 +180,7 @@ function luaOf(reply: Reply): LuaValue {
   if (typeof reply === 'string' || reply instanceof Uint8Array) return Buffer.from(reply).toString('latin1')
   if (reply instanceof ReplyError) return new Map([['err', luaOf(reply.message)]])
   if (isArray(reply)) return reply.map(luaOf)
-  if ('map' in reply) return reply.map.flat().map(luaOf)
-  return 'status' in reply ? new Map([['ok', reply.status]]) : false
+  return 'status' in reply ? new Map([['ok', reply.status]]) : luaOf(asResp2(reply))
 }
 
 function replyOf(value: LuaValue): Reply {

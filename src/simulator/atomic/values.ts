@@ -25,6 +25,8 @@ export function answerOfStep({ op, needsString }: Step, result: StepResult): Ans
     ...(status !== 'done' && status !== 'unmet' && status !== 'absent' && { refusal: status }),
     ...(content && { value: valueOf(content) }),
     // The checker does not know the length of a hash.
-    ...(sum !== null && (op === 'increment' ? { value: Number(sum) } : needsString && { length: Number(sum) })),
+    ...(status === 'done' &&
+      sum !== null &&
+      (op === 'increment' ? { value: Number(sum) } : needsString && { length: Number(sum) })),
   }
 }
