@@ -85,7 +85,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     isMultiLoose: options.isMultiLoose,
     port: options.port,
     programs: options.programs,
-    random: options.programs.random,
+    random: () => options.programs.random(),
     counters,
     mode: sentinels ? 'sentinel' : 'standalone',
     commands: sentinels ? sentinelCommands(sentinels) : COMMANDS,

@@ -24,6 +24,12 @@ const EXACT_AT_LEVEL_2 = `
   EVAL return(redis.call('mget','a','b')) 0; SCRIPT LOAD return(1); SCRIPT EXISTS 930269f31393d0be681588b6ab08dccee7d6bb67
   EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0; EVALSHA_RO 930269f31393d0be681588b6ab08dccee7d6bb67 0
   SCRIPT FLUSH; EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0; FLUSHDB; RESET`
+/** The same for sets and sorted sets, which need feature level 3. */
+const EXACT_ON_SETS = `
+  SADD s 1 2; SREM s 2; SISMEMBER s 1; SMISMEMBER s 1 2; SMEMBERS s; SCARD s; SRANDMEMBER s -2; SSCAN s 0; TYPE s; GET s; SPOP s
+  ZADD z CH 1 a 2.5 b inf c 4 d 5 e; ZINCRBY z 0.5 a; ZSCORE z a; ZMSCORE z c missing; ZCARD z; ZCOUNT z (2.5 inf; ZRANK z b; ZREVRANK z b
+  ZRANGE z 0 -1 WITHSCORES; ZREVRANGE z 0 1; ZRANGEBYSCORE z 2 5 LIMIT 1 1; ZREVRANGEBYSCORE z 5 2; ZSCAN z 0; TYPE z; ZPOPMIN z; ZPOPMAX z
+  ZREM z b; ZREMRANGEBYSCORE z 4 4; ZREMRANGEBYRANK z 0 0; HSET h a 1; HRANDFIELD h 1 WITHVALUES; DEL h s z`
 /** The replies to these commands vary between runs, so only their type is recorded. */
 const VARYING = 'CLIENT ID; CLIENT INFO; COMMAND COUNT; COMMAND LIST; COMMAND INFO get; INFO; HELLO 2; HELLO 3; QUIT'
 
@@ -38,6 +44,7 @@ export async function probeRedis(facts: Facts, port: number, level: number): Pro
   using redis = await RawClient.connect(port)
   const send = (line: string): Promise<Wire> => redis.send(...line.split(' '))
   const exact = [...commandsIn(EXACT), ...(level >= 2 ? commandsIn(EXACT_AT_LEVEL_2) : [])]
+  if (level >= 3) exact.push(...commandsIn(EXACT_ON_SETS))
   for (const database of [0, 1]) {
     for (const [index, line] of [`SELECT ${database}`, ...exact].entries())
       add(`database ${database}, step ${String(index).padStart(3, '0')}: ${line} -> ${shown(await send(line))}`)

@@ -22,12 +22,19 @@ export class DecodedValues<Decoded> {
   readonly #countMembers: (decoded: Decoded) => number
   /** A script's time limit can stop this class between any two statements, so the sum may be too high, but never too low. */
   #weight = 0
+  /** The commands of a script read the same object again and again, which then need not be hashed. */
+  #last: { readonly content: Content; readonly decoded: Decoded } | null = null
 
   constructor(countMembers: (decoded: Decoded) => number) {
     this.#countMembers = countMembers
   }
 
-  get({ contentType, bytes }: Content, decode: () => Decoded): Decoded {
+  get(content: Content, decode: () => Decoded): Decoded {
+    if (this.#last?.content !== content) this.#last = { content, decoded: this.#find(content, decode) }
+    return this.#last.decoded
+  }
+
+  #find({ contentType, bytes }: Content, decode: () => Decoded): Decoded {
     if (bytes.length < VALUE_BYTES_MIN) return decode()
     const name = `${contentType} ${hashOfLongBytes(bytes).lo}`
     let entry = this.#entries.get(name)

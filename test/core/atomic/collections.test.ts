@@ -63,7 +63,7 @@ test('a large value is decoded once, whichever copy of its bytes is read', () =>
   expect(decodeCollection(HASH, contentOf(contentType, stored.bytes))).toBe(first)
   expect(decodeCollection(SET, contentOf(SET.contentType, stored.bytes))).toBeNull()
   stored.bytes[Buffer.from(bytes).indexOf('"x"') + 1] = 0x79
-  expect(decodeCollection(HASH, stored)?.values.get('field 0')).toBe('y')
+  expect(decodeCollection(HASH, { ...stored })?.values.get('field 0')).toBe('y')
 })
 
 test('the least recently read value is forgotten when the decoded values reach their limit', () => {
