@@ -6,7 +6,7 @@
 // so the lists are append-only. An operation's name is also hashed into the fingerprint of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'
-import { decodeHash } from './hash.ts'
+import { COLLECTION_TYPES, collectionTypeOf } from './collections.ts'
 
 export const OPS = [
   'get',
@@ -57,7 +57,7 @@ export interface Step {
   readonly expiresAtMs: number | null
   /** For `increment`, the amount. For `append`, the greatest length that the value may reach. */
   readonly by: bigint | null
-  /** If set, the step fails with `wrong-type` when the value is a hash. */
+  /** If set, the step fails with `wrong-type` when the value is a hash, set or sorted set. */
   readonly needsString?: true | undefined
 }
 
@@ -87,7 +87,10 @@ export interface StepResult {
   readonly expiresAtMs: number | null
   /** For `get`. For `program`, its reply. */
   readonly content: Content | null
-  /** For `increment`, the new value. For `append` and `strlen`, the value's length in bytes. */
+  /**
+   * For `increment`, the new value. For `append` and `strlen`, the value's length in bytes. With `wrong-type`, the
+   * position of the value's type in `COLLECTION_TYPES`; a member of feature level 2 has only hashes, and sends null.
+   */
   readonly sum: bigint | null
 }
 
@@ -181,9 +184,9 @@ export function applyStep(
 ): { readonly cell: Cell; readonly result: StepResult } {
   const version = before.revision + 1
   const at = { nowMs, version }
-  const isWrongType = step.needsString && before.value && decodeHash(before.value.content)
+  const wrongType = step.needsString && before.value && collectionTypeOf(before.value.content)
   const holds = HOLDS[step.condition](before.value, step, at)
-  const next = isWrongType ? 'wrong-type' : holds ? CHANGES[step.op](before.value, step, at) : 'unmet'
+  const next = wrongType ? 'wrong-type' : holds ? CHANGES[step.op](before.value, step, at) : 'unmet'
   const status = typeof next === 'string' ? next : 'done'
   const isSame = typeof next === 'string' || (next === before.value && step.op !== 'clear')
   const cell = isSame ? before : { revision: version, value: next }
@@ -197,7 +200,7 @@ export function applyStep(
     writtenAtMs: value?.writtenAtMs ?? 0,
     expiresAtMs: value?.expiresAtMs ?? null,
     content: shown && step.op === 'get' ? shown : null,
-    sum: shown ? sumOf(step.op, shown) : null,
+    sum: shown ? sumOf(step.op, shown) : wrongType ? BigInt(COLLECTION_TYPES.indexOf(wrongType)) : null,
   }
   return { cell, result }
 }
