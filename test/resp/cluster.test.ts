@@ -48,8 +48,8 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
     expect(
       await client.pipeline(
         'SET \uFFFD kept',
-        ['SET', Buffer.of(0xff), 'x'],
-        ['GET', Buffer.of(0xfe)],
+        ['SET', Buffer.alloc(750, 0xff), 'x'],
+        ['GET', Buffer.alloc(751, 0xff)],
         ['MSET', 'first', 'x', 'k'.repeat(2000), 'x'],
         ['SET', '', 'x'],
         ['SET', 'large', Buffer.alloc(2_000_000)],
@@ -62,8 +62,8 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
       ),
     ).toEqual([
       '+OK',
-      matching(/^-ERR .*UTF-8/),
-      matching(/^-ERR .*UTF-8/),
+      '+OK',
+      matching(/^-ERR .* 750 if it is not UTF-8 \(got 751\)/),
       matching(/^-ERR a key has at most 1024 bytes/),
       '-ERR the key is empty',
       matching(/^-ERR .*at most 1048576 bytes/),

@@ -12,7 +12,7 @@ import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { type PortBlock, reservePorts } from '../../src/testing/port-blocks.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { SCRIPTS } from './lua-scripts.ts'
+import { SCRIPTS, SHEBANGS } from './lua-scripts.ts'
 import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 import { probe, TOOLS_ENV } from './tools.ts'
 
@@ -250,6 +250,10 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
         ['HSET', 'k', 'a', 'b'],
       ].flatMap((first) => [['DEL', 'k'], first, ['EVAL', script, 1, 'k', '7']]),
     )
+    for (const line of SHEBANGS) {
+      const script = `${line}return redis.pcall('del', KEYS[1])`
+      commands.push(['EVAL', script, 1, 'k'], ['EVAL_RO', script, 1, 'k'], ['SCRIPT', 'LOAD', script])
+    }
     commands.push(['HELLO', 4], ['SELECT', 5], ['MULTI'], ['WATCH', 'k'], ['RESET'], ['EXEC'], ['TYPE', 'k'])
     expect(normalized(commands, await ours.pipeline(...commands))).toEqual(
       normalized(commands, await theirs.pipeline(...commands)),

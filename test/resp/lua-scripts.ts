@@ -53,3 +53,26 @@ return { cjson.decode('[1, "\\u00e9\\ud83d\\ude00\\\\u0041\\n", null, {"a": 2}]'
 `
   .trim()
   .split('\n')
+
+/** First lines of a script, valid and not. */
+export const SHEBANGS: readonly string[] = [
+  ...[
+    '#!lua',
+    '#!lua\r',
+    '#!',
+    '#! lua',
+    '#!LUA',
+    '#!lua5.1',
+    '#!lua-x',
+    '#!js',
+    '#!lua "',
+    '#!lua \0',
+    '#lua',
+    ' #!lua',
+  ],
+  ...['flags=', 'flags=no-writes', '"flags=no-writes"', 'flags=allow-oom,', 'flags=allow-oom flags=no-writes']
+    .concat('flags=allow-oom flags=x', 'flags=No-Writes', 'flags', 'no-writes', 'name=no-writes', 'flags=x y')
+    .map((options) => `#!lua ${options}`),
+]
+  .map((line) => `${line}\n`)
+  .concat('#!lua ')

@@ -7,7 +7,7 @@ import { ScriptCache } from '../../src/resp/script-cache.ts'
 import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient, type Wire } from './raw-client.ts'
+import { RawClient, scanAll, type Wire } from './raw-client.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
@@ -105,6 +105,33 @@ it('--resp-cache creates a cache, which runs a MULTI of several keys as a batch 
     .toMatch(/used_memory:[1-9].*maxmemory_policy:allkeys-lfu.*db5:keys=2,expires=1,avg_ttl=[1-9]/s)
   const metrics = await (await fetch(`${cluster.urls[1]}/metrics`)).text()
   expect(metrics).toMatch(/^quorate_redis_commands_total\{command="setex"\} 1$/m)
+})
+
+it.each([CACHE, ATOMIC])('a binary key works wherever a key does, in database %i', async (database) => {
+  const [client, other] = await Promise.all([clientOf(0, database), clientOf(1, database)])
+  const binary = (text: string): Buffer => Buffer.from(text, 'latin1')
+  const [key, name] = [binary('\xac\xed\0\x05'), '\uFDD0quorate:redis-binary:rO0ABQ']
+  const increment = "return redis.call('incr', KEYS[1] or ARGV[1])"
+  expect(
+    await client.pipeline(
+      ['EVAL', increment, 1, key],
+      ['EVAL', increment, 0, key],
+      ['EVAL', increment, 1, name],
+      ['WATCH', key],
+      'MULTI',
+      ['INCR', key],
+      'EXEC',
+      ['KEYS', binary('\xac?\0*')],
+    ),
+  ).toEqual([':1', ':2', ':3', '+OK', '+OK', '+QUEUED', ['*1', ':4'], ['*1', '$\xac\xed\0\x05']])
+  const url = `${cluster.urls[2]}/v1/kv/redis-${database}/${encodeURIComponent(name)}?r=all`
+  expect(await (await fetch(url)).text()).toBe('4')
+
+  const keys = Array.from({ length: 12 }, (_, at) => `user:${String.fromCharCode(122 + at)}`)
+  await client.pipeline(...[...keys, 'used:\xff'].map((one) => ['SET', binary(one), 1]))
+  await expect.poll(() => scanAll([client, other], 'MATCH', 'user:*', 'COUNT', 2)).toEqual(keys)
+  expect(await client.send('KEYS', 'user:?')).toHaveLength(1 + keys.length)
+  expect(await scanAll([client], 'MATCH', binary('*r:\x80'), 'TYPE', 'string')).toEqual(['user:\x80'])
 })
 
 it('a misspelled flag in a shebang is refused', async () => {

@@ -39,7 +39,12 @@ it('passes the literal start of a pattern down as the prefix of the listing', as
   const { node, connect } = await serve()
   using client = await connect()
   await client.pipeline('KEYS user:1*', 'SCAN 0 MATCH cart:?x*')
-  expect(node.asked).toMatchObject([{ prefix: 'cart:' }, { prefix: 'user:1' }])
+  expect(node.asked).toMatchObject([
+    { prefix: '\uFDD0quorate:redis-binary:Y2Fy' },
+    { prefix: 'cart:' },
+    { prefix: '\uFDD0quorate:redis-binary:dXNlcjox' },
+    { prefix: 'user:1' },
+  ])
 })
 
 it('closes the connection that holds the most when all together hold too much', async () => {

@@ -5,7 +5,8 @@ import { isUtf8 } from 'node:buffer'
 import { isInt64, parseInt64 } from '../../core/atomic/steps.ts'
 import { type Content, NO_META } from '../../core/causality/version.ts'
 import { checkContent, checkKey } from '../../service/checks.ts'
-import { TTL_SECONDS_MAX } from '../../service/limits.ts'
+import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '../../service/limits.ts'
+import { BINARY_KEY_BYTES_MAX, nameOfKey } from '../binary-keys.ts'
 import { errorOfRejected } from '../failures.ts'
 import type { Words } from '../parser.ts'
 import { ReplyError } from '../reply.ts'
@@ -48,10 +49,13 @@ export function cursorOf(word: Buffer | undefined): number {
   return Number(cursor)
 }
 
+/** The name under which a key is stored. */
 export function keyOf(word: Buffer = NOTHING): string {
-  // Decoding would replace each invalid byte with U+FFFD, so different keys would become one.
-  if (!isUtf8(word)) throw new ReplyError('ERR the key is not valid UTF-8; encode binary keys, for example in base64')
-  const key = word.toString()
+  if (word.length > BINARY_KEY_BYTES_MAX && !isUtf8(word))
+    throw new ReplyError(
+      `ERR a key has at most ${KEY_BYTES_MAX} bytes as it is stored, or ${BINARY_KEY_BYTES_MAX} if it is not UTF-8 (got ${word.length})`,
+    )
+  const key = nameOfKey(word)
   const rejection = checkKey(key)
   if (rejection !== null) throw errorOfRejected(rejection)
   return key

@@ -1,10 +1,14 @@
 // The commands that list a whole database. A SCAN cursor is an offset in hash space, so it holds no state and works
 // through any node. It is below 2^53, because some clients keep it in a floating-point number.
+//
+// Binary keys are stored under other names (`binary-keys.ts`), so a pattern that starts with text needs a second listing.
+// The cursors of that one start at `LIST_OFFSETS`.
 
 import type { Page } from '../../coordinator/operations.ts'
 import { checkPrefix } from '../../service/checks.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
 import type { ListRequest } from '../../service/requests.ts'
+import { keyOfName, prefixesOfNames } from '../binary-keys.ts'
 import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
 import { errorOf, errorOfRejected, PartlyApplied, REPLY_TOO_LARGE } from '../failures.ts'
@@ -21,27 +25,31 @@ import { DELETE, STRLEN } from './plans.ts'
 const EVERY_KEY = new Glob(Buffer.from('*'))
 const COUNT_DEFAULT = 10
 
+function prefixesOf({ prefix }: Glob): readonly string[] {
+  return prefixesOfNames(checkPrefix(prefix) === null ? prefix : '')
+}
+
 async function pageOf(
   { shared, target }: Execution,
-  glob: Glob,
-  at: Pick<ListRequest, 'cursor' | 'fromOffset' | 'limit'>,
+  at: Pick<ListRequest, 'prefix' | 'cursor' | 'fromOffset' | 'limit'>,
 ): Promise<Page> {
   const { databases, service } = shared
   const { bucket, principal, caller } = target
   if (caller.presence === 'gone') throw new ReplyError('ERR the connection is closed')
   await databases.open(bucket, principal, 'read')
-  const prefix = checkPrefix(glob.prefix) === null ? glob.prefix : ''
-  const page = await service.call('list', { ...target, prefix, ...at })
+  const page = await service.call('list', { ...target, ...at })
   if (page.type !== 'page') throw errorOf(page)
   if (page.keys.length > 0 && databases.modeOf(bucket) === 'absent') throw holdsOtherKeys(bucket)
   return page
 }
 
 async function* pagesOf(execution: Execution, glob: Glob): AsyncGenerator<readonly string[]> {
-  for (let cursor: string | null = ''; cursor !== null;) {
-    const page: Page = await pageOf(execution, glob, { cursor, limit: LIST_LIMIT_MAX })
-    yield page.keys.filter((key) => glob.matches(key))
-    cursor = page.cursor
+  for (const prefix of prefixesOf(glob)) {
+    for (let cursor: string | null = ''; cursor !== null;) {
+      const page: Page = await pageOf(execution, { prefix, cursor, limit: LIST_LIMIT_MAX })
+      yield page.keys.filter((key) => glob.matches(keyOfName(key)))
+      cursor = page.cursor
+    }
   }
 }
 
@@ -61,19 +69,39 @@ export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: nu
 }
 
 async function scan(words: Words, execution: Execution): Promise<Reply> {
-  const fromOffset = Math.min(cursorOf(words[1]), LIST_OFFSETS - 1)
-  const { glob, count, type } = scanOptionsOf(words.slice(2))
+  const cursor = cursorOf(words[1])
+  const options = scanOptionsOf(words.slice(2))
+  const prefixes = prefixesOf(options.glob)
+  const found: string[] = []
+  const from = Math.min(cursor, prefixes.length * LIST_OFFSETS - 1)
+  for (const [index, prefix] of prefixes.entries()) {
+    const start = index * LIST_OFFSETS
+    if (from >= start + LIST_OFFSETS) continue
+    const [nextOffset, names] = await scanPage(execution, prefix, Math.max(0, from - start), options)
+    found.push(...names)
+    if (nextOffset > 0) return [String(start + nextOffset), found.map(keyOfName)]
+  }
+  return ['0', found.map(keyOfName)]
+}
+
+/** The next offset is 0 after the last page. */
+async function scanPage(
+  execution: Execution,
+  prefix: string,
+  fromOffset: number,
+  { glob, count, type }: ReturnType<typeof scanOptionsOf>,
+): Promise<[nextOffset: number, names: string[]]> {
   // A page ends before its last key, which gives the next cursor. If all its keys share one offset, a larger page
   // follows.
   for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
-    const { keys, next } = await pageOf(execution, glob, { fromOffset, limit })
-    if (type !== null && type !== 'string' && type !== 'hash') return ['0', []]
+    const { keys, next } = await pageOf(execution, { prefix, fromOffset, limit })
+    if (type !== null && type !== 'string' && type !== 'hash') return [0, []]
     if (next !== undefined && next.offset <= fromOffset) continue
-    const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(key))
+    const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(keyOfName(key)))
     const reads = type === null ? [] : found.map((key) => ({ key, steps: [STRLEN] }))
     // A lost value counts as a string, because the databases that have hashes keep no values on disk.
     const types = (await runOperations(reads, execution, [DONE])).map(typeOf)
-    return [String(next?.offset ?? 0), found.filter((_, at) => type === null || types[at] === type)]
+    return [next?.offset ?? 0, found.filter((_, at) => type === null || types[at] === type)]
   }
   throw new ReplyError(`ERR SCAN cannot pass ${LIST_LIMIT_MAX} keys with the same hash; use KEYS`)
 }
@@ -84,7 +112,7 @@ async function keys(words: Words, execution: Execution): Promise<Reply> {
     for (const key of page) if (!execution.hold(Buffer.byteLength(key) + ARGUMENT_OVERHEAD_BYTES)) throw REPLY_TOO_LARGE
     found.push(...page)
   }
-  return found
+  return found.map(keyOfName)
 }
 
 async function dbsize(_words: Words, execution: Execution): Promise<Reply> {

@@ -5,6 +5,7 @@
 
 import { hash } from 'node:crypto'
 import { isInt64 } from '../../core/atomic/steps.ts'
+import { keyOfName, nameOfKey } from '../binary-keys.ts'
 import { quoted, wordOf } from '../commands/arguments.ts'
 import { ping, timeOf } from '../commands/connection.ts'
 import { keysOf, runOnDraft } from '../commands/plans.ts'
@@ -19,16 +20,16 @@ import type { ScriptCache } from '../script-cache.ts'
 import { decodeJson, encodeJson, formatNumber } from './cjson.ts'
 import { formatInteger, parseUnsigned, WIDE_INTEGERS } from './integers.ts'
 import { SANDBOX } from './sandbox.ts'
+import { shebangOf } from './shebang.ts'
 import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './vm.ts'
 
 const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
 /** Redis allows these commands in a script, so Quorate refuses the whole script instead of running part of it. */
 const NOT_IN_SCRIPTS = ['select', 'info', 'command']
-const SHEBANG_FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']
 const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 
 interface Run {
-  readonly key: Buffer | null
+  readonly key: string | null
   readonly draft: Draft
   /** The error for any command that writes, or null if the script may write. */
   readonly readOnly: ReplyError | null
@@ -89,19 +90,15 @@ export class ScriptRunner {
     const source = name.startsWith('evalsha') ? this.#scripts.get(wordOf(words[1])) : words[keyCount === null ? 2 : 1]
     if (source === undefined) throw NO_SCRIPT
     const sha = name.startsWith('evalsha') ? wordOf(words[1]) : hash('sha1', source)
-    const shebang = source[0] === 0x23 ? (/^#!lua\b.*/.exec(source.toString('latin1'))?.[0] ?? '') : ''
-    const flag = /\bflags=(\S+)/
-      .exec(shebang)?.[1]
-      ?.split(',')
-      .find((one) => !SHEBANG_FLAGS.includes(one))
-    if (flag !== undefined) throw errorOf(`ERR Unexpected flag in script shebang: ${flag}`)
-    const readOnly = name.endsWith('_ro') || shebang.includes('no-writes') ? READ_ONLY : mayWrite ? null : NO_PERMISSION
-    const run: Run = (this.#run = { key: key === null ? null : Buffer.from(key), draft, readOnly, refusal: undefined })
+    const shebang = shebangOf(source)
+    if (name.endsWith('_ro') && shebang?.mayWrite) throw WRITE_FLAG
+    const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
+    const run: Run = (this.#run = { key, draft, readOnly, refusal: undefined })
     const texts = words.slice(3).map((word) => word.toString('latin1'))
     const lists = keyCount === null ? [] : [texts.slice(0, keyCount), texts.slice(keyCount)]
     let result = this.#vm.call(sha, null, ...lists) as LuaTable
     if (result.has('uncompiled'))
-      result = this.#vm.call(sha, source.toString('latin1', shebang.length), ...lists) as LuaTable
+      result = this.#vm.call(sha, source.toString('latin1', shebang?.length), ...lists) as LuaTable
     if (this.#vm.isOutOfMemory) throw OUT_OF_MEMORY
     if (result.has('invalid'))
       throw errorOf(`ERR Error compiling script (new function): ${textOf(result.get('invalid'))}`)
@@ -133,14 +130,14 @@ export class ScriptRunner {
     if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
-    const other = keysOf(command, words).find((key) => !run.key?.equals(key))
+    const other = keysOf(command, words).find((key) => nameOfKey(key) !== run.key)
     if (other === undefined) {
       const reply = runOnDraft(run.draft, command, words)
       return reply instanceof ValueTooLarge ? refuse(reply.message) : reply
     }
     if (run.key !== null)
       return refuse(
-        `CROSSSLOT a script can use only one key, and this one uses '${quoted(run.key)}' and '${quoted(other)}'`,
+        `CROSSSLOT a script can use only one key, and this one uses '${quoted(Buffer.from(keyOfName(run.key)))}' and '${quoted(other)}'`,
       )
     run.refusal ??= { wanted: other }
     return new ReplyError('ERR the key is not on this node')
@@ -148,6 +145,7 @@ export class ScriptRunner {
 }
 
 const READ_ONLY = new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+const WRITE_FLAG = new ReplyError('ERR Can not execute a script with write flag using *_ro command.')
 const NO_PERMISSION = new ReplyError('NOPERM the token may not write to this database')
 
 function onlyOf(name: string, values: readonly LuaValue[]): LuaValue {
