@@ -12,7 +12,7 @@ import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 
 /** Everything that exists once the storage is open. */
 export interface Components extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
-  readonly vitals: () => VitalsReply
+  readonly vitals: (withRefused?: boolean) => VitalsReply
 }
 
 export async function openComponents(options: NodeOptions, lifecycle: LifecycleState): Promise<Components> {
@@ -21,10 +21,10 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleS
   const data = buildDataPlane(options, lifecycle, { ...storage, ...control })
   const repair = buildRepairLayer(options, lifecycle, { ...storage, ...control, ...data })
   const layers = { ...storage, ...control, ...data, ...repair }
-  const vitals = (): VitalsReply => ownVitals(options, lifecycle, layers)
+  const vitals = (withRefused = false): VitalsReply => ownVitals(options, lifecycle, layers, withRefused)
   // A member answers even while it is not serving clients, so that the operator can see why.
-  control.requests.register('vitals', () =>
-    storage.clusterViewCache.current() === null ? control.requests.refuse('not-serving') : vitals(),
+  control.requests.register('vitals', (_from, { withRefused }) =>
+    storage.clusterViewCache.current() === null ? control.requests.refuse('not-serving') : vitals(withRefused),
   )
   control.requests.register('sentinel', (from, announcement) => {
     options.onSentinel?.(from.name, announcement)

@@ -2,7 +2,7 @@
 // asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
 
 import type { MemberReport } from '../schemas/status.ts'
-import type { VitalsReply } from '../protocol/vitals-messages.ts'
+import { REFUSED_LEVEL, type VitalsReply } from '../protocol/vitals-messages.ts'
 import type { MembersOverview } from './api.ts'
 import type { Components } from './components.ts'
 import { progressOf } from './member-poll.ts'
@@ -22,10 +22,11 @@ export async function overviewOf(
 
 export async function reportOf(components: Components, name: string): Promise<MemberReport> {
   const { links, featureLevels } = components
-  const reported = ({ vitals, progress }: VitalsReply): MemberReport => ({ name, vitals, progress })
-  if (name === components.clusterView().self) return reported(components.vitals())
+  const reported = ({ type: _, ...report }: VitalsReply): MemberReport => ({ name, ...report })
+  if (name === components.clusterView().self) return reported(components.vitals(true))
   if (!links.reachable(name)) return { name, vitals: null, progress: null }
   if (featureLevels.of(name) < 1) return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
-  const reply = await poll(links, name, { type: 'vitals' }, BUDGET_MS)
+  const withRefused = featureLevels.of(name) >= REFUSED_LEVEL
+  const reply = await poll(links, name, { type: 'vitals', withRefused }, BUDGET_MS)
   return reply ? reported(reply) : { name, vitals: null, progress: null }
 }

@@ -12,11 +12,14 @@ import type { RepairLayer } from './repair-layer.ts'
 import { diskBytesMax, evictableBytesOf } from './room.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
+const REFUSED_COMMANDS_MAX = 50
+
 /** The node must be a member of a cluster. */
 export function ownVitals(
   options: NodeOptions,
   lifecycle: LifecycleState,
   parts: StorageLayer & ControlPlane & RepairLayer,
+  withRefused: boolean,
 ): VitalsReply {
   const { storage, links, membership, repairScheduler } = parts
   const { clock, name } = options
@@ -45,7 +48,8 @@ export function ownVitals(
     },
     traffic: (options.traffic ?? new TrafficMeter()).totals(),
   }
-  return { type: 'vitals', vitals, progress: repairScheduler.progress }
+  const refused = [...(options.traffic?.redis.refused.values() ?? [])].slice(-REFUSED_COMMANDS_MAX)
+  return { type: 'vitals', vitals, progress: repairScheduler.progress, ...(withRefused && { refused }) }
 }
 
 function bounded(reason: string | null): string | null {

@@ -1,21 +1,26 @@
 // The message with which a node collects the members' vital signs for `GET /v1/overview`. Feature level 1.
 // The field names of `Vitals` are sent as JSON unchanged, so they are public.
 
-import type { Progress, Vitals } from '../schemas/status.ts'
+import type { Progress, RefusedCommand, Vitals } from '../schemas/status.ts'
 import { NAME_BYTES_MAX } from './fields.ts'
-import { AMOUNT, BOOLEAN, type Layout, listOf, nullable, textOf, tuple } from './layout.ts'
+import { AMOUNT, BOOLEAN, type Layout, listOf, nullable, optional, textOf, tuple } from './layout.ts'
 
 /** Explanations are cut to this many UTF-16 code units, each of which takes at most three bytes. */
 export const REASON_CHARS_MAX = 400
 
+/** Members below this level can read neither `withRefused` nor `refused`. */
+export const REFUSED_LEVEL = 3
+
 export interface VitalsRequest {
   readonly type: 'vitals'
+  readonly withRefused?: boolean | undefined
 }
 
 export interface VitalsReply {
   readonly type: 'vitals'
   readonly vitals: Vitals
   readonly progress: Progress
+  readonly refused?: readonly RefusedCommand[]
 }
 
 const NAME = textOf(NAME_BYTES_MAX, 1)
@@ -23,7 +28,7 @@ const REASON = nullable(textOf(3 * REASON_CHARS_MAX))
 const USAGE = tuple<Vitals['memory']>({ usedBytes: AMOUNT, bytesMax: AMOUNT })
 
 export const VITALS: { readonly request: Layout<VitalsRequest>; readonly reply: Layout<VitalsReply> } = {
-  request: {},
+  request: { withRefused: optional(BOOLEAN) },
   reply: {
     vitals: tuple<Vitals>({
       atMs: AMOUNT,
@@ -53,5 +58,8 @@ export const VITALS: { readonly request: Layout<VitalsRequest>; readonly reply: 
       }),
     }),
     progress: tuple<Progress>({ open: AMOUNT, done: AMOUNT, keys: AMOUNT, bytes: AMOUNT, leaving: AMOUNT }),
+    refused: optional(
+      listOf(tuple<RefusedCommand>({ command: NAME, count: AMOUNT, reason: textOf(3 * REASON_CHARS_MAX) })),
+    ),
   },
 }

@@ -12,6 +12,7 @@ import { type Job, jobOf } from './execution.ts'
 import { errorOfRejected, isFailure } from './failures.ts'
 import { KeyQueues } from './key-queues.ts'
 import { REPLY_BYTES_MAX, WINDOW_BYTES, WINDOW_OPERATIONS, WORD_HEAP_BYTES } from './limits.ts'
+import { evictionOf, overBudget } from './oversized.ts'
 import { ForeignProtocol, Parser, ProtocolError } from './parser.ts'
 import { type Plain, plainOf, planOf } from './plain-commands.ts'
 import { bulkBytes, encodeReply, type Protocol, type Reply, ReplyError, writeBulk } from './reply.ts'
@@ -29,6 +30,8 @@ export interface ConnectionHooks {
 
 /** A command, and the place of its reply in the output. */
 interface Slot {
+  /** Empty if the input is not a command. */
+  readonly command: string
   readonly operations: number
   readonly protocol: Protocol
   readonly startedAt: number
@@ -98,7 +101,7 @@ export class Connection implements Caller, QueuedReader {
     const { bufferedBytesMax, heapBytesMax } = shared.limits
     this.#wordBytes = Math.floor((WORD_HEAP_BYTES * bufferedBytesMax) / heapBytesMax)
     const isAlone = (): boolean => this.#state === 'open' && this.#slots.length === 1 && this.#waiting === null
-    this.#session = new Session(id, this, shared, isAlone)
+    this.#session = new Session(id, this, { socket, openedAt: performance.now() }, shared, isAlone)
     this.#queues = new KeyQueues(
       shared,
       {
@@ -193,7 +196,7 @@ export class Connection implements Caller, QueuedReader {
       if ('key' in action) this.#runPlain(action)
       else if ('job' in action) this.#run(action.job, action.bytes, action.wordCount)
       else {
-        this.#fill(this.#addSlot(1, 0, 0), action.reply)
+        this.#fill(this.#addSlot(action.isLast ? '' : this.#session.command, 1, 0, 0), action.reply)
         if (action.isLast) this.#state = 'closing'
       }
     }
@@ -218,7 +221,7 @@ export class Connection implements Caller, QueuedReader {
       if (!(error instanceof ProtocolError)) return { reply: this.#hooks.onError(error), isLast: true }
       if (!(error instanceof ForeignProtocol))
         return { reply: new ReplyError(`ERR Protocol error: ${error.message}`), isLast: true }
-      this.#addSlot(1, 0, 0).reply = FOREIGN
+      this.#addSlot('', 1, 0, 0).reply = FOREIGN
       this.#bytes += FOREIGN.length
       this.#state = 'closing'
       return null
@@ -226,14 +229,18 @@ export class Connection implements Caller, QueuedReader {
   }
 
   #runPlain(plain: Plain): void {
-    this.#shared.counters.countCommand(plain.content ? 'set' : 'get')
-    const slot = this.#begin(1, plain.bytes, plain.content ? 0 : this.#shared.node.largestValueBytes)
-    if (slot !== null && !this.#queues.gather(this.#session.client.target, plain, slot))
-      this.#execute(jobOf(planOf(plain), this.#shared), slot)
+    const command = plain.content ? 'set' : 'get'
+    const { target } = this.#session.client
+    this.#shared.counters.countCommand(command)
+    const slot = this.#begin(command, 1, plain.bytes, plain.content ? 0 : this.#shared.node.largestValueBytes)
+    if (slot === null) return
+    const refusal = overBudget(plain.content?.bytes, target, this.#shared)
+    if (refusal !== null) this.#execute(evictionOf(plain.key, refusal, this.#shared), slot)
+    else if (!this.#queues.gather(target, plain, slot)) this.#execute(jobOf(planOf(plain), this.#shared), slot)
   }
 
   #run(job: Job, commandBytes: number, wordCount: number): void {
-    const slot = this.#begin(Math.max(1, job.operations), commandBytes, job.reservedBytes)
+    const slot = this.#begin(this.#session.command, Math.max(1, job.operations), commandBytes, job.reservedBytes)
     if (slot === null) return
     slot.wordCount = wordCount
     this.#wordCount += wordCount
@@ -241,8 +248,8 @@ export class Connection implements Caller, QueuedReader {
   }
 
   /** Null if the command is refused. */
-  #begin(operations: number, commandBytes: number, reservedBytes: number): Slot | null {
-    const slot = this.#addSlot(operations, commandBytes, reservedBytes)
+  #begin(command: string, operations: number, commandBytes: number, reservedBytes: number): Slot | null {
+    const slot = this.#addSlot(command, operations, commandBytes, reservedBytes)
     this.#turnOperations += operations
     this.#running++
     this.#bytes += commandBytes
@@ -284,9 +291,10 @@ export class Connection implements Caller, QueuedReader {
     if (this.presence !== 'gone') this.#fill(slot, reply)
   }
 
-  #addSlot(operations: number, bytes: number, reservedBytes: number): Slot {
+  #addSlot(command: string, operations: number, bytes: number, reservedBytes: number): Slot {
     const { protocol } = this.#session.client
     const slot = {
+      command,
       operations,
       protocol,
       startedAt: this.#now,
@@ -303,6 +311,9 @@ export class Connection implements Caller, QueuedReader {
 
   #fill(slot: Slot, reply: Reply): void {
     if (reply instanceof ReplyError) this.#shared.counters.countError(reply.message)
+    const mayBeRefusal = reply instanceof ReplyError || slot.command === 'exec'
+    if (mayBeRefusal && slot.command !== '' && this.#session.isAuthenticated)
+      this.#shared.refusals.note(slot.command, reply)
     slot.isValue = reply instanceof Uint8Array
     slot.reply = reply instanceof Uint8Array ? reply : encodeReply(reply, slot.protocol)
     this.#bytes += sizeOf(slot)

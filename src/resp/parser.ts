@@ -4,6 +4,7 @@
 // arrived and never with an announced length. A command that is well-formed but too large is skipped, so the connection
 // stays usable.
 
+import { KEY_BYTES_MAX } from '../service/limits.ts'
 import { splitInline } from './inline.ts'
 import {
   ARGUMENT_OVERHEAD_BYTES,
@@ -24,12 +25,14 @@ export type Words = readonly [Buffer, ...Buffer[]]
 
 export type Parsed =
   | { readonly type: 'command'; readonly words: Words; readonly bytes: number }
-  | { readonly type: 'too-large'; readonly detail: string }
+  /** `outline` has the first `OUTLINE_WORDS` words. Those that are too long for a key are empty. */
+  | { readonly type: 'too-large'; readonly detail: string; readonly outline: Words }
 
 /** Gets a whole command as the start and end of each word in a chunk. Returns null to have it parsed as usual. */
 export type Shortcut<Short> = (chunk: Buffer, bounds: Int32Array, count: number, valueBytesMax: number) => Short | null
 
 const [LF, CR, ASTERISK, DOLLAR, ZERO, TLS_HANDSHAKE] = [10, 13, 42, 36, 48, 22]
+export const OUTLINE_WORDS = 8
 const WHOLE_WORDS_MAX = 64
 const LONG_COMMAND_WORDS = 4096
 const bounds = new Int32Array(2 * WHOLE_WORDS_MAX)
@@ -52,6 +55,7 @@ export class Parser {
   #bulkLeft: number | null = null
   /** Why the current command is being skipped. */
   #excess: string | null = null
+  #keepsBulk = true
   #isFirstLine = true
 
   constructor(valueBytesMax: number) {
@@ -86,6 +90,7 @@ export class Parser {
 
   /** Frees the words of an incomplete command. */
   discard(): void {
+    this.#words = []
     this.#skip('the connection is closed')
   }
 
@@ -189,14 +194,16 @@ export class Parser {
     else if (this.#wordBytes + length > COMMAND_BYTES_MAX)
       this.#skip(`a command has at most ${COMMAND_BYTES_MAX} bytes`)
     this.#bulkLeft = length
-    if (length === 0 && this.#excess === null) this.#addWord(NOTHING)
+    const isWanted = this.#excess === null || this.#words.length < OUTLINE_WORDS
+    this.#keepsBulk = isWanted && length > 0 && (this.#excess === null || length <= KEY_BYTES_MAX)
+    if (isWanted && !this.#keepsBulk) this.#addWord(NOTHING)
   }
 
   #readBulk(left: number): void {
     const piece = this.#chunk.subarray(this.#at, this.#at + left)
     this.#at += piece.length
     this.#bulkLeft = left - piece.length
-    if (this.#excess !== null) return
+    if (!this.#keepsBulk) return
     this.#keep(piece, this.#partialBytes + left)
     if (this.#bulkLeft === 0) this.#addWord(this.#takePartial())
   }
@@ -242,12 +249,12 @@ export class Parser {
 
   #addWord(word: Buffer): void {
     this.#words.push(word)
-    this.#wordBytes += word.length + ARGUMENT_OVERHEAD_BYTES
+    if (this.#excess === null) this.#wordBytes += word.length + ARGUMENT_OVERHEAD_BYTES
   }
 
   #skip(why: string): void {
     this.#excess ??= why
-    this.#words = []
+    this.#words = this.#words.slice(0, OUTLINE_WORDS).map((word) => (word.length > KEY_BYTES_MAX ? NOTHING : word))
     this.#wordBytes = 0
   }
 
@@ -256,7 +263,7 @@ export class Parser {
     this.#words = []
     this.#wordBytes = 0
     this.#excess = null
-    return detail === null ? { type: 'command', words, bytes } : { type: 'too-large', detail }
+    return detail === null ? { type: 'command', words, bytes } : { type: 'too-large', detail, outline: words }
   }
 }
 

@@ -21,6 +21,7 @@ import { Databases } from './databases.ts'
 import { UnknownOutcome } from './failures.ts'
 import { RESP_LIMITS, type RespLimits } from './limits.ts'
 import type { RedisPrograms } from './programs.ts'
+import { Refusals } from './refusals.ts'
 
 export interface RespServerOptions {
   readonly node: NodeApi
@@ -86,6 +87,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     port: options.port,
     programs: options.programs,
     counters,
+    refusals: new Refusals(counters, logger),
     mode: sentinels ? 'sentinel' : 'standalone',
     commands: sentinels ? sentinelCommands(sentinels) : COMMANDS,
   } satisfies Shared

@@ -13,8 +13,9 @@ import { exclusiveJob, type Job, jobOf } from './execution.ts'
 import { NO_AUTH } from './failures.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from './limits.ts'
 import { LockWaits } from './lock-waits.ts'
-import type { Parsed, Words } from './parser.ts'
-import { asReply, OK, type Reply, ReplyError } from './reply.ts'
+import { evictionInstead, overBudget, valueIn } from './oversized.ts'
+import { OUTLINE_WORDS, type Parsed, type Words } from './parser.ts'
+import { asReply, OK, type Reply, ReplyError, ValueTooLarge } from './reply.ts'
 import { Transaction } from './transaction.ts'
 import { Watch } from './watch.ts'
 
@@ -25,15 +26,17 @@ export type Action =
 
 export class Session {
   readonly client: ClientState
+  /** The name of the command that was accepted last. */
+  command = ''
   readonly #shared: Shared
   readonly #lockWaits: LockWaits
   #transaction: Transaction | null = null
   #watch: Watch | null = null
 
   /** See `LockWaits` for `isAlone`. */
-  constructor(id: number, caller: Caller, shared: Shared, isAlone: () => boolean) {
+  constructor(id: number, caller: Caller, link: ClientState['link'], shared: Shared, isAlone: () => boolean) {
     this.#lockWaits = new LockWaits(isAlone)
-    this.client = newClient(id, caller, shared)
+    this.client = newClient(id, caller, link, shared)
     this.#shared = shared
   }
 
@@ -60,10 +63,16 @@ export class Session {
   }
 
   accept(parsed: Parsed): Action {
-    if (parsed.type === 'too-large') return this.#refuseSupport(new ReplyError(`ERR ${parsed.detail}`))
+    if (parsed.type === 'too-large') {
+      const { outline, detail } = parsed
+      const refusal = new ReplyError(`ERR ${detail}`)
+      this.command = wordOf(outline[0])
+      return (outline.length < OUTLINE_WORDS && this.#evict(outline, refusal)) || this.#refuseSupport(refusal)
+    }
     const { words, bytes } = parsed
     const wordCount = words.length
     const name = wordOf(words[0])
+    this.command = name
     const command = this.#shared.commands.get(name)
     if (command === undefined)
       return UNSUPPORTED.has(name) ? this.#refuseSupport(unknownCommand(words)) : this.#refuse(unknownCommand(words))
@@ -88,15 +97,24 @@ export class Session {
       if (command.kind === 'script')
         return { job: scriptJob(command, words, this.client.target, this.#shared), bytes, wordCount }
       const plan = command.plan(words, this.#shared)
+      const refusal = overBudget(valueIn(name, words), this.client.target, this.#shared)
+      if (refusal !== null) throw refusal
       return { job: this.#lockWaits.around(plan, jobOf(plan, this.#shared)), bytes, wordCount }
     } catch (error) {
-      return { reply: asReply(error) }
+      return (error instanceof ValueTooLarge && this.#evict(words, error)) || { reply: asReply(error) }
     }
+  }
+
+  #evict(words: Words, refusal: ReplyError): Action | null {
+    const job = this.#transaction ? null : evictionInstead(words, refusal, this.client.target, this.#shared)
+    return job && { job, bytes: 0, wordCount: 0 }
   }
 
   /** Refuses a command that Redis would accept. In a transaction, the error is deferred to EXEC. */
   #refuseSupport(reply: ReplyError): Action {
-    return { reply: this.#transaction?.refuse(reply) ?? reply }
+    if (this.#transaction === null) return { reply }
+    if (this.isAuthenticated) this.#shared.refusals.note(this.command, reply)
+    return { reply: this.#transaction.refuse(reply) }
   }
 
   /** A command that is refused before it could be queued aborts the transaction. */
@@ -116,7 +134,7 @@ export class Session {
         return { reply: OK, isLast: true }
       case 'reset':
         this.#transaction = this.#watch = null
-        Object.assign(this.client, newClient(this.client.id, this.client.target.caller, this.#shared))
+        Object.assign(this.client, newClient(this.client.id, this.client.target.caller, this.client.link, this.#shared))
         return { reply: { status: 'RESET' } }
       case 'multi':
         if (transaction !== null) throw new ReplyError('ERR MULTI calls can not be nested')
@@ -145,9 +163,9 @@ export class Session {
 /** EXEC ends the watch anyway. */
 const UNWATCH: LocalCommand = { kind: 'local', arity: 1, run: () => OK }
 
-function newClient(id: number, caller: Caller, { databases }: Shared): ClientState {
+function newClient(id: number, caller: Caller, link: ClientState['link'], { databases }: Shared): ClientState {
   const target = { principal: ANONYMOUS, bucket: databases.buckets.get(0) as string, caller }
-  return { id, target, database: 0, protocol: 2, name: null }
+  return { id, link, target, database: 0, protocol: 2, name: null }
 }
 
 function unknownCommand([name, ...words]: Words): ReplyError {

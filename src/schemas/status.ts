@@ -283,6 +283,12 @@ const vitalsJson = Type.Object({
   ),
 })
 
+const refusedCommandJson = Type.Object({
+  command: text('Its name in lower case, such as `lpush` or `client|tracking`, or `other`.'),
+  count: count('How often the member has refused it since it started.'),
+  reason: text('The latest error, without the arguments that it quoted.'),
+})
+
 export const OverviewJson = Type.Object({
   node: text('The node that answered.'),
   dev: flag('Whether that node serves the routes under /v1/dev.'),
@@ -292,6 +298,9 @@ export const OverviewJson = Type.Object({
     name: text(),
     vitals: orNull(vitalsJson, 'Null if the member did not answer, or is below feature level 1.'),
     progress: orNull(ProgressJson, 'As in /v1/transfers. Null if the member did not answer.'),
+    refused: Type.Optional(
+      listOf(refusedCommandJson, 'The 50 Redis commands that it refused last. Absent below feature level 3.'),
+    ),
   }),
   events: rows(
     {
@@ -340,6 +349,7 @@ export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
 export type Removal = ClusterStatus['removals'][number]
 export type MemberPlan = Shape<typeof MemberPlanJson>
+export type RefusedCommand = Shape<typeof refusedCommandJson>
 export type Progress = Shape<typeof ProgressJson>
 export type TransfersStatus = Shape<typeof TransfersJson>
 export type RingStatus = Shape<typeof RingJson>

@@ -83,7 +83,11 @@ function checkText(what: string, text: string, bytesMax: number): Rejected | nul
 }
 
 /** A value that is larger than its bucket's budget would evict everything else, and then itself. */
-export function checkBudget({ bytes }: Content, bucket: string, node: Pick<NodeApi, 'getBucket'>): Rejected | null {
+export function checkBudget(
+  { bytes }: Pick<Content, 'bytes'>,
+  bucket: string,
+  node: Pick<NodeApi, 'getBucket'>,
+): Rejected | null {
   const maxBytes = bytes.length > MAX_BYTES_MIN ? node.getBucket(bucket).settings.maxBytes : null
   if (maxBytes === null || bytes.length <= maxBytes) return null
   return rejected(

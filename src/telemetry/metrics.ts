@@ -194,6 +194,11 @@ function addRedis(set: MetricSet, redis: RedisCounters): void {
     'Error replies to Redis clients.',
     [...redis.errors].map(([code, count]) => [{ code }, count]),
   )
+  set.counter(
+    'quorate_redis_refused_total',
+    'Redis commands that were refused as unsupported, invalid or beyond a limit.',
+    [...redis.refused].map(([command, { count }]) => [{ command }, count]),
+  )
   set.counter('quorate_redis_reads_total', 'Keys that Redis commands have read.', [
     [{ result: 'hit' }, redis.hits],
     [{ result: 'miss' }, redis.misses],

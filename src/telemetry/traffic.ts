@@ -1,7 +1,7 @@
 // Totals of the client requests that one node has served, over all its front ends. It sums the front ends' own latency
 // histograms when it is read, so a request costs nothing more here.
 
-import type { Vitals } from '../schemas/status.ts'
+import type { RefusedCommand, Vitals } from '../schemas/status.ts'
 import { LatencyRecorder, RouteLatency } from './latency.ts'
 
 export type TrafficKind = 'reads' | 'writes' | 'batches' | 'redis'
@@ -23,6 +23,8 @@ export class RedisCounters {
   /** By the name of a supported command. */
   readonly commands: Map<string, number> = new Map(['get', 'set'].map((name) => [name, 0]))
   readonly errors: Map<string, number> = new Map(ERROR_CODES.map((code) => [code, 0]))
+  /** By command, with the most recent last. `resp/refusals.ts` bounds the names. */
+  readonly refused: Map<string, RefusedCommand> = new Map()
   /** The latency of commands on keys. A command counts as a 500 if the cluster could not serve it. */
   readonly latency: RouteLatency = new RouteLatency('RESP', '*', [2, 5])
 

@@ -70,6 +70,14 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await until('the Redis commands are shown', isRedisShown, WAIT_MS)
   })
 
+  test('the overview lists the Redis commands that other members have refused', async () => {
+    for (const node of [2, 3])
+      await once(connect(cluster.node(node).sparePort, '127.0.0.1').end('LPUSH k v\r\n').resume(), 'close')
+    const row = page.getByRole('table', { name: 'Refused Redis commands' }).getByRole('row', { name: 'lpush' })
+    const isShown = async (): Promise<boolean> => /unknown command.*node-2 and node-3\s+2$/s.test(await row.innerText())
+    await until('both refusals are shown', isShown, WAIT_MS)
+  })
+
   test('the overview shows the values that the serving node has on disk', async () => {
     await createBucket('files', { n: 5, values: 'disk' })
     await put('kv/files/one', 'x'.repeat(300 * 1024))

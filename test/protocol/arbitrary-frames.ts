@@ -231,7 +231,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('rates' as const) }),
   fc.record({ type: fc.constant('script' as const), action: fc.constantFrom('add', 'find', 'flush'), bytes: binary }),
   fc.record({ type: fc.constant('floor' as const), bucket: orNull(bucket), floor: orNull(whole) }),
-  fc.record({ type: fc.constant('vitals' as const) }),
+  fc.record({ type: fc.constant('vitals' as const), withRefused: fc.constant(true) }, { requiredKeys: ['type'] }),
   fc.record({ type: fc.constant('read-batch' as const), ...batch, expectDigests: fc.array(orNull(label)) }),
   fc.record({
     type: fc.constant('read-batch' as const),

@@ -260,6 +260,15 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
     )
   })
 
+  it('for the names of the fields of CLIENT INFO', async ({ skip }) => {
+    if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
+    const namesAt = async (port: number): Promise<string> => {
+      using client = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+      return String(await client.send('CLIENT', 'INFO')).replaceAll(/=\S*/g, '')
+    }
+    expect(await namesAt(cluster.node(1).sparePort)).toBe(await namesAt(ports.port))
+  })
+
   for (const mode of ['atomic', 'lww', 'cache'])
     for (const protocol of [2, 3])
       for (let index = 0; index < SEEDS; index++) {

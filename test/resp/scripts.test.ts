@@ -7,7 +7,7 @@ import { ScriptCache } from '../../src/resp/script-cache.ts'
 import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient, scanAll, type Wire } from './raw-client.ts'
+import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
@@ -132,6 +132,47 @@ it.each([CACHE, ATOMIC])('a binary key works wherever a key does, in database %i
   await expect.poll(() => scanAll([client, other], 'MATCH', 'user:*', 'COUNT', 2)).toEqual(keys)
   expect(await client.send('KEYS', 'user:?')).toHaveLength(1 + keys.length)
   expect(await scanAll([client], 'MATCH', binary('*r:\x80'), 'TYPE', 'string')).toEqual(['user:\x80'])
+})
+
+it('a script that is refused is counted, and one that returns an error of its own is not', async () => {
+  const client = await clientOf(2)
+  const refused = async (): Promise<string[]> =>
+    (await (await fetch(`${cluster.urls[2]}/metrics`)).text()).match(/(?<=^quorate_redis_refused_total).*/gm) ?? []
+  const before = await refused()
+  await client.pipeline(['EVAL', "return redis.error_reply('ERR busy')", 0], 'EVALSHA 00 0', 'SET word a', 'INCR word')
+  expect(await refused()).toEqual(before)
+  await client.pipeline(['EVAL', "redis.pcall('xadd', KEYS[1])", 1, 'k'], ['EVAL_RO', 'return cmsgpack.pack(1)', 0])
+  expect(await refused()).toEqual([...before, '{command="xadd"} 1', '{command="eval_ro"} 1'])
+})
+
+describe('a value that is too large', () => {
+  const large = Buffer.alloc(2 ** 20 + 1)
+  const valueAfter = async (database: number, ...commands: (string | Word[])[]): Promise<Wire | undefined> => {
+    const client = await clientOf(0, database)
+    const replies = await client.pipeline('SET stale old', ...commands, 'GET stale')
+    expect(replies.flat()).toContainEqual(matching(/^-ERR .* bytes/))
+    return replies.at(-1)
+  }
+
+  it('evicts the old value from a cache, before any later command', async () => {
+    for (const options of [[], ['EX', 60], ['KEEPTTL', 'GET']])
+      expect(await valueAfter(CACHE, ['SET', 'stale', large, ...options])).toBe('$-1')
+    for (const name of ['SETEX', 'PSETEX']) expect(await valueAfter(CACHE, [name, 'stale', 60, large])).toBe('$-1')
+    expect(await valueAfter(CACHE, ['SET', 'stale', large], 'SET stale new')).toBe('$new')
+  })
+
+  it('does so too if it is larger than the cache', async () => {
+    await configure(cluster, 'redis-9', { preset: 'cache', maxBytes: 2000 })
+    for (const bytes of [3000, 30_000]) expect(await valueAfter(9, ['SET', 'stale', Buffer.alloc(bytes)])).toBe('$-1')
+  })
+
+  it('changes nothing with a condition or a bad option, in a transaction or script, or outside a cache', async () => {
+    for (const options of [['NX'], ['EX', 60, 'XX'], ['EX', 0], ['EX'], [...Array<string>(9).fill('GET'), 'NX']])
+      expect(await valueAfter(CACHE, ['SET', 'stale', large, ...options])).toBe('$old')
+    expect(await valueAfter(CACHE, 'MULTI', ['SET', 'stale', large], 'EXEC')).toBe('$old')
+    expect(await valueAfter(CACHE, ['EVAL', "redis.call('set', KEYS[1], ('a'):rep(2 ^ 21))", 1, 'stale'])).toBe('$old')
+    expect(await valueAfter(ATOMIC, ['SET', 'stale', large])).toBe('$old')
+  })
 })
 
 it('a misspelled flag in a shebang is refused', async () => {

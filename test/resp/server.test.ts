@@ -4,27 +4,28 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
 import { NODE_EVENT_LOOP } from '../../src/http/overload.ts'
 import { ARGUMENTS_MAX, type RespLimits } from '../../src/resp/limits.ts'
+import { OTHER_NAMES_MAX } from '../../src/resp/refusals.ts'
 import { createRespServer } from '../../src/resp/server.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
 import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
 import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
 import { STARTS_MAX } from '../../src/service/turn-budget.ts'
-import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
 import { RedisCounters } from '../../src/telemetry/traffic.ts'
 import { startNode } from '../http/in-memory-node.ts'
+import { recordingLogger } from '../recording-logger.ts'
 import { CLOSED, RawClient } from './raw-client.ts'
 
 async function serve(limits: Partial<RespLimits> = {}, loop = NODE_EVENT_LOOP) {
   const node = await startNode()
   await node.putBucket('redis-0', { conflict: 'lww' })
   const admission = new Admission(loop)
+  const [logger, counters] = [recordingLogger(), new RedisCounters()]
   const server = await createRespServer({
-    ...{ node, admission, limits, hosts: ['127.0.0.1'], port: 0, logger: SILENT_LOGGER },
+    ...{ node, admission, limits, hosts: ['127.0.0.1'], port: 0, logger, counters },
     ...{ access: new AccessControl(null), databases: [], isMultiLoose: false, tls: null },
-    counters: new RedisCounters(),
   })
   onTestFinished(() => server.close(0))
-  return { node, admission, server, connect: () => RawClient.connect(server.port) }
+  return { node, admission, server, logger, counters, connect: () => RawClient.connect(server.port) }
 }
 
 it('turns away connections beyond the limit', async () => {
@@ -33,6 +34,33 @@ it('turns away connections beyond the limit', async () => {
   expect(await first.send('PING')).toBe('+PONG')
   using second = await connect()
   expect(await second.next()).toBe('-ERR max number of clients reached')
+})
+
+it('counts each refusal under its name, and logs it once without its arguments', async () => {
+  const { connect, counters, logger } = await serve({ valueBytesMax: 100_000 })
+  using client = await connect()
+  await client.pipeline('XADD secret * a 1', 'xadd secret', 'CLIENT TRACKING on', 'INCR secret', 'GET k')
+  await client.pipeline(['SET', 'secret', Buffer.alloc(100_001)], 'MULTI', 'LPUSH secret x', 'EXEC')
+  expect([...counters.refused.values()].map(({ command, count }) => `${command} ${count}`).sort()).toEqual([
+    'client|tracking 1',
+    'exec 1',
+    'incr 1',
+    'lpush 1',
+    'set 1',
+    'xadd 2',
+  ])
+  expect(logger.lines).toHaveLength(6)
+  expect(logger.lines[0]).toMatchObject({ level: 'warn', command: 'xadd', reason: 'ERR unknown command … ' })
+  expect(logger.text()).not.toContain('secret')
+})
+
+it('keeps few names of refused commands, and always those that Redis has', async () => {
+  const { connect, counters, logger } = await serve()
+  using client = await connect()
+  await client.pipeline(['\x1b[2J"\n'], ...Array.from({ length: 100 }, (_, at) => `junk${at}`), 'LPUSH k v')
+  expect(counters.refused.get('other')?.count).toBe(101 - OTHER_NAMES_MAX)
+  expect(counters.refused.get('lpush')?.count).toBe(1)
+  expect([counters.refused.size, logger.lines.length]).toEqual([OTHER_NAMES_MAX + 2, OTHER_NAMES_MAX + 2])
 })
 
 it('passes the literal start of a pattern down as the prefix of the listing', async () => {

@@ -12,6 +12,7 @@ import { Events } from './events.tsx'
 import { findingsOf } from './health.ts'
 import { HotKeys } from './hot-keys.tsx'
 import { MemberTable } from './member-table.tsx'
+import { RefusedCommands } from './refused-commands.tsx'
 import { RingCard } from './ring.tsx'
 import { Storage } from './storage.tsx'
 
@@ -49,6 +50,7 @@ export function OverviewScreen(props: { snapshot: Snapshot; identity: Identity; 
         <MemberTable snapshot={snapshot} />
         <RingCard snapshot={snapshot} />
       </div>
+      <RefusedCommands snapshot={snapshot} />
       {snapshot.isMonitored && (
         <div class="split">
           <Events snapshot={snapshot} />

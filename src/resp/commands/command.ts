@@ -1,6 +1,7 @@
 // The types of commands. A key command only plans: it turns its words into steps, and their results into a reply. So
 // one definition serves a single command, a transaction, and either kind of bucket.
 
+import type { Socket } from 'node:net'
 import type { Programs } from '../../atomic/serial-batch.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import type { NodeApi } from '../../node/api.ts'
@@ -11,6 +12,7 @@ import type { Draft } from '../draft.ts'
 import type { KeyOperation, Result, Target } from '../key-operation.ts'
 import type { RespLimits } from '../limits.ts'
 import type { Words } from '../parser.ts'
+import type { Refusals } from '../refusals.ts'
 import type { Protocol, Reply } from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
 
@@ -28,6 +30,7 @@ export interface Shared extends Context {
   >
   readonly programs: Programs & { readonly scripts: ScriptCache }
   readonly counters: RedisCounters
+  readonly refusals: Refusals
   readonly service: KvService
   readonly databases: Databases
   readonly limits: RespLimits
@@ -40,6 +43,8 @@ export interface Shared extends Context {
 /** The state of a connection that commands can change. */
 export interface ClientState {
   readonly id: number
+  /** `openedAt` is on the clock of `performance.now`. */
+  readonly link: { readonly socket: Socket; readonly openedAt: number }
   target: Target
   database: number
   protocol: Protocol

@@ -78,7 +78,7 @@ function select(words: Words, client: ClientState, { databases, service }: Share
 }
 
 function clientCommand(words: Words, client: ClientState): Reply {
-  const { id, name, database, protocol } = client
+  const { id, name } = client
   switch (subcommandOf(words, { id: 2, getname: 2, setname: 3, setinfo: 4, info: 2 })) {
     case 'id':
       return id
@@ -90,8 +90,22 @@ function clientCommand(words: Words, client: ClientState): Reply {
     case 'setinfo':
       return OK
     case 'info':
-      return { verbatim: `id=${id} name=${name?.toString() ?? ''} db=${database} resp=${protocol}\n` }
+      return { verbatim: describeClient(client) }
   }
+}
+
+/** Has every field of Redis 7.0, because libraries fail if one is missing. Those about Redis's own buffers are 0. */
+function describeClient({ id, link: { socket, openedAt }, name, database, protocol, ...client }: ClientState): string {
+  const address = (host = '', port = 0): string => `${host.includes(':') ? `[${host}]` : host}:${port}`
+  const fields = [
+    `id=${id} addr=${address(socket.remoteAddress, socket.remotePort)}`,
+    `laddr=${address(socket.localAddress, socket.localPort)} fd=-1 name=${name?.toString() ?? ''}`,
+    `age=${Math.floor((performance.now() - openedAt) / 1000)} idle=0 flags=N db=${database}`,
+    `sub=${client.subscriptions?.channels.size ?? 0} psub=${client.subscriptions?.patterns.size ?? 0} ssub=0 multi=-1`,
+    'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=client|info',
+    `user=${client.target.principal.name ?? 'default'} redir=-1 resp=${protocol}`,
+  ]
+  return `${fields.join(' ')}\n`
 }
 
 export function ping(words: Words): Reply {

@@ -17,6 +17,16 @@ test('a dead member has no report, one of level 0 reports only its transfers, an
   expect(s.r1.node?.components?.links.counters.received.get('request.vitals')?.frames ?? 0).toBe(0)
 })
 
+test('only a member of level 3 is asked for the Redis commands that it has refused', async () => {
+  const s = await Scenario.begin()
+  await s.kill(s.r1)
+  configure(s.r1, { featureLevel: 2 })
+  await s.restart(s.r1)
+  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).overview())
+  const refusedAt = (member: string) => reports.find(({ name, vitals }) => name === member && vitals)?.refused
+  expect([refusedAt(s.r0.name), refusedAt(s.r1.name)]).toEqual([[], undefined])
+})
+
 test.each([
   [{ values: 'auto' }, 3000],
   [{ values: 'memory' }, 0],
