@@ -12,7 +12,6 @@ import type { Draft } from '../draft.ts'
 import type { KeyOperation, Result, Target } from '../key-operation.ts'
 import type { RespLimits } from '../limits.ts'
 import type { Words } from '../parser.ts'
-import type { Refusals } from '../refusals.ts'
 import type { Protocol, Reply } from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
 
@@ -30,7 +29,8 @@ export interface Shared extends Context {
   >
   readonly programs: Programs & { readonly scripts: ScriptCache }
   readonly counters: RedisCounters
-  readonly refusals: Refusals
+  /** The port's `Refusals`. */
+  readonly refusals: { note(name: string, reply: Reply): void }
   readonly service: KvService
   readonly databases: Databases
   readonly limits: RespLimits
@@ -72,6 +72,8 @@ export interface CommandPlan {
 interface Described {
   /** The number of words including the command's name. As in Redis, −n means at least n. */
   readonly arity: number
+  /** The arity of each supported subcommand. */
+  readonly subcommands?: Readonly<Record<string, number>>
 }
 
 export interface KeyCommand extends Described {
