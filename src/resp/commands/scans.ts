@@ -5,6 +5,7 @@
 // The cursors of that one start at `LIST_OFFSETS`.
 
 import type { Page } from '../../coordinator/operations.ts'
+import { COLLECTION_TYPES } from '../../core/atomic/collections.ts'
 import { checkPrefix } from '../../service/checks.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
 import type { ListRequest } from '../../service/requests.ts'
@@ -95,11 +96,11 @@ async function scanPage(
   // follows.
   for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
     const { keys, next } = await pageOf(execution, { prefix, fromOffset, limit })
-    if (type !== null && type !== 'string' && type !== 'hash') return [0, []]
+    if (type !== null && type !== 'string' && !COLLECTION_TYPES.some(({ name }) => name === type)) return [0, []]
     if (next !== undefined && next.offset <= fromOffset) continue
     const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(keyOfName(key)))
     const reads = type === null ? [] : found.map((key) => ({ key, steps: [STRLEN] }))
-    // A lost value counts as a string, because the databases that have hashes keep no values on disk.
+    // A lost value counts as a string, because the databases that have collections keep no values on disk.
     const types = (await runOperations(reads, execution, [DONE])).map(typeOf)
     return [next?.offset ?? 0, found.filter((_, at) => type === null || types[at] === type)]
   }
