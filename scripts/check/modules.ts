@@ -79,7 +79,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     types: ['atomic'],
   },
   command: { values: ['client', 'io'], packages: [] },
-  transfer: { values: ['command', 'client', 'service', 'core', 'key-record'], packages: ['csv-parse'] },
+  transfer: { values: ['command', 'client', 'resp', 'service', 'io', 'core', 'key-record'], packages: ['csv-parse'] },
   cli: {
     values: [
       'transfer',

@@ -44,7 +44,11 @@ export const COMMANDS: readonly CatalogueEntry[] = [
     load: () => import('./commands/hints.ts'),
   },
   { name: 'hot-keys', summary: 'show the most requested keys', load: () => import('./commands/hot-keys.ts') },
-  { name: 'import', summary: 'load a JSON or CSV file into a bucket', load: () => import('./commands/import.ts') },
+  {
+    name: 'import',
+    summary: 'load a JSON or CSV file, or a Redis database',
+    load: () => import('./commands/import.ts'),
+  },
   { name: 'export', summary: 'write a bucket as JSON Lines', load: () => import('./commands/export.ts') },
   { name: 'backup', summary: 'save all buckets and their settings', load: () => import('./commands/backup.ts') },
   { name: 'restore', summary: 'check a backup and load it', load: () => import('./commands/restore.ts') },

@@ -27,7 +27,7 @@ import { nodeAddresses } from './node-addresses.ts'
 import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import type { SharedPorts } from './processes/member-process.ts'
 import { openLog } from './readable-log.ts'
-import { connectionBudgets, listenForRedis, type RedisPorts, reservedModeOf } from './redis-port.ts'
+import { connectionBudgets, databasesOf, listenForRedis, type RedisPorts, reservedModeOf } from './redis-port.ts'
 import {
   reportPermissions,
   warnOfDescriptorShortage,
@@ -156,7 +156,10 @@ export async function composeNode(
     if (shared === null) await openRedis()
     const http = await explainingListen(
       clients,
-      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls }),
+      createHttpServer({
+        ...{ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls },
+        redis: databasesOf(settings),
+      }),
     )
     const share = async ({ httpPort }: SharedPorts): Promise<void> => {
       await openRedis()

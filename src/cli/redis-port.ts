@@ -2,6 +2,7 @@
 
 import type { Settings } from '../config/settings.ts'
 import { QuorateError } from '../errors.ts'
+import type { HttpAppOptions } from '../http/app.ts'
 import { CONNECTION_DESCRIPTORS_EXTRA, HTTP_LIMITS } from '../http/limits.ts'
 import { resolveListenAddresses } from '../http/listeners.ts'
 import { terminateTls, type TlsOptions } from '../http/tls-termination.ts'
@@ -48,6 +49,10 @@ export function connectionBudgets(
 export function reservedModeOf({ respPort, respDatabases, respCache }: Settings): NodeOptions['reservedMode'] {
   if (respPort === null || respCache) return undefined
   return { bucket: bucketsOf(respDatabases).get(0) as string, conflict: 'atomic' }
+}
+
+export function databasesOf({ respDatabases, respCache }: Settings): HttpAppOptions['redis'] {
+  return { databases: [...bucketsOf(respDatabases)].map(([number, bucket]) => ({ number, bucket })), cache: respCache }
 }
 
 /** Null if they are off. Rejects with `config` if one cannot be bound, or a database has an invalid bucket name. */

@@ -5,6 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
+import type { RedisSettings } from '../schemas/status.ts'
 import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
 import { Admission, OVERLOADED } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
@@ -68,6 +69,7 @@ export interface HttpAppOptions {
   readonly admission?: Admission | undefined
   /** The node's meter, to which this front end adds its requests. */
   readonly traffic?: TrafficMeter | undefined
+  readonly redis?: Omit<RedisSettings, 'valueBytesMax'> | undefined
   /** Where the console's files are. Absent: in this installation's `dist`. */
   readonly pages?: BuiltFiles
 }
@@ -341,7 +343,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     revisionFloorRoutes(scope, node)
     clusterRoutes(scope, node, access, watch.metrics)
     memberRoutes(scope, node)
-    processRoutes(scope, node, access, metrics, document)
+    const redis = { databases: [], cache: false, ...options.redis, valueBytesMax: limits.valueBytesMax }
+    processRoutes(scope, node, access, metrics, document, redis)
     pageRoutes(scope, options.pages ?? builtFiles(), logger)
     if (node.devLinks !== null) {
       const ports = new MemberPorts(() => options.ownCertificate?.()?.leaf ?? null)

@@ -26,7 +26,7 @@ import { quoted } from './wording.ts'
 
 export interface HttpServerOptions extends Pick<
   HttpAppOptions,
-  'node' | 'logger' | 'limits' | 'access' | 'admission' | 'traffic'
+  'node' | 'logger' | 'limits' | 'access' | 'admission' | 'traffic' | 'redis'
 > {
   readonly host: string
   /** 0 picks a free port. */

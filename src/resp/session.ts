@@ -7,7 +7,7 @@ import type { Caller } from '../service/requests.ts'
 import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
 import { whyTooNew } from './commands/plans.ts'
-import { scriptJob } from './commands/scripts.ts'
+import { levelOfScript, scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
 import { UNSUPPORTED } from './commands/table.ts'
 import { exclusiveJob, type Job, jobOf } from './execution.ts'
@@ -86,7 +86,8 @@ export class Session {
       })
       return this.#refuse(NO_AUTH, name)
     }
-    const tooNew = command.kind === 'key' && whyTooNew(command, name, this.#shared.node.membersBelow)
+    const needs = command.kind === 'script' ? levelOfScript(words) : command.kind === 'key' && command
+    const tooNew = needs && whyTooNew(needs, name, this.#shared.node.membersBelow)
     if (tooNew) return this.#refuseSupport(new ReplyError(tooNew))
     try {
       if (command.kind === 'control') return this.#control(name, words)

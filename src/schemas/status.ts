@@ -332,6 +332,12 @@ export const WhoamiJson = Type.Object({
   authentication: flag('Whether this node requires tokens.'),
 })
 
+export const RedisJson = Type.Object({
+  databases: rows({ number: integer(), bucket: text() }, 'The bucket of each database.'),
+  cache: flag('Whether the first write to a database creates a cache instead of an atomic bucket.'),
+  valueBytesMax: count('The largest value that this node takes.'),
+})
+
 const MemberLinksJson = Type.Object({
   name: text(),
   cut: texts('The members whose links it has been told to cut. It forgets them when it restarts.'),
@@ -350,6 +356,7 @@ export type MemberStatus = ClusterStatus['members'][number]
 export type Removal = ClusterStatus['removals'][number]
 export type MemberPlan = Shape<typeof MemberPlanJson>
 export type RefusedCommand = Shape<typeof refusedCommandJson>
+export type RedisSettings = Shape<typeof RedisJson>
 export type Progress = Shape<typeof ProgressJson>
 export type TransfersStatus = Shape<typeof TransfersJson>
 export type RingStatus = Shape<typeof RingJson>

@@ -1,5 +1,5 @@
-// Runs `quorate import`: feeds the records of a file to a `BucketWriter`, only as fast as the cluster takes them, and
-// reports what could not be read or written.
+// Runs `quorate import`: feeds the records of a file, or of another `Input`, to a `BucketWriter`, only as fast as the
+// cluster takes them, and reports what could not be read or written.
 
 import { randomBytes } from 'node:crypto'
 import { accessSync, constants, createReadStream, statSync } from 'node:fs'
@@ -12,21 +12,42 @@ import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import { type Bucket, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Environment } from './environment.ts'
-import { BrokenInput } from './input/item.ts'
+import { toUtf8 } from './input/decoding.ts'
+import { BrokenInput, type Notify } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
 import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
 import type { KeyRecord } from '../key-record.ts'
 import { Stopwatch, Tally } from './summary.ts'
 
-export interface ImportOptions extends Pick<WriterOptions, 'concurrency' | 'w'>, Omit<InputOptions, 'name' | 'rule'> {
-  readonly bucket: string
-  readonly keyField?: string
-  readonly keyTemplate?: string
+export interface WriteOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
   readonly ttl?: string
   readonly overwrite?: boolean
   readonly failuresMax: number
   readonly run?: string
+}
+
+export interface ImportOptions extends WriteOptions, Omit<InputOptions, 'name' | 'rule'> {
+  readonly bucket?: string
+  readonly keyField?: string
+  readonly keyTemplate?: string
+}
+
+/** `label` says where the item is. Duplicate keys are reported for the items that have a `line`. */
+export type InputItem = { readonly label: string } & (
+  | { readonly type: 'record'; readonly record: KeyRecord; readonly line?: number }
+  | { readonly type: 'bad'; readonly reason: string }
+)
+
+export interface Input {
+  /** Throws BrokenInput where it ends early. */
+  items(notify: Notify): AsyncIterable<InputItem>
+  /** The share that has been read, or null if the size is unknown. */
+  fraction?(): number | null
+  /** Interrupts `items` while it waits. */
+  stop?(): void
+  /** What the input adds to the summary, such as the keys that it has left out. */
+  summary?(): { readonly skipped: number; readonly json: object; readonly lines: readonly string[] }
 }
 
 /** The most that are listed; the rest are only counted. */
@@ -37,10 +58,11 @@ export async function runImport(file: string, options: ImportOptions, env: Envir
   const input = { ...options, name: file, rule: keyRule(options, env) }
   const source = open(file, env)
   try {
+    if (file !== '-') await refuseOtherFormats(file)
+    if (options.bucket === undefined) throw new UsageError("error: required option '--bucket <bucket>' not specified")
     await using connection = await env.connect()
-    const importing = new Import(connection, await lookUpBucket(connection, options.bucket), source, options, env)
-    await importing.run(input)
-    await importing.conclude()
+    const bucket = await lookUpBucket(connection, options.bucket)
+    await new Import(connection, bucket, fileInput(source, input), options, env).run()
   } finally {
     source.chunks.destroy()
   }
@@ -61,7 +83,44 @@ function open(file: string, env: Environment): Source {
     // The iteration reports an error, also one that comes before it starts.
     return { chunks: createReadStream(file).on('error', () => {}), bytes: stat.size }
   } catch (error) {
-    throw unreadableFile(file, error)
+    // A mistyped URL may have a password.
+    throw unreadableFile(file.replace(/:.*@/s, ':…@'), error)
+  }
+}
+
+/** A file such as a Redis snapshot needs other advice than to name a bucket or start a node. */
+async function refuseOtherFormats(file: string): Promise<void> {
+  if (!statSync(file).isFile()) return
+  const head = createReadStream(file, { start: 0 })
+  try {
+    await toUtf8(head, undefined, () => {}).next()
+  } catch (error) {
+    // The import itself reports any other error.
+    if (error instanceof UsageError) throw error
+  } finally {
+    head.destroy()
+  }
+}
+
+function fileInput({ chunks, bytes }: Source, options: InputOptions): Input {
+  let bytesRead = 0
+  async function* read(): AsyncGenerator<Uint8Array> {
+    try {
+      for await (const chunk of chunks as AsyncIterable<Uint8Array>) {
+        bytesRead += chunk.byteLength
+        yield chunk
+      }
+    } catch (error) {
+      throw new BrokenInput(`reading it failed: ${messageOf(error)}`)
+    }
+  }
+  return {
+    async *items(notify) {
+      for await (const entry of readRecords(read(), options, notify))
+        yield { ...entry, label: `line ${entry.line}${entry.line <= entry.position ? `, item ${entry.position}` : ''}` }
+    },
+    fraction: () => (bytes === 0 ? null : bytesRead / bytes),
+    stop: () => chunks.destroy(),
   }
 }
 
@@ -80,11 +139,11 @@ function keyRule({ keyField, keyTemplate, entries }: ImportOptions, env: Environ
   return rule
 }
 
-class Import {
+export class Import {
   readonly #connection: Connection
   readonly #bucket: Bucket
-  readonly #source: Source
-  readonly #options: ImportOptions
+  readonly #input: Input
+  readonly #options: WriteOptions
   readonly #env: Environment
   readonly #tally: Tally
   readonly #stopwatch = new Stopwatch()
@@ -93,19 +152,19 @@ class Import {
   #duplicates = 0
   #collapsed = 0
   #notices = 0
-  #bytesRead = 0
   #broken: string | null = null
 
-  constructor(connection: Connection, bucket: Bucket, source: Source, options: ImportOptions, env: Environment) {
+  constructor(connection: Connection, bucket: Bucket, input: Input, options: WriteOptions, env: Environment) {
     this.#connection = connection
     this.#bucket = bucket
-    this.#source = source
+    this.#input = input
     this.#options = options
     this.#env = env
     this.#tally = new Tally(env, options.failuresMax)
   }
 
-  async run(input: InputOptions): Promise<void> {
+  /** Prints the summary. Throws if any item was not stored. */
+  async run(): Promise<void> {
     const { overwrite, concurrency, w, ttl } = this.#options
     const tally = this.#tally
     const progress = await this.#env.startProgress()
@@ -119,35 +178,35 @@ class Import {
       onConversion: this.#env.warn,
       onOutcome: (outcome, key, label) => {
         tally.add(outcome, () => `${label}, key ${quote(key)}`)
-        const fraction = this.#source.bytes === 0 ? null : this.#bytesRead / this.#source.bytes
+        const fraction = this.#input.fraction?.() ?? null
         progress.update(fraction, `${tally.stored} imported, ${this.#stopwatch.rate(tally.stored)}/s`)
         if (!tally.mustStop) return
         writer.stop()
-        // The reader may be waiting for input.
-        this.#source.chunks.destroy()
+        this.#input.stop?.()
       },
     })
     try {
-      await this.#feed(writer, input)
+      await this.#feed(writer)
       await writer.finish()
       if (tally.failed === 0) await this.#connection.confirm()
     } finally {
       writer.stop()
       progress.stop()
     }
+    await this.#conclude()
   }
 
   /** Items that were read before a break in the input are still stored. */
-  async #feed(writer: BucketWriter, input: InputOptions): Promise<void> {
+  async #feed(writer: BucketWriter): Promise<void> {
     const notify = (notice: string): void => void (this.#notices++ < NOTICES_MAX && this.#env.warn(notice))
     try {
-      for await (const entry of readRecords(this.#chunks(), input, notify)) {
+      for await (const entry of this.#input.items(notify)) {
         if (this.#tally.mustStop) return
         this.#items++
-        const label = `line ${entry.line}${entry.line <= entry.position ? `, item ${entry.position}` : ''}`
+        const { label } = entry
         if (entry.type === 'bad') this.#tally.add({ type: 'failed', reason: entry.reason }, () => label)
         else {
-          this.#inspect(entry.record, entry.line)
+          if (entry.line !== undefined) this.#inspect(entry.record, entry.line)
           await writer.add(entry.record, label)
         }
         if (this.#tally.mustStop) return
@@ -155,17 +214,6 @@ class Import {
     } catch (error) {
       if (!(error instanceof BrokenInput)) throw error
       if (!this.#tally.mustStop) this.#broken = error.message
-    }
-  }
-
-  async *#chunks(): AsyncGenerator<Uint8Array> {
-    try {
-      for await (const chunk of this.#source.chunks as AsyncIterable<Uint8Array>) {
-        this.#bytesRead += chunk.byteLength
-        yield chunk
-      }
-    } catch (error) {
-      throw new BrokenInput(`reading it failed: ${messageOf(error)}`)
     }
   }
 
@@ -183,12 +231,13 @@ class Import {
     this.#env.warn(`line ${line}: duplicate key ${quote(key)}, first on line ${earlier}; ${effect}`)
   }
 
-  /** Prints the summary. Throws if any item was not stored. */
-  async conclude(): Promise<void> {
-    const { bucket, run = randomBytes(6).toString('hex') } = this.#options
+  async #conclude(): Promise<void> {
+    const { run = randomBytes(6).toString('hex') } = this.#options
+    const bucket = this.#bucket.name
+    const { skipped = 0, json: more, lines = [] } = this.#input.summary?.() ?? {}
     const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
     const { retries } = this.#connection
-    const [items, duplicates] = [this.#items, this.#duplicates]
+    const [items, duplicates] = [this.#items + skipped, this.#duplicates]
     if (items === 0 && this.#broken === null) this.#env.warn('the input holds no items')
     if (this.#collapsed > 0)
       this.#env.warn(
@@ -196,7 +245,7 @@ class Import {
       )
     const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, retries }
     const failures = Object.fromEntries(reasons)
-    const json = { bucket, run, ...counts, ...this.#stopwatch.json(stored), failures }
+    const json = { bucket, run, ...counts, ...this.#stopwatch.json(stored), failures, ...more }
     const details = [
       `${created} new`,
       `${stored - created} existing${unchanged > 0 ? ` (${unchanged} unchanged)` : ''}`,
@@ -207,8 +256,12 @@ class Import {
       `${failed} failed`,
     ]
     const done = `${stored} of ${items} items imported into ${escapeText(bucket)} ${this.#stopwatch.describe(stored)}`
-    await this.#env.summarize(json, `${done}: ${details.join(', ')}`)
-    if (failed === 0 && this.#broken === null) return
+    await this.#env.summarize(json, [`${done}: ${details.join(', ')}`, ...lines].join('\n  '))
+    if (failed === 0 && this.#broken === null) {
+      if (skipped > 0)
+        throw new CommandError(`import incomplete: all but ${counted(skipped, 'skipped key')} were copied`)
+      return
+    }
     this.#tally.printReasons()
     if (this.#broken !== null) this.#env.note(`  the input is broken: ${this.#broken}`)
     throw new CommandError('import incomplete; fix the cause and run it again: stored items are not written twice')

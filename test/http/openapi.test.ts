@@ -90,6 +90,7 @@ test('every route and request header is documented', async () => {
     '/v1/kv/{bucket}/{key}/update post',
     '/v1/kv/{bucket}/{key}/watch get',
     '/v1/overview get',
+    '/v1/redis get',
     '/v1/repair get,post',
     '/v1/revision-floor get,put',
     '/v1/ring get',

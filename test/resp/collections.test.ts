@@ -161,6 +161,10 @@ it('sets are refused while a member runs 0.3.0, and hashes work through both ver
   using client = await RawClient.connect(newer.respPort)
   using olderClient = await RawClient.connect(older.respPort)
 
+  const binary = Buffer.of(0xff)
+  await expect.poll(() => client.send('HSET', binary, 'a', 1), { timeout: 60_000 }).toMatch(/^:/)
+  expect(await client.send('EVAL', 'return 1', 1, binary)).toMatch(/^-UPGRADE 'eval' needs a newer version/)
+
   // Some of these keys have the older member as their first primary replica.
   const keys = range(12).map((at) => `key-${at}`)
   const refusal = new RegExp(`^-UPGRADE '[sz]add' needs a newer version .* first: ${older.name}`)

@@ -1,15 +1,26 @@
-// `quorate import`: loads JSON, JSON Lines, CSV or TSV into a bucket.
+// `quorate import`: loads JSON, JSON Lines, CSV, TSV or a Redis database into a bucket.
 
 import { InvalidArgumentError, type Command } from 'commander'
+import { UsageError } from '../../command/exit-status.ts'
 import type { CommandIo } from '../command-io.ts'
+import { credentialsOf } from '../credentials.ts'
 import { integer, oneOf, ttl } from '../flag-values.ts'
 import { addNodeFlags } from '../node-command.ts'
 import { addWriteFlags, environmentOf } from '../transfer-command.ts'
+import { hideValuesInUsageErrors } from '../usage-errors.ts'
 
 export function register(command: Command, io: CommandIo): void {
-  addNodeFlags(command)
-    .argument('<file>', 'JSON, JSON Lines, CSV or TSV, plain or gzipped; "-" reads standard input')
-    .requiredOption('--bucket <bucket>', 'the bucket to write to')
+  addNodeFlags(hideValuesInUsageErrors(command))
+    .argument(
+      '<file>',
+      'JSON, JSON Lines, CSV or TSV, plain or gzipped; "-" reads standard input; or redis[s]://[[user]:password@]host[:port][/database]',
+    )
+    .option(
+      '--bucket <bucket>',
+      "the bucket to write to; required for a file (default for Redis: the database's bucket)",
+    )
+    .option('--match <glob>', 'Redis: copy only the keys that match, as in SCAN')
+    .option('--dry-run', 'Redis: write nothing, and report the keys and commands that Quorate cannot take')
     .option(
       '--key-field <names>',
       'fields that make the key, joined by "/" (default: the item\'s "key", else its position)',
@@ -28,10 +39,28 @@ export function register(command: Command, io: CommandIo): void {
     .option('--short-rows', 'CSV: read cells that are missing at the end of a row as empty')
     .option('--run <id>', 'a name for this run in the JSON summary; any run resumes an earlier one', runId)
   addWriteFlags(command).action(async (file: string) => {
-    const { runImport } = await import('../../transfer/import.ts')
-    await runImport(file, command.optsWithGlobals(), environmentOf(command, io))
+    const isRedis = /^rediss?:\//i.test(file)
+    const misplaced = command.options.find(
+      (option) =>
+        (isRedis ? FILE_FLAGS : REDIS_FLAGS).includes(option.name()) && option.attributeName() in command.opts(),
+    )
+    if (misplaced)
+      throw new UsageError(
+        `--${misplaced.name()} applies only to ${isRedis ? 'files' : 'a running Redis; serve an RDB file with redis-server, and use "quorate import redis://host:port"'}`,
+      )
+    const env = environmentOf(command, io)
+    if (!isRedis) return (await import('../../transfer/import.ts')).runImport(file, command.optsWithGlobals(), env)
+    const { importFromRedis } = await import('../../transfer/redis/import.ts')
+    const credentials = { password: io.env['REDISCLI_AUTH'], ca: credentialsOf(command.optsWithGlobals(), io).ca }
+    await importFromRedis(file, credentials, command.optsWithGlobals(), env)
   })
 }
+
+const REDIS_FLAGS = ['match', 'dry-run']
+const FILE_FLAGS =
+  'key-field key-template format encoding entries items-field delimiter header-line columns partial-keys short-rows'.split(
+    ' ',
+  )
 
 const FORMATS = ['json', 'jsonl', 'csv', 'tsv']
 

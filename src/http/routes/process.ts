@@ -1,11 +1,12 @@
-// The routes for orchestrators and tools: the token's scopes, liveness, readiness, metrics and the OpenAPI document.
+// The routes for orchestrators and tools: the token's scopes, the Redis settings, liveness, readiness, metrics and the
+// OpenAPI document.
 
 import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import { optional, text } from '../../schemas/parts.ts'
-import { HealthJson, ReadyJson, WhoamiJson } from '../../schemas/status.ts'
+import { HealthJson, ReadyJson, RedisJson, type RedisSettings, WhoamiJson } from '../../schemas/status.ts'
 import type { AccessControl } from '../../service/access-control.ts'
 import type { Metrics } from '../../telemetry/metrics.ts'
 import { jsonDoc } from '../docs.ts'
@@ -26,6 +27,7 @@ export function processRoutes(
   access: AccessControl,
   metrics: Metrics,
   document: () => Promise<Buffer>,
+  redis: RedisSettings,
 ): void {
   const route = jsonRoutes(app, 'process')
 
@@ -39,6 +41,14 @@ export function processRoutes(
       scopes: access.scopesOf(principal),
       authentication: access.isEnabled,
     }),
+  })
+
+  route('GET', '/v1/redis', {
+    permission: 'authenticated',
+    operationId: 'redisSettings',
+    summary: 'Shows which buckets this node serves as Redis databases',
+    answer: jsonDoc('The settings of this node, also if its Redis port is off.', RedisJson),
+    handler: () => redis,
   })
 
   route('GET', '/healthz', {

@@ -19,7 +19,7 @@ import { changing, DELETE, onKey, reading } from './plans.ts'
 import { scanOptionsOf } from './scans.ts'
 
 /** A member of level 2 has only hashes. It cannot run the other commands, and would take their values for strings. */
-const SETS_LEVEL = 3
+export const SETS_LEVEL = 3
 
 const EMPTY: Collection<never> = { members: [], values: new Map<string, never>() }
 

@@ -10,6 +10,7 @@ import { REDIS_VERSION, subcommandOf } from './server.ts'
 const PONG: Reply = { status: 'PONG' }
 const WRONG_PASS = new ReplyError('WRONGPASS invalid username-password pair or user is disabled.')
 const NAME_BYTES_MAX = 1024
+const CLIENT_SUBCOMMANDS = { id: 2, getname: 2, setname: 3, setinfo: 4, info: 2 }
 
 /** A token identifies its holder, so the user name does not matter. A failure leaves the connection as it was. */
 function logIn(user: Buffer | undefined, token: Buffer, client: ClientState, { service: { access } }: Shared): void {
@@ -79,7 +80,7 @@ function select(words: Words, client: ClientState, { databases, service }: Share
 
 function clientCommand(words: Words, client: ClientState): Reply {
   const { id, name } = client
-  switch (subcommandOf(words, { id: 2, getname: 2, setname: 3, setinfo: 4, info: 2 })) {
+  switch (subcommandOf(words, CLIENT_SUBCOMMANDS)) {
     case 'id':
       return id
     case 'getname':
@@ -124,5 +125,5 @@ export const CONNECTION_COMMANDS: Readonly<Record<string, LocalCommand>> = {
   ping: { kind: 'local', arity: -1, run: ping },
   echo: { kind: 'local', arity: 2, run: (words) => words[1] as Buffer },
   time: { kind: 'local', arity: 1, run: (_words, _client, { node }) => timeOf(node.nowMs()) },
-  client: { kind: 'local', arity: -2, run: clientCommand },
+  client: { kind: 'local', arity: -2, subcommands: CLIENT_SUBCOMMANDS, run: clientCommand },
 }

@@ -97,8 +97,10 @@ function info(sections: Sections, [, ...names]: Words, client: ClientState, shar
   return { verbatim: texts.join('\r\n') }
 }
 
+const CONFIG_SUBCOMMANDS = { get: -3 }
+
 function config(words: Words, client: ClientState, shared: Shared): Reply {
-  subcommandOf(words, { get: -3 })
+  subcommandOf(words, CONFIG_SUBCOMMANDS)
   const { databases, limits } = shared
   const memory = memoryOf(client, shared)
   const settings = {
@@ -118,5 +120,5 @@ function config(words: Words, client: ClientState, shared: Shared): Reply {
 
 export const INFO_COMMANDS: Readonly<Record<string, LocalCommand>> = {
   info: infoOver(SECTIONS),
-  config: { kind: 'local', arity: -2, run: config },
+  config: { kind: 'local', arity: -2, subcommands: CONFIG_SUBCOMMANDS, run: config },
 }

@@ -57,7 +57,11 @@ export type MembersBelow = (level: number) => readonly string[]
  * The text of the refusal if a member is too old for the command. A database needs level 1, so level 0 only means that
  * the member's level is not known yet. Such a member gets no commands.
  */
-export function whyTooNew({ level }: KeyCommand, name: string, membersBelow: MembersBelow): string | null {
+export function whyTooNew(
+  { level }: Pick<KeyCommand, 'level'>,
+  name: string,
+  membersBelow: MembersBelow,
+): string | null {
   const older = level === undefined ? [] : membersBelow(level).filter((member) => !membersBelow(1).includes(member))
   if (older.length === 0) return null
   return `UPGRADE '${name}' needs a newer version of Quorate on every member; upgrade these first: ${older.join(', ')}`

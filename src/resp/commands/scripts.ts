@@ -1,6 +1,7 @@
 // EVAL and SCRIPT. A script that may write and declares exactly one key runs at a primary replica of that key. Any
 // other script first runs on this node, which reveals the key that it uses, if any.
 
+import { isUtf8 } from 'node:buffer'
 import { type Cell, GET } from '../../core/atomic/steps.ts'
 import { exclusiveJob, type Job, jobOf, runOperations } from '../execution.ts'
 import { errorOfRejected } from '../failures.ts'
@@ -13,6 +14,7 @@ import type { Execution, ScanCommand, ScriptCommand, Shared } from './command.ts
 import { programPlan } from './plans.ts'
 import { subcommandOf } from './server.ts'
 
+const SUBCOMMANDS = { load: 3, exists: -3, flush: -2 }
 const NO_KEY: Cell = { revision: 0, value: null }
 
 /** Throws if the number of keys is wrong. */
@@ -26,6 +28,11 @@ export function keyCountOf(words: Words): number {
 /** Null unless the script declares exactly one key. */
 export function declaredKeyOf(words: Words): Buffer | null {
   return wordOf(words[2]) === '1' ? (words[3] ?? null) : null
+}
+
+/** A member below feature level 3 takes a binary key in a script for a second key. */
+export function levelOfScript(words: Words): { readonly level: number } | null {
+  return words.slice(3, 3 + Number(wordOf(words[2]))).every(isUtf8) ? null : { level: 3 }
 }
 
 export function scriptJob(command: ScriptCommand, words: Words, { principal, bucket }: Target, shared: Shared): Job {
@@ -69,7 +76,7 @@ async function script(words: Words, execution: Execution): Promise<Reply> {
   authorize(execution, 'read', 'script')
   const { shared } = execution
   const { scripts } = shared.programs
-  switch (subcommandOf(words, { load: 3, exists: -3, flush: -2 })) {
+  switch (subcommandOf(words, SUBCOMMANDS)) {
     case 'load': {
       const sha = await runHere({ key: null, words, mayWrite: false }, NO_KEY, shared)
       if (!(sha instanceof ReplyError)) await scripts.everywhere('add', words[2])
@@ -92,5 +99,5 @@ export const SCRIPT_COMMANDS: Readonly<Record<string, ScriptCommand | ScanComman
   evalsha: { kind: 'script', access: 'write', arity: -3 },
   eval_ro: { kind: 'script', access: 'readonly', arity: -3 },
   evalsha_ro: { kind: 'script', access: 'readonly', arity: -3 },
-  script: { kind: 'scan', access: 'readonly', arity: -2, run: script },
+  script: { kind: 'scan', access: 'readonly', arity: -2, subcommands: SUBCOMMANDS, run: script },
 }

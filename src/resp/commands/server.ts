@@ -31,6 +31,7 @@ export function subcommandOf<Name extends string>(words: Words, arities: Readonl
 
 /** COMMAND, which describes the commands in `table`. */
 export function commandOver(table: ReadonlyMap<string, Command>): LocalCommand {
+  const subcommands = { count: 2, list: 2, info: -2 }
   const describe = (name: string): Reply => {
     const command = table.get(name)
     if (command === undefined) return null
@@ -41,7 +42,7 @@ export function commandOver(table: ReadonlyMap<string, Command>): LocalCommand {
   const run = (words: Words): Reply => {
     const names = words.length > 2 ? words.slice(2).map((word) => wordOf(word)) : [...table.keys()]
     // Without DOCS, redis-cli falls back to its built-in help.
-    switch (words.length === 1 ? 'info' : subcommandOf(words, { count: 2, list: 2, info: -2 })) {
+    switch (words.length === 1 ? 'info' : subcommandOf(words, subcommands)) {
       case 'count':
         return table.size
       case 'list':
@@ -50,5 +51,5 @@ export function commandOver(table: ReadonlyMap<string, Command>): LocalCommand {
         return names.map(describe)
     }
   }
-  return { kind: 'local', arity: -1, run }
+  return { kind: 'local', arity: -1, subcommands, run }
 }

@@ -36,6 +36,14 @@ table.set('command', commandOver(table))
 
 export const COMMANDS: ReadonlyMap<string, Command> = table
 
+/** `name` may have a subcommand, as in `client|info`. */
+export function isSupported(name: string): boolean {
+  const [command = '', subcommand] = name.split('|')
+  return subcommand === undefined
+    ? table.has(command)
+    : Object.hasOwn(table.get(command)?.subcommands ?? {}, subcommand)
+}
+
 /** The other commands that Redis queues in a transaction. */
 export const UNSUPPORTED: ReadonlySet<string> = new Set(
   `acl asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop

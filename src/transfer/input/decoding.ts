@@ -14,6 +14,10 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string])[] = [
   [/^d0cf11e0/, 'an Excel workbook (.xls); save the sheet as CSV'],
   [/^(fffe0000|0000feff)/, 'encoded in UTF-32, which --encoding does not offer; save it as UTF-8'],
   [/^(28b52ffd|fd377a58)/, 'compressed with zstd or xz; unpack it first'],
+  [
+    /^(5245444953(3\d){4}|56414c4b4559(3\d){3})f[5-9a-f]/,
+    'a Redis snapshot (RDB); serve it with "redis-server --port 6390 --dir FOLDER --dbfilename FILE", and then run "quorate import redis://127.0.0.1:6390"',
+  ],
 ]
 
 const BYTE_ORDER_MARKS = [
@@ -24,6 +28,7 @@ const BYTE_ORDER_MARKS = [
 
 const NEVER_IN_UTF8 = Buffer.of(0xff)
 const HEAD_BYTES = 4
+const RDB_HEAD_BYTES = 10
 
 /** `encoding` is a name that `TextDecoder` knows. A byte order mark overrides it. */
 export async function* toUtf8(
@@ -56,7 +61,9 @@ export async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator
 
 async function headOf(window: ByteWindow): Promise<string> {
   await window.fillTo(HEAD_BYTES)
-  return window.bytes.toString('hex', 0, HEAD_BYTES)
+  // Input from a pipe may come slowly, so only what may be an RDB file is waited for.
+  if (/^(?:REDI|VALK)/.test(window.bytes.toString('latin1', 0, HEAD_BYTES))) await window.fillTo(RDB_HEAD_BYTES)
+  return window.bytes.toString('hex', 0, RDB_HEAD_BYTES)
 }
 
 /** Text has no zero bytes, except in UTF-16, where they are the high bytes of ASCII characters. */

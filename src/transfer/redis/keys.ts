@@ -1,0 +1,191 @@
+// Reads the keys of one Redis server as records. A page of SCAN takes four steps: the types, the lengths, the memory of
+// the collections, and the values with their expiries. The middle two spare the source from serializing a huge value,
+// and bound what it has to buffer.
+//
+// The server keeps running, so a key may vanish or change its type between any two steps. It is then left out, or read
+// again from the first step.
+
+import { encodeHash, encodeSet, encodeSortedSet } from '../../core/atomic/collections.ts'
+import type { Content } from '../../core/causality/version.ts'
+import type { KeyRecord } from '../../key-record.ts'
+import { nameOfKey } from '../../resp/binary-keys.ts'
+import { checkKey } from '../../service/checks.ts'
+import { TTL_SECONDS_MAX } from '../../service/limits.ts'
+import type { RedisServer } from './server.ts'
+import { OVERSIZED, type RedisCommand, RedisError, type RedisReply } from './socket.ts'
+
+/** `key` is a binary string. */
+export type KeyOutcome = { readonly key: string } & (
+  | { readonly type: 'record'; readonly kind: string; readonly record: KeyRecord }
+  | { readonly type: 'skipped'; readonly reason: string }
+  | { readonly type: 'vanished' | 'changed' }
+)
+
+export interface KeyOptions {
+  readonly match: string | undefined
+  readonly valueBytesMax: number
+  /** Whether every member can serve sets and sorted sets. */
+  readonly hasSets: boolean
+}
+
+interface Kind {
+  readonly length: string
+  readonly read: (key: string) => RedisCommand
+  readonly encode: (words: readonly string[]) => Pick<Content, 'bytes' | 'contentType'>
+}
+
+const KINDS: ReadonlyMap<RedisReply | undefined, Kind> = new Map(
+  Object.entries<Kind>({
+    string: {
+      length: 'STRLEN',
+      read: (key) => ['GET', key],
+      encode: ([text = '']) => ({ bytes: Buffer.from(text, 'latin1'), contentType: 'application/octet-stream' }),
+    },
+    hash: { length: 'HLEN', read: (key) => ['HGETALL', key], encode: (words) => encodeHash(pairsOf(words, String)) },
+    // Sorted, so that a second import finds an equal value.
+    set: { length: 'SCARD', read: (key) => ['SMEMBERS', key], encode: (words) => encodeSet(words.toSorted()) },
+    zset: {
+      length: 'ZCARD',
+      read: (key) => ['ZRANGE', key, 0, -1, 'WITHSCORES'],
+      encode: (words) => encodeSortedSet(pairsOf(words, (score) => Number(score.replace('inf', 'Infinity')))),
+    },
+  }),
+)
+
+interface Candidate {
+  readonly key: string
+  readonly kind: string
+  /** An estimate of its size in a reply. */
+  bytes: number
+}
+
+const PAGE_KEYS = 1000
+const GROUP_BYTES_MAX = 8 * 1024 * 1024
+const READS_MAX = 3
+/** The least that a member takes as JSON, and the most that Redis adds to it in memory. */
+const MEMBER_BYTES = { jsonMin: 3, overheadMax: 250 }
+/** In Redis's memory and in its replies, the members of a collection take less than this many times their JSON. */
+const EXPANSION_MAX = 4
+/** A day less than a node accepts, since its clock may be behind. */
+const TTL_MS_MAX = (TTL_SECONDS_MAX - 86_400) * 1000
+
+export async function* readKeys(server: RedisServer, options: KeyOptions): AsyncGenerator<KeyOutcome, void> {
+  const match = options.match === undefined ? [] : ['MATCH', Buffer.from(options.match).toString('latin1')]
+  let cursor = '0'
+  do {
+    const [page] = await server.ask([['SCAN', cursor, 'COUNT', PAGE_KEYS, ...match]])
+    const [next, found] = server.require('SCAN', page) as [string, string[]]
+    cursor = next
+    let keys = found
+    for (let reads = 0; reads < READS_MAX && keys.length > 0; reads++) {
+      const changed: string[] = []
+      for await (const outcome of readPage(server, keys, options))
+        if (outcome.type === 'changed') changed.push(outcome.key)
+        else yield outcome
+      keys = changed
+    }
+    for (const key of keys) yield { key, type: 'skipped', reason: 'its type keeps changing' }
+  } while (cursor !== '0')
+}
+
+async function* readPage(
+  server: RedisServer,
+  keys: readonly string[],
+  options: KeyOptions,
+): AsyncGenerator<KeyOutcome> {
+  const { valueBytesMax, hasSets } = options
+  const typed: Candidate[] = []
+  const types = await server.ask(keys.map((key) => ['TYPE', key]))
+  for (const [at, key] of keys.entries()) {
+    const kind = types[at] as string | RedisError
+    const skipped = (reason: string): KeyOutcome => ({ key, type: 'skipped', reason })
+    if (kind instanceof RedisError) yield outcomeOf(key, kind, options)
+    else if (kind === 'none') yield { key, type: 'vanished' }
+    else if (!KINDS.has(kind)) yield skipped(`Quorate lacks the type ${kind}`)
+    else if (kind.endsWith('set') && !hasSets) yield skipped(`the type ${kind} needs a newer Quorate on every member`)
+    else if (checkKey(storedNameOf(key)) !== null) yield skipped('the key is too long, empty, "." or ".."')
+    else typed.push({ key, kind, bytes: 0 })
+  }
+
+  const lengths = await server.ask(typed.map(({ key, kind }) => [kindOf(kind).length, key]))
+  const fitting = new Set<Candidate>()
+  const counts = new Map<Candidate, number>()
+  for (const [at, one] of typed.entries()) {
+    const length = lengths[at] as number | RedisError
+    if (length instanceof RedisError) yield outcomeOf(one.key, length, options)
+    else if (length * (one.kind === 'string' ? 1 : MEMBER_BYTES.jsonMin) > valueBytesMax)
+      yield outcomeOf(one.key, OVERSIZED, options)
+    else {
+      fitting.add(one)
+      if (one.kind === 'string') one.bytes = length
+      else counts.set(one, length)
+    }
+  }
+
+  const memories = await server.ask([...counts].map(([{ key }]) => ['MEMORY', 'USAGE', key, 'SAMPLES', 0]))
+  for (const [at, [one, count]] of [...counts].entries()) {
+    const memory = memories[at]
+    // Some servers deny MEMORY.
+    one.bytes = typeof memory === 'number' ? memory : valueBytesMax / 16
+    if (one.bytes <= EXPANSION_MAX * valueBytesMax + count * MEMBER_BYTES.overheadMax) continue
+    fitting.delete(one)
+    yield outcomeOf(one.key, OVERSIZED, options)
+  }
+
+  const group: Candidate[] = []
+  let bytes = 0
+  for (const one of fitting) {
+    group.push(one)
+    bytes += one.bytes
+    if (bytes < GROUP_BYTES_MAX) continue
+    yield* await readValues(server, group.splice(0), options)
+    bytes = 0
+  }
+  yield* await readValues(server, group, options)
+}
+
+async function readValues(
+  server: RedisServer,
+  group: readonly Candidate[],
+  options: KeyOptions,
+): Promise<KeyOutcome[]> {
+  const askedAtMs = Date.now()
+  const expiry = server.hasExpireTime ? 'PEXPIRETIME' : 'PTTL'
+  const commands = group.flatMap(({ key, kind }) => [kindOf(kind).read(key), [expiry, key]])
+  const replies = await server.ask(commands, EXPANSION_MAX * options.valueBytesMax)
+  return group.map(({ key, kind }, at): KeyOutcome => {
+    const [value, time] = replies.slice(2 * at, 2 * at + 2) as [
+      string | string[] | null | RedisError,
+      number | RedisError,
+    ]
+    if (value instanceof RedisError) return outcomeOf(key, value, options)
+    if (time instanceof RedisError) return outcomeOf(key, time, options)
+    const words = typeof value === 'string' ? [value] : (value ?? [])
+    if (time === -2 || words.length === 0) return { key, type: time === -2 ? 'vanished' : 'changed' }
+    const { bytes, contentType } = kindOf(kind).encode(words)
+    if (bytes.length > options.valueBytesMax) return outcomeOf(key, OVERSIZED, options)
+    const expiresAtMs =
+      time === -1 ? null : Math.min(expiry === 'PTTL' ? askedAtMs + time : time, askedAtMs + TTL_MS_MAX)
+    const values = [{ bytes: Buffer.from(bytes), contentType, contentEncoding: null, meta: [], expiresAtMs }]
+    return { key, type: 'record', kind, record: { key: storedNameOf(key), values } }
+  })
+}
+
+function outcomeOf(key: string, error: RedisError, { valueBytesMax }: KeyOptions): KeyOutcome {
+  if (error === OVERSIZED) return { key, type: 'skipped', reason: `the value would have over ${valueBytesMax} bytes` }
+  if (error.text.startsWith('WRONGTYPE')) return { key, type: 'changed' }
+  // The rest of the text may name the key, and skipped keys are counted by reason.
+  return { key, type: 'skipped', reason: `Redis answered ${/^[A-Z]{1,20}/.exec(error.text)?.[0] ?? 'an error'}` }
+}
+
+function kindOf(name: string): Kind {
+  return KINDS.get(name) as Kind
+}
+
+function storedNameOf(key: string): string {
+  return nameOfKey(Buffer.from(key, 'latin1'))
+}
+
+function* pairsOf<Value>(words: readonly string[], valueOf: (word: string) => Value): Generator<[string, Value]> {
+  for (let at = 0; at + 1 < words.length; at += 2) yield [words[at] as string, valueOf(words[at + 1] as string)]
+}
