@@ -13,7 +13,7 @@ import type { TestCluster } from '../../src/testing/index.ts'
 import { type PortBlock, reservePorts } from '../../src/testing/port-blocks.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { collectionCommand, COLLECTION_CASES } from './collection-commands.ts'
-import { SCRIPTS } from './lua-scripts.ts'
+import { SCRIPTS, SHEBANGS } from './lua-scripts.ts'
 import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 import { probe, TOOLS_ENV } from './tools.ts'
 
@@ -257,10 +257,23 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
         ['ZADD', 'k', 1, 'a'],
       ].flatMap((first) => [['DEL', 'k'], first, ['EVAL', script, 1, 'k', '7']]),
     )
+    for (const line of SHEBANGS) {
+      const script = `${line}return redis.pcall('del', KEYS[1])`
+      commands.push(['EVAL', script, 1, 'k'], ['EVAL_RO', script, 1, 'k'], ['SCRIPT', 'LOAD', script])
+    }
     commands.push(['HELLO', 4], ['SELECT', 5], ['MULTI'], ['WATCH', 'k'], ['RESET'], ['EXEC'], ['TYPE', 'k'])
     expect(normalized(commands, await ours.pipeline(...commands))).toEqual(
       normalized(commands, await theirs.pipeline(...commands)),
     )
+  })
+
+  it('for the names of the fields of CLIENT INFO', async ({ skip }) => {
+    if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
+    const namesAt = async (port: number): Promise<string> => {
+      using client = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+      return String(await client.send('CLIENT', 'INFO')).replaceAll(/=\S*/g, '')
+    }
+    expect(await namesAt(cluster.node(1).sparePort)).toBe(await namesAt(ports.port))
   })
 
   for (const [mode, database] of Object.entries({ atomic: 0, cache: 3 }))

@@ -1,6 +1,7 @@
 // The types of commands. A key command only plans: it turns its words into steps, and their results into a reply. So
 // one definition serves a single command, a transaction, and either kind of bucket.
 
+import type { Socket } from 'node:net'
 import type { Programs } from '../../atomic/serial-batch.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import type { NodeApi } from '../../node/api.ts'
@@ -30,6 +31,8 @@ export interface Shared extends Context {
   >
   readonly programs: Programs & { readonly scripts: ScriptCache }
   readonly counters: RedisCounters
+  /** The port's `Refusals`. */
+  readonly refusals: { note(name: string, reply: Reply): void }
   readonly service: KvService
   readonly databases: Databases
   readonly limits: RespLimits
@@ -42,6 +45,8 @@ export interface Shared extends Context {
 /** The state of a connection that commands can change. */
 export interface ClientState {
   readonly id: number
+  /** `openedAt` is on the clock of `performance.now`. */
+  readonly link: { readonly socket: Socket; readonly openedAt: number }
   target: Target
   database: number
   protocol: Protocol
@@ -71,6 +76,8 @@ export interface CommandPlan {
 interface Described {
   /** The number of words including the command's name. As in Redis, −n means at least n. */
   readonly arity: number
+  /** The arity of each supported subcommand. */
+  readonly subcommands?: Readonly<Record<string, number>>
 }
 
 export interface KeyCommand extends Described {
