@@ -5,30 +5,32 @@
 
 import { hash } from 'node:crypto'
 import { isInt64 } from '../../core/atomic/steps.ts'
+import { keyOfName, nameOfKey } from '../binary-keys.ts'
 import { quoted, wordOf } from '../commands/arguments.ts'
 import { ping, timeOf } from '../commands/connection.ts'
-import { keysOf, runOnDraft } from '../commands/plans.ts'
+import { formatNumber } from '../commands/floats.ts'
+import { keysOf, type MembersBelow, runOnDraft, whyTooNew } from '../commands/plans.ts'
 import { keyCountOf } from '../commands/scripts.ts'
 import { hasArity } from '../commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
 import type { Draft } from '../draft.ts'
 import type { Words } from '../parser.ts'
 import type { Program } from '../program-codec.ts'
-import { attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
+import { asResp2, attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
-import { decodeJson, encodeJson, formatNumber } from './cjson.ts'
+import { decodeJson, encodeJson } from './cjson.ts'
 import { formatInteger, parseUnsigned, WIDE_INTEGERS } from './integers.ts'
 import { SANDBOX } from './sandbox.ts'
+import { shebangOf } from './shebang.ts'
 import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './vm.ts'
 
 const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
 /** Redis allows these commands in a script, so Quorate refuses the whole script instead of running part of it. */
 const NOT_IN_SCRIPTS = ['select', 'info', 'command']
-const SHEBANG_FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']
 const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 
 interface Run {
-  readonly key: Buffer | null
+  readonly key: string | null
   readonly draft: Draft
   /** The error for any command that writes, or null if the script may write. */
   readonly readOnly: ReplyError | null
@@ -39,16 +41,18 @@ interface Run {
 export class ScriptRunner {
   readonly #vm: LuaVm
   readonly #scripts: ScriptCache
+  readonly #membersBelow: MembersBelow
   #run!: Run
 
   /** `random` is from 0 to 1. It seeds `math.random`, or every new interpreter would repeat the same numbers. */
-  static async load(scripts: ScriptCache, random: number): Promise<ScriptRunner> {
-    return new ScriptRunner(await LuaVm.load(), scripts, random)
+  static async load(scripts: ScriptCache, random: number, membersBelow: MembersBelow): Promise<ScriptRunner> {
+    return new ScriptRunner(await LuaVm.load(), scripts, random, membersBelow)
   }
 
-  private constructor(vm: LuaVm, scripts: ScriptCache, random: number) {
+  private constructor(vm: LuaVm, scripts: ScriptCache, random: number, membersBelow: MembersBelow) {
     this.#vm = vm
     this.#scripts = scripts
+    this.#membersBelow = membersBelow
     vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
     vm.define('host_call', (...values) => {
       const reply = this.#command(values)
@@ -89,19 +93,15 @@ export class ScriptRunner {
     const source = name.startsWith('evalsha') ? this.#scripts.get(wordOf(words[1])) : words[keyCount === null ? 2 : 1]
     if (source === undefined) throw NO_SCRIPT
     const sha = name.startsWith('evalsha') ? wordOf(words[1]) : hash('sha1', source)
-    const shebang = source[0] === 0x23 ? (/^#!lua\b.*/.exec(source.toString('latin1'))?.[0] ?? '') : ''
-    const flag = /\bflags=(\S+)/
-      .exec(shebang)?.[1]
-      ?.split(',')
-      .find((one) => !SHEBANG_FLAGS.includes(one))
-    if (flag !== undefined) throw errorOf(`ERR Unexpected flag in script shebang: ${flag}`)
-    const readOnly = name.endsWith('_ro') || shebang.includes('no-writes') ? READ_ONLY : mayWrite ? null : NO_PERMISSION
-    const run: Run = (this.#run = { key: key === null ? null : Buffer.from(key), draft, readOnly, refusal: undefined })
+    const shebang = shebangOf(source)
+    if (name.endsWith('_ro') && shebang?.mayWrite) throw WRITE_FLAG
+    const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
+    const run: Run = (this.#run = { key, draft, readOnly, refusal: undefined })
     const texts = words.slice(3).map((word) => word.toString('latin1'))
     const lists = keyCount === null ? [] : [texts.slice(0, keyCount), texts.slice(keyCount)]
     let result = this.#vm.call(sha, null, ...lists) as LuaTable
     if (result.has('uncompiled'))
-      result = this.#vm.call(sha, source.toString('latin1', shebang.length), ...lists) as LuaTable
+      result = this.#vm.call(sha, source.toString('latin1', shebang?.length), ...lists) as LuaTable
     if (this.#vm.isOutOfMemory) throw OUT_OF_MEMORY
     if (result.has('invalid'))
       throw errorOf(`ERR Error compiling script (new function): ${textOf(result.get('invalid'))}`)
@@ -133,14 +133,16 @@ export class ScriptRunner {
     if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
-    const other = keysOf(command, words).find((key) => !run.key?.equals(key))
+    const tooNew = whyTooNew(command, name, this.#membersBelow)
+    if (tooNew) return refuse(tooNew)
+    const other = keysOf(command, words).find((key) => nameOfKey(key) !== run.key)
     if (other === undefined) {
       const reply = runOnDraft(run.draft, command, words)
       return reply instanceof ValueTooLarge ? refuse(reply.message) : reply
     }
     if (run.key !== null)
       return refuse(
-        `CROSSSLOT a script can use only one key, and this one uses '${quoted(run.key)}' and '${quoted(other)}'`,
+        `CROSSSLOT a script can use only one key, and this one uses '${quoted(Buffer.from(keyOfName(run.key)))}' and '${quoted(other)}'`,
       )
     run.refusal ??= { wanted: other }
     return new ReplyError('ERR the key is not on this node')
@@ -148,6 +150,7 @@ export class ScriptRunner {
 }
 
 const READ_ONLY = new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+const WRITE_FLAG = new ReplyError('ERR Can not execute a script with write flag using *_ro command.')
 const NO_PERMISSION = new ReplyError('NOPERM the token may not write to this database')
 
 function onlyOf(name: string, values: readonly LuaValue[]): LuaValue {
@@ -158,7 +161,7 @@ function onlyOf(name: string, values: readonly LuaValue[]): LuaValue {
 /** Null unless it is a string or a number. */
 function textOf(value: LuaValue | undefined, digits: number = 17): string | null {
   if (typeof value !== 'number') return typeof value === 'string' ? value : null
-  return Number.isInteger(value) && Math.abs(value) < 1e14 ? String(value) : formatNumber(value, digits)
+  return formatNumber(value, digits)
 }
 
 function unicodeOf(text: string): string {
@@ -175,8 +178,7 @@ function luaOf(reply: Reply): LuaValue {
   if (typeof reply === 'string' || reply instanceof Uint8Array) return Buffer.from(reply).toString('latin1')
   if (reply instanceof ReplyError) return new Map([['err', luaOf(reply.message)]])
   if (isArray(reply)) return reply.map(luaOf)
-  if ('map' in reply) return reply.map.flat().map(luaOf)
-  return 'status' in reply ? new Map([['ok', reply.status]]) : false
+  return 'status' in reply ? new Map([['ok', reply.status]]) : luaOf(asResp2(reply))
 }
 
 function replyOf(value: LuaValue): Reply {

@@ -1,6 +1,6 @@
 // Converts between what nodes store and answer, and the numbers and answers of the linearizability checker.
 
-import { decodeHash, encodeHash } from '../../core/atomic/hash.ts'
+import { decodeCollection, encodeHash, HASH } from '../../core/atomic/collections.ts'
 import type { Step, StepResult } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import type { Answer } from '../checkers/linearizability.ts'
@@ -12,7 +12,7 @@ export function contentOf(value: number): Content {
 }
 
 export function valueOf(content: Content): number {
-  return Number(decodeHash(content)?.get('value') ?? Buffer.from(content.bytes).toString())
+  return Number(decodeCollection(HASH, content)?.values.get('value') ?? Buffer.from(content.bytes).toString())
 }
 
 export function answerOfStep({ op, needsString }: Step, result: StepResult): Answer {
@@ -25,6 +25,8 @@ export function answerOfStep({ op, needsString }: Step, result: StepResult): Ans
     ...(status !== 'done' && status !== 'unmet' && status !== 'absent' && status !== 'decided' && { refusal: status }),
     ...(content && { value: valueOf(content) }),
     // The checker does not know the length of a hash.
-    ...(sum !== null && (op === 'increment' ? { value: Number(sum) } : needsString && { length: Number(sum) })),
+    ...(status === 'done' &&
+      sum !== null &&
+      (op === 'increment' ? { value: Number(sum) } : needsString && { length: Number(sum) })),
   }
 }
