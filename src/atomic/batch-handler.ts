@@ -25,7 +25,8 @@ export function registerAtomicBatchHandler(requests: PeerRequests, acceptor: Acc
     const context = { budgetMs, time }
     const started = all.map((request): Promise<Reply> => {
       try {
-        return Promise.resolve(requests.handle(from, request, context))
+        const own = request.type === 'command' ? ({ ...request, sharesReply: true } as const) : request
+        return Promise.resolve(requests.handle(from, own, context))
       } catch (error) {
         // Throwing would leave the promises of the earlier requests without a handler.
         return Promise.reject(error)

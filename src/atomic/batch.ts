@@ -280,13 +280,17 @@ export class ProposalBatch {
     this.#end()
   }
 
-  /** The reads of the batch go on, because they may need no space. So do the commands that remove a lock. */
+  /**
+   * The reads of the batch go on, because they may need no space. Commands on a lock that ask for none go on once without
+   * the writes, and those that remove a lock always do.
+   */
   #refuseWrites(): void {
     const { tally } = this
-    for (const job of this.#jobs) {
+    const writes = this.#jobs.filter((job) => !job.isOver && !isReadOnly(job.command))
+    const adding = writes.filter(({ command: { locking } }) => locking?.needsSpace ?? true)
+    for (const job of adding.length > 0 ? adding : writes) {
       const action = job.command.locking?.action
-      if (!isReadOnly(job.command) && action !== 'release' && action !== 'resolve')
-        job.end(failureOf(job, 'storage-full', tally))
+      if (action !== 'release' && action !== 'resolve') job.end(failureOf(job, 'storage-full', tally))
     }
   }
 

@@ -3,22 +3,14 @@
 //
 // Another proposer may release the lock, or nobody may, so the commands are also tried again at intervals.
 
-import { isOverdue, type Lock, takesLock } from '../core/atomic/lock.ts'
+import { type Lock, takesLock } from '../core/atomic/lock.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Job } from './batch.ts'
 
-export interface LockQueueDeps {
-  readonly clock: Clock
-  readonly nowMs: () => number
-  readonly canAsk: (member: string) => boolean
-}
-
 const RETRY_MS = 50
-/** The commands of a dead coordinator still get their locks in turn, so they must not stay in the queue for long. */
-const LOCK_WAIT_MS_MAX = 2000
 
 export class LockQueue {
-  readonly #deps: LockQueueDeps
+  readonly #clock: Clock
   readonly #wake: () => void
   #jobs: Job[] = []
   #timer: Timer | null = null
@@ -27,8 +19,8 @@ export class LockQueue {
   #met = { attempt: '', at: 0 }
 
   /** `wake` is called when the commands are due. */
-  constructor(deps: LockQueueDeps, wake: () => void) {
-    this.#deps = deps
+  constructor(clock: Clock, wake: () => void) {
+    this.#clock = clock
     this.#wake = wake
   }
 
@@ -38,13 +30,11 @@ export class LockQueue {
 
   /** Returns false if the job must be answered instead. `lock` is null if the job's own batch has removed it. */
   add(job: Job, lock: Lock | null): boolean {
-    const { clock } = this.#deps
-    const isImpatient = job.command.locking !== undefined && clock.monotonic() - job.arrivedAt > LOCK_WAIT_MS_MAX
-    if (!mayWait(job) || isImpatient) return false
+    if (!mayWait(job)) return false
     this.#jobs.push(job)
     job.isBlocked = true
     this.#isDue ||= lock === null
-    this.#timer ??= clock.after(RETRY_MS, () => {
+    this.#timer ??= this.#clock.after(RETRY_MS, () => {
       this.#isDue = true
       this.#wake()
     })
@@ -66,17 +56,17 @@ export class LockQueue {
     return jobs.filter((job) => !job.isOver)
   }
 
-  /** Whether to stop waiting for the lock's coordinator. The monotonic time counts too, because wall clocks may step. */
-  isAbandoned(lock: Lock): boolean {
-    const { clock, nowMs, canAsk } = this.#deps
-    if (this.#met.attempt !== lock.attempt) this.#met = { attempt: lock.attempt, at: clock.monotonic() }
-    return !canAsk(lock.owner) || isOverdue(lock, nowMs()) || clock.monotonic() - this.#met.at >= lock.patienceMs
+  /** How long the queue has been meeting this lock, by the monotonic clock. */
+  waitedMsFor({ attempt }: Lock): number {
+    const now = this.#clock.monotonic()
+    if (this.#met.attempt !== attempt) this.#met = { attempt, at: now }
+    return now - this.#met.at
   }
 }
 
 /** An optimistic job is forwarded instead, so that all commands wait in the first primary's queue. */
-function mayWait({ command: { locking }, isOptimistic }: Job): boolean {
-  return !isOptimistic && (locking === undefined || locking.action === 'lock')
+function mayWait({ command: { locking, sharesReply }, isOptimistic }: Job): boolean {
+  return !isOptimistic && !sharesReply && (locking === undefined || locking.action === 'lock')
 }
 
 function endsLock({ command: { locking } }: Job): boolean {

@@ -1,26 +1,30 @@
-// Removes the locks of an attempt: for its coordinator, and for anyone who has waited too long for that coordinator.
+// Removes the locks of an attempt: for its coordinator, and for anyone who finds that the coordinator has given it up.
 //
 // Invariant: a decided anchor is released only after every write in its lock has been stored.
 
-import { type Lock, type Locking, NO_WRITES } from '../core/atomic/lock.ts'
+import { ageOf, type Lock, type Locking, NO_WRITES, TRANSACTION_LEVEL } from '../core/atomic/lock.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import { decodeLock } from '../core/atomic/register.ts'
 import { STAT } from '../core/atomic/steps.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
-import type { ProposalBatchDeps } from './batch.ts'
-import type { Route, Router } from './router.ts'
+import type { Route, Router, RouterDeps } from './router.ts'
 
-export type LocksDeps = Pick<ProposalBatchDeps, 'clock' | 'clusterView'>
+export type LocksDeps = Pick<RouterDeps, 'clock' | 'clusterView' | 'nowMs' | 'canAsk' | 'replicas' | 'levelOf'>
 
 /** The time for each command. It is not the client's, because locks are removed after the client has its answer. */
 const BUDGET_MS = 2000
+/** Nearly every lock is gone before it has this age. After that its coordinator is asked, and has a second to answer. */
+const ASK_AFTER_MS = 200
+const ASK_BUDGET_MS = 1000
 
 export class Locks {
+  /** The ids of the attempts that this node coordinates, until it has released their locks or given up. */
+  readonly running: Set<string> = new Set()
   readonly #deps: LocksDeps
   readonly #router: Router
-  /** The ids of the keys whose locks are being resolved. */
-  readonly #resolving = new Set<string>()
+  /** The ids of the keys whose locks are being checked. */
+  readonly #checking = new Set<string>()
   #resolved = 0
 
   constructor(deps: LocksDeps, router: Router) {
@@ -28,7 +32,7 @@ export class Locks {
     this.#router = router
   }
 
-  /** How many locks this node has resolved for a coordinator that was dead or too slow. */
+  /** How many locks this node has resolved for a coordinator that was dead or had given up. */
   get resolved(): number {
     return this.#resolved
   }
@@ -56,15 +60,34 @@ export class Locks {
       await this.#run(bucket, 'release', anchor, { ...lock, writes: NO_WRITES })
   }
 
-  /** Completes or aborts the attempt whose lock the key has, unless its anchor has no quorum. */
-  async resolve(name: KeyName, lock: Lock): Promise<void> {
+  /**
+   * Resolves a lock unless its coordinator is still at work. A slow attempt is left alone, because it may only be waiting
+   * for another key, and aborting such attempts would starve them.
+   */
+  async resolveIfAbandoned(name: KeyName, lock: Lock, waitedMs: number = 0): Promise<void> {
+    const { nowMs, canAsk } = this.#deps
     const id = idOf(name)
-    if (this.#resolving.has(id)) return
-    this.#resolving.add(id)
-    await this.#resolve(name, { ...lock, writes: NO_WRITES }).finally(() => this.#resolving.delete(id))
+    const ageMs = Math.max(waitedMs, ageOf(lock, nowMs()))
+    const isLost = ageMs >= lock.patienceMs || !canAsk(lock.owner)
+    if (this.#checking.has(id) || (!isLost && ageMs < ASK_AFTER_MS)) return
+    this.#checking.add(id)
+    try {
+      if (isLost || !(await this.#isRunning(lock))) await this.resolve(name, { ...lock, writes: NO_WRITES })
+    } finally {
+      this.#checking.delete(id)
+    }
   }
 
-  async #resolve({ bucket, key }: KeyName, lock: Lock): Promise<void> {
+  async #isRunning({ attempt, owner }: Lock): Promise<boolean> {
+    const { clusterView, replicas, levelOf } = this.#deps
+    if (owner === clusterView().self) return this.running.has(attempt)
+    if (levelOf(owner) < TRANSACTION_LEVEL) return false
+    const reply = await replicas.request(owner, { type: 'attempt', attempt }, { budgetMs: ASK_BUDGET_MS })
+    return reply.type === 'attempt' && reply.isRunning
+  }
+
+  /** Completes or aborts the attempt whose lock the key has, unless its anchor has no quorum. */
+  async resolve({ bucket, key }: KeyName, lock: Lock): Promise<void> {
     const { anchor } = lock
     const { verdict, results } = await this.#run(bucket, 'resolve', anchor, lock)
     if (verdict !== 'done') return

@@ -32,6 +32,7 @@ interface Lane extends BatchKey {
   readonly endWork: () => void
 }
 
+type LockListener = (name: KeyName, lock: Lock, waitedMs: number) => void
 type Done = (reply: CommandReply) => void
 
 const BATCH_COMMANDS_MAX = 512
@@ -42,15 +43,15 @@ export class Proposer {
   readonly #deps: ProposerDeps
   readonly #lanes = new Map<string, Lane>()
   #fanOut: FanOut | null = null
-  #onAbandonedLock: (name: KeyName, lock: Lock) => void = () => {}
+  #onLockMet: LockListener = () => {}
 
   constructor(deps: ProposerDeps) {
     this.#deps = deps
   }
 
-  /** The listener is called, repeatedly, while commands meet a lock whose coordinator seems to have failed. */
-  onAbandonedLock(listener: (name: KeyName, lock: Lock) => void): void {
-    this.#onAbandonedLock = listener
+  /** The listener is called after each batch that leaves a lock on a key whose commands have met one. */
+  onLockMet(listener: LockListener): void {
+    this.#onLockMet = listener
   }
 
   /** See `Job` for `transitMs`. */
@@ -100,7 +101,7 @@ export class Proposer {
   }
 
   readonly #block = (lane: Lane, job: Job): boolean => {
-    lane.blocked ??= new LockQueue(this.#deps, () => {
+    lane.blocked ??= new LockQueue(this.#deps.clock, () => {
       if (lane.batch === null) this.#runNext(lane, null)
     })
     return lane.blocked.add(job, lane.lock)
@@ -143,7 +144,7 @@ export class Proposer {
       return lane.endWork()
     }
     const next = (): void => {
-      if (lane.lock && lane.blocked?.isAbandoned(lane.lock)) this.#onAbandonedLock(lane.name, lane.lock)
+      if (lane.lock && lane.blocked) this.#onLockMet(lane.name, lane.lock, lane.blocked.waitedMsFor(lane.lock))
       this.#runNext(lane, null)
     }
     const batch = (lane.batch = this.#nextBatch(lane, next))

@@ -235,7 +235,6 @@ export class Router {
     const { clock, replicas, clusterView } = this.#deps
     const { steps, partition, key, locking } = request
     let bytes = key.length
-    // A command on a lock must not share a reply with one that waits for that lock.
     let isSmall = locking === undefined
     for (const { op, content } of steps) {
       bytes += STEP_BYTES + (content ? contentBytesOf(content) : 0)
@@ -244,14 +243,27 @@ export class Router {
     // Commands are batched only if they wait for the same acceptors and their results are small.
     const group = isSmall ? groupOf(clusterView().ring.primaries(partition)) : null
     return new Promise((resolve) => {
+      const sentAt = clock.monotonic()
+      const deadlineAt = sentAt + budgetMs
+      let mayBeBatched = group !== null
       const done = (answer: CommandReply | Loss): void => {
+        // Only a command that travels alone waits for a lock.
+        if (
+          answer.type === 'command' &&
+          answer.verdict === 'locked' &&
+          mayBeBatched &&
+          clock.monotonic() < deadlineAt
+        ) {
+          mayBeBatched = false
+          const question = { request: asRetry(request, clock.monotonic() - sentAt), trace }
+          return replicas.queueAtomic(member, null, bytes, { question, deadlineAt, done })
+        }
         if (answer.type === 'refused' && answer.reason === 'not-serving')
           this.#avoided.set(member, clock.monotonic() + AVOID_MS)
         const isMalformed =
           answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== steps.length
         resolve(isMalformed ? FAILED : answer)
       }
-      const deadlineAt = clock.monotonic() + budgetMs
       replicas.queueAtomic(member, group, bytes, { question: { request, trace }, deadlineAt, done })
     })
   }

@@ -9,9 +9,9 @@
 //
 // A step that fails is repeated when the key is offered again. No timer removes anything.
 //
-// Tombstone GC also offers every locked key. The sweeper never removes one, but resolves a lock that is overdue.
+// Tombstone GC also offers every locked key. The sweeper never removes one, but resolves a lock that is abandoned.
 
-import { isOverdue, type Lock } from '../core/atomic/lock.ts'
+import type { Lock } from '../core/atomic/lock.ts'
 import { newestOf } from '../core/atomic/paxos.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import { decodeRegister, isLocked } from '../core/atomic/register.ts'
@@ -91,9 +91,9 @@ export class Sweeper {
   }
 
   async #sweep(name: KeyName): Promise<void> {
-    const { acceptor, ballots, clock, clusterView, canAsk, locks, nowMs } = this.#deps
+    const { acceptor, ballots, clock, clusterView, canAsk, locks } = this.#deps
     const lock = this.#lockOf(name)
-    if (lock !== null) return isOverdue(lock, nowMs()) ? locks.resolve(name, lock) : undefined
+    if (lock !== null) return await locks.resolveIfAbandoned(name, lock)
     if (this.#needsRewrite(name)) await this.#proposer.propose(name, REWRITE, BUDGET_MS, null)
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)

@@ -51,14 +51,12 @@ export const READS_TOO_LARGE: TransactionTooLarge = {
 const ANCHOR_BYTES_MAX = 20 * 2 ** 20
 /** Keys are locked in groups whose values cannot exceed this. */
 const GROUP_BYTES_MAX = 64 * 2 ** 20
-const PATIENCE_MS = 1000
-const PATIENCE_MS_PER_KEY = 6
 /**
  * After a conflict, a transaction with more keys than this waits only for those that it found locked, since locking all
  * in turn would take too long. It does that for a few attempts, so that it cannot starve.
  */
 const KEYS_IN_TURN_MAX = 16
-const SELECTIVE_ATTEMPTS_MAX = 4
+const SELECTIVE_ATTEMPTS_MAX = 3
 /** How often a transaction starts over after a command whose outcome is unknown. */
 const LOSSES_MAX = 3
 
@@ -69,6 +67,7 @@ interface Attempt {
   /** The keys that have or may get the lock. */
   readonly held: string[]
   readBytes: number
+  releasing: Promise<void> | null
 }
 
 export class Transaction {
@@ -94,8 +93,14 @@ export class Transaction {
   }
 
   async run(): Promise<TransactionEnd> {
+    const { locks, background } = this.#deps
     for (;;) {
-      const end = await this.#attempt()
+      const attempt: Attempt = { lock: this.#newLock(), cells: new Map(), held: [], readBytes: 0, releasing: null }
+      const id = attempt.lock.attempt
+      locks.running.add(id)
+      const end = await this.#attempt(attempt).finally(() =>
+        background(Promise.resolve(attempt.releasing).then(() => void locks.running.delete(id))),
+      )
       if (end.type !== 'failed') return end
       if (!this.#startsOver(end.reply)) return { type: 'failed', reply: { ...end.reply, mayApply: this.#isInDoubt } }
     }
@@ -114,19 +119,24 @@ export class Transaction {
     )
   }
 
-  async #attempt(): Promise<TransactionEnd> {
-    const { random, locks, background } = this.#deps
-    const { self, name } = this.#plan
-    const lock = {
+  #newLock(): Lock {
+    const { clock, random } = this.#deps
+    const { self, name, deadlineAt } = this.#plan
+    return {
       attempt: Buffer.from(random.bytes(LOCK_ID_BYTES)).toString('hex'),
       anchor: name.key,
       owner: self,
       lockedAtMs: 0,
-      patienceMs: PATIENCE_MS + PATIENCE_MS_PER_KEY * this.#body.keys.length,
+      patienceMs: Math.max(0, Math.ceil(deadlineAt - clock.monotonic())),
       writes: NO_WRITES,
     }
-    const attempt: Attempt = { lock, cells: new Map(), held: [], readBytes: 0 }
-    const abandon = (): void => background(locks.release(name.bucket, lock, attempt.held))
+  }
+
+  async #attempt(attempt: Attempt): Promise<TransactionEnd> {
+    const { locks } = this.#deps
+    const { name } = this.#plan
+    const { lock } = attempt
+    const abandon = (): void => void (attempt.releasing = locks.release(name.bucket, lock, attempt.held))
     let prepared
     try {
       prepared = (await this.#lockAll(attempt)) ?? (await this.#compute(attempt))
@@ -145,7 +155,7 @@ export class Transaction {
     const reply = await locks.send(this.#plan, name.bucket, { steps: [STAT], token, ageMs: 0, locking })
     if (reply.verdict === 'done' && reply.results[0]?.status !== 'unmet') {
       const hasRecord = writes.size > Number(writes.has(lock.anchor))
-      background(locks.release(name.bucket, decided, attempt.held.slice(hasRecord ? 0 : 1)))
+      attempt.releasing = locks.release(name.bucket, decided, attempt.held.slice(hasRecord ? 0 : 1))
       return { type: 'decided', verdict, reply }
     }
     // After a lost reply, a missing lock may also mean that the attempt has committed and been completed.

@@ -81,7 +81,7 @@ export function buildAtomicPlane(
   const proposer = new Proposer(deps)
   const router = new Router(deps, proposer)
   const locks = new Locks(deps, router)
-  proposer.onAbandonedLock((name, lock) => deps.background(locks.resolve(name, lock)))
+  proposer.onLockMet((name, lock, waitedMs) => deps.background(locks.resolveIfAbandoned(name, lock, waitedMs)))
 
   // If the promise rejects, the request may have taken effect, so it must not be answered with a refusal. The link then
   // sends no reply.
@@ -97,6 +97,7 @@ export function buildAtomicPlane(
     if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
     return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))
   })
+  requests.register('attempt', (_from, { attempt }) => ({ type: 'attempt', isRunning: locks.running.has(attempt) }))
   requests.registerGuarded('floor', (from, request) => {
     const { bucket, generation } = parseStoredName(request.bucket ?? '')
     return buckets.generationOf(bucket) < generation

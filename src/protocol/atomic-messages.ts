@@ -78,6 +78,17 @@ export interface CommandReply {
   readonly durable: number
 }
 
+/** Asks a transaction's coordinator whether it will still remove the locks of this attempt. Feature level 3. */
+export interface AttemptRequest {
+  readonly type: 'attempt'
+  readonly attempt: string
+}
+
+export interface AttemptReply {
+  readonly type: 'attempt'
+  readonly isRunning: boolean
+}
+
 /**
  * Asks for the receiver's highest ballot. The receiver refuses until it knows the bucket's generation
  * (atomic/generation-floors.ts).

@@ -234,6 +234,7 @@ const MESSAGES: Table = {
   nudge: { code: 82, ...NUDGE },
   changes: { code: 83, ...CHANGES },
   cursor: { code: 84, ...CURSOR },
+  attempt: { code: 85, request: { attempt: LABEL }, reply: { isRunning: BOOLEAN } },
   increment: { code: 90, ...INCREMENT },
 }
 

@@ -6,6 +6,8 @@ import type { KeyName, PartitionId } from '../core/ring/partition.ts'
 import type {
   AcceptReply,
   AcceptRequest,
+  AttemptReply,
+  AttemptRequest,
   CommandReply,
   CommandRequest,
   FloorReply,
@@ -254,6 +256,7 @@ export type Request =
   | AcceptRequest
   | CommandRequest
   | FloorRequest
+  | AttemptRequest
   | IncrementRequest
   | WatchRequest
   | CursorRequest
@@ -444,6 +447,7 @@ export type Reply =
   | AcceptReply
   | CommandReply
   | FloorReply
+  | AttemptReply
   | IncrementReply
   | WatchReply
   | CursorReply

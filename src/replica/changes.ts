@@ -4,12 +4,13 @@
 // Invariants: a clock is copied before its records are read, and is durable before it is sent. The purge floor is read
 // after them, so it covers whatever was purged before the scan reached it.
 
-import { decodeRegister } from '../core/atomic/register.ts'
+import { hidesValue } from '../core/atomic/lock.ts'
+import { decodeRegister, isLockedVersion } from '../core/atomic/register.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { contextFromClock, decodeRecord, type KeyRecord, ownDotOf } from '../core/causality/record.ts'
-import { greatestTimestamp } from '../core/causality/version.ts'
+import { greatestTimestamp, type Version } from '../core/causality/version.ts'
 import { EVERY_HASH, keyHash } from '../core/ring/key-hash.ts'
 import { type PartitionId, partitionOf, replicationOf } from '../core/ring/partition.ts'
 import { sleep } from '../ports/clock.ts'
@@ -87,7 +88,7 @@ export async function changesHere(
     }
     const seen = bytes && decodeDotSet(bytes)
     if (seen && storage.clockOf(partition).isSubsetOf(seen)) continue
-    const snapshot = storage.clockOf(partition).clone()
+    let snapshot = storage.clockOf(partition).clone()
     const start = after === '' ? null : { hash: keyHash(bucket, after), key: after, bucket }
     const keys: ChangedKey[] = []
     let isWhole = true
@@ -96,6 +97,8 @@ export async function changesHere(
         const record = decodeRecord(entry.bytes)
         const dots = dotsLacking(record, storage.clockOf(partition), seen)
         if (!dots.isEmpty && !(isWhole = found++ < limit)) break
+        // A lock may hide a committed write, so the consumer reads the key again on every page until the lock is gone.
+        for (const { dot } of record.versions.filter(isHidden)) snapshot = snapshot.subtract(DotSet.of(dot))
         if (!dots.isEmpty)
           keys.push({
             key: entry.key,
@@ -130,6 +133,10 @@ function dotsLacking(record: KeyRecord, clock: DotSet, seen: DotSet | null): Dot
       .open()
       .subtract(seen ?? NO_DOTS),
   )
+}
+
+function isHidden(version: Version): boolean {
+  return version.content !== null && isLockedVersion(version) && hidesValue(decodeRegister(version.content.bytes).lock)
 }
 
 function registerIn(record: KeyRecord | null, nowMs: number): Pick<ChangedKey, 'revision' | 'isLive'> {

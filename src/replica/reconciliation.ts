@@ -1,6 +1,7 @@
 // Tells a lost version from a purged one, when two complete replicas with equal clocks hold different records. A lost
 // version is restored from the peer; a purged one is dropped there too.
 
+import { isLockedVersion } from '../core/atomic/register.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
@@ -18,7 +19,7 @@ export type MayBePurged = (version: Version) => boolean
  */
 export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
   return (version) => {
-    if (!isLive(version, expiredByMs)) return true
+    if (!isLive(version, expiredByMs)) return !isLockedVersion(version)
     const writtenAtMs = msFromHybrid(version.timestamp)
     // An expiry before the timestamp means that the write came after the step and inherited a future timestamp.
     return version.expiresAtMs !== null && version.expiresAtMs > writtenAtMs && writtenAtMs > writtenAfterMs

@@ -4,7 +4,7 @@
 // Invariants: a record and its clock change in a single WAL entry, and nothing is acknowledged or returned before it is
 // as durable as its bucket promises.
 
-import { isCopy } from '../core/atomic/register.ts'
+import { isCopy, isLockedVersion } from '../core/atomic/register.ts'
 import { Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../core/causality/attempts.ts'
 import type { Dot } from '../core/causality/dot.ts'
@@ -313,9 +313,11 @@ export class Replica {
     // A late answer does not slow down a coordinator that has its quorum elsewhere, so only a refusal protects the WAL.
     if (freed < REMOVAL_BYTES_MAX && this.#storage.isReserveSpent) return false
     const frees = before !== undefined && freed >= 0
+    // The write of a committed transaction cannot be refused, so it may use the reserve as if it added nothing.
+    const isRelease = isRemoval && before?.versions.some(isLockedVersion) === true
     return this.#storage.fitsOnDisk(
       bytes,
-      frees ? loggedBytesOf(before.versions) : null,
+      isRelease ? bytes : frees ? loggedBytesOf(before.versions) : null,
       isRemoval || !stored,
       isSynced,
     )

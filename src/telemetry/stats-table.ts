@@ -272,7 +272,7 @@ export const STATS_METRICS: readonly StatsMetric[] = [
   counter(
     'quorate_transaction_locks_resolved_total',
     'transactions.resolved',
-    'Locks that this node resolved because their coordinator was dead or too slow.',
+    'Locks that this node resolved because their coordinator was dead or had given up.',
   ),
   gauge('quorate_requests_in_flight', 'requestsInFlight', 'Client requests in progress.'),
   gauge('quorate_process_rss_bytes', 'process.rssBytes', 'Resident memory of the process.'),

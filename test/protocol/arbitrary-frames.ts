@@ -283,6 +283,7 @@ export const request: Arbitrary<Request> = fc.oneof(
     etags: orNull(fc.array(hash)),
   }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
+  fc.record({ type: fc.constant('attempt' as const), attempt: label }),
   fc.record({ type: fc.constant('level' as const), storage: label }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
@@ -373,6 +374,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('handoff' as const), bytesGranted: amount }),
   fc.record({ type: fc.constant('script' as const), source: orNull(binary) }),
   fc.record({ type: fc.constant('floor' as const), highest: whole, isKnown: fc.boolean(), isRebuilding: fc.boolean() }),
+  fc.record({ type: fc.constant('attempt' as const), isRunning: fc.boolean() }),
   fc.record({ type: fc.constant('level' as const), level: orNull(uint) }),
   fc.record({
     type: fc.constant('probe' as const),

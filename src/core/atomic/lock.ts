@@ -24,7 +24,7 @@ export interface Lock {
   readonly owner: string
   /** When the key was locked, in Unix milliseconds. */
   readonly lockedAtMs: number
-  /** How long others wait for the attempt before they resolve its lock. Safety does not depend on it. */
+  /** How long others wait at most, even if the owner still runs the attempt. Safety does not depend on it. */
   readonly patienceMs: number
   /** By key. In a register, only a decided anchor has any. */
   readonly writes: ReadonlyMap<string, Write>
@@ -93,7 +93,7 @@ function afterWrite(cell: Cell, write: Write | undefined): Cell {
   return { revision, value: value && keepsContent && cell.value ? { ...value, content: cell.value.content } : value }
 }
 
-/** Whether the attempt has had its time. */
-export function isOverdue({ lockedAtMs, patienceMs }: Lock, nowMs: number): boolean {
-  return Math.abs(nowMs - lockedAtMs) >= patienceMs
+/** A clock that has stepped back makes a lock seem old too, or the lock could stay until the clock has caught up. */
+export function ageOf({ lockedAtMs }: Lock, nowMs: number): number {
+  return Math.abs(nowMs - lockedAtMs)
 }

@@ -22,6 +22,8 @@ export interface Command {
   readonly ageMs: number
   /** Makes it a command on the key's lock. Its one step reads the key afterwards. */
   readonly locking?: Locking | undefined
+  /** Set by the receiver of a batch. The command does not wait for a lock, which would delay the replies of the others. */
+  readonly sharesReply?: true
 }
 
 /** A first attempt that has waited longer than this is treated as a retry, since its client may have retried elsewhere. */

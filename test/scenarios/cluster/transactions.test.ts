@@ -3,9 +3,12 @@
 import { expect, test } from 'vitest'
 import { applyStep, GET } from '../../../src/core/atomic/steps.ts'
 import type { KeyOperation, TransactOptions } from '../../../src/coordinator/operations.ts'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { decodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
+import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic, beginIncrement, BUCKET } from './atomic-helpers.ts'
-import { MIB, nodeOf, type Scenario } from './scenario.ts'
+import { KEY, MIB, nodeOf, type Scenario } from './scenario.ts'
 
 const contentOf = (text: string) => ({ contentType: 'text/plain', meta: [], bytes: Buffer.from(text) })
 const put = (key: string, text: string, more = {}): KeyOperation => ({
@@ -26,6 +29,17 @@ function begin(through: Host, ops: readonly KeyOperation[], options: Partial<Tra
 
 function run(scenario: Scenario, ...args: Parameters<typeof begin>) {
   return scenario.cluster.time.runToCompletion(begin(...args))
+}
+
+/** Locks the keys for two seconds, with a transaction that never decides. */
+async function hold(scenario: Scenario, through: Host, ...keys: string[]) {
+  const reached = Promise.withResolvers<void>()
+  const program = () => {
+    reached.resolve()
+    return new Promise<never>(() => {})
+  }
+  void begin(through, [], { keys, program, timeoutMs: 2000 })
+  await scenario.cluster.time.runToCompletion(reached.promise)
 }
 
 async function valuesOf(scenario: Scenario, through: Host, ...keys: string[]) {
@@ -187,10 +201,7 @@ test('a listing that follows the acknowledgement has all writes, and never one t
   cluster.crash(f, 'reset', true)
   expect(await list()).toEqual(['a', 'b'])
   await scenario.restart(f)
-  let isHeld = false
-  const program = () => ((isHeld = true), new Promise<never>(() => {}))
-  void begin(f, [], { keys: ['a', 'd'], program })
-  await scenario.until(() => isHeld)
+  await hold(scenario, f, 'a', 'd')
   expect(await list()).toEqual(['a', 'b'])
 })
 
@@ -199,7 +210,11 @@ test('a program whose attempt was aborted runs again', async () => {
   const { cluster, r0, f } = scenario
   let runs = 0
   const program: TransactOptions['program'] = async (cells, nowMs) => {
-    if (runs++ === 0) await beginIncrement(r0, { key: 'b', by: 10n })
+    if (runs++ === 0) {
+      // The coordinator disowns its attempt, as it would after a restart.
+      f.node!.components!.atomic.locks.running.clear()
+      await beginIncrement(r0, { key: 'b', by: 10n })
+    }
     const step = { ...GET, op: 'increment', by: 1n } as const
     return new Map([...cells].map(([key, cell]) => [key, applyStep(cell, step, nowMs).cell]))
   }
@@ -228,6 +243,109 @@ test('full replicas refuse new data, and still serve transactions that read or d
     ]),
   ).toMatchObject({ type: 'committed' })
   expect(await valuesOf(scenario, r0, 'a', 'b', 'd')).toEqual([null, null, null])
+})
+
+test('full replicas serve a transaction that only reads, while they refuse writes of its keys', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  await run(scenario, r0, [put('a', 'x'.repeat(5000)), put('b', 'y'.repeat(5000))])
+  await valuesOf(scenario, r0, 'b')
+  await scenario.fill(r0, r1, r2)
+  const seen: string[] = []
+  const writers = [r0, r1, r2].map(async (host) => {
+    while (seen.length < 10) await scenario.beginPut(host, 'z', {}, 'a')
+  })
+  while (seen.length < 10) seen.push((await run(scenario, r1, [get('a'), get('b')])).type)
+  await cluster.time.runToCompletion(Promise.all(writers))
+  expect(new Set(seen)).toEqual(new Set(['committed']))
+})
+
+test('a nearly full disk takes the write of a transaction that has committed elsewhere', async () => {
+  const scenario = await beginAtomic()
+  const { r0, r1, f, cluster } = scenario
+  const isSpacious = (key: string) => {
+    const { preferenceList } = nodeOf(f).place(BUCKET, key)
+    return !preferenceList.includes(r0.name) || !preferenceList.includes(r1.name)
+  }
+  const anchor = Array.from({ length: 100 }, (_, at) => `a${at}`).find(isSpacious)!
+  for (const { disk } of [r0, r1]) disk.faults = { ...NO_DISK_FAULTS, capacityBytes: disk.usedBytes + 2 * MIB }
+  await cluster.time.runFor(3000)
+  const value = 'x'.repeat(900_000)
+  expect(await run(scenario, f, [put(anchor, '1'), put(KEY, value)])).toMatchObject({ type: 'committed' })
+  expect((await valuesOf(scenario, f, KEY))[0]?.length).toBe(value.length)
+})
+
+test('a long queue for a hot key serves everyone in turn', async () => {
+  const scenario = await beginAtomic({ latency: { minMs: 2, meanMs: 2.4, bytesPerMs: 125_000 } })
+  const { hosts, time } = scenario.cluster
+  const client = async (at: number) => {
+    const transfer = () => begin(hosts[at % hosts.length]!, [add(`a${at >> 1}`, 1), add('z', -1)])
+    return [(await transfer()).type, (await transfer()).type]
+  }
+  const seen = await time.runToCompletion(Promise.all(Array.from({ length: 100 }, (_, at) => client(at))))
+  expect(new Set(seen.flat())).toEqual(new Set(['committed']))
+  expect(hosts.map(({ node }) => node!.components!.atomic.locks.resolved)).toEqual([0, 0, 0, 0, 0])
+})
+
+test('a coordinator that restarts at once does not keep its keys waiting', async () => {
+  const scenario = await beginAtomic()
+  const { cluster, r1, f } = scenario
+  void begin(f, [], { keys: ['a', KEY], program: () => new Promise(() => {}), timeoutMs: 60_000 })
+  await scenario.until(() => locksOn(scenario, [KEY]) > 1)
+  await scenario.kill(f)
+  await scenario.restart(f)
+  const startedAt = cluster.time.now
+  expect(await run(scenario, r1, [add('a', 1), add(KEY, 1)])).toMatchObject({ type: 'committed' })
+  expect(cluster.time.now - startedAt).toBeLessThan(1000)
+})
+
+test('a write that waits for a lock does not delay others that were forwarded with it', async () => {
+  const scenario = await beginAtomic()
+  const { cluster, r1, f } = scenario
+  const placeOf = (key: string) => nodeOf(f).place(BUCKET, key).preferenceList.join()
+  const free = Array.from({ length: 200 }, (_, at) => `o${at}`).find((key) => placeOf(key) === placeOf(KEY))!
+  await hold(scenario, r1, KEY)
+  const startedAt = cluster.time.now
+  const write = async (key: string) => [
+    (await scenario.beginPut(f, 'x', {}, key)).type,
+    cluster.time.now - startedAt > 500,
+  ]
+  expect(await cluster.time.runToCompletion(Promise.all([write(KEY), write(free)]))).toEqual([
+    ['stored', true],
+    ['stored', false],
+  ])
+})
+
+test('repair does not take a locked key for one that a peer has purged', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  await scenario.put(scenario.r0, 'kept')
+  await hold(scenario, scenario.r1, KEY)
+  await scenario.until(() => locksOn(scenario, [KEY]) === 3)
+  const { replica, storage, clusterView } = scenario.r0.node!.components!
+  const partition = clusterView().ring.partitionIdOf(BUCKET, KEY, 3)
+  const nothing = { versions: [], seen: DotSet.empty(), tokenTombstones: [] }
+  replica.reconcile({ partition, bucket: BUCKET, key: KEY }, nothing, storage.clockOf(partition).clone(), 'lww', false)
+  expect(scenario.records(scenario.r0)).toBe(1)
+})
+
+test('the cursor of a feed does not pass a lock, which may hide a committed write', async () => {
+  const scenario = await beginAtomic({ nodes: 3, bucket: { changesSeconds: 60 } })
+  const { r0, r1, cluster } = scenario
+  const { replicas, clusterView } = r1.node!.components!
+  const { ring, membersDigest, settingsOf } = clusterView()
+  const positions = [{ partition: ring.partitionIdOf(BUCKET, KEY, 3), seen: null, after: '' }]
+  const question = { bucket: BUCKET, prefix: '', positions, limit: 10, membersDigest }
+  const isPassed = async () => {
+    const request = { type: 'changes', ...question, settingsVersion: settingsOf(BUCKET).version } as const
+    const reply = await cluster.time.runToCompletion(replicas.request(r0.name, request, { budgetMs: 1000 }))
+    const changed = reply.type === 'changes' ? reply.changed : []
+    return changed.map(({ clock, keys }) => decodeDotSet(keys[0]!.dots).isSubsetOf(decodeDotSet(clock)))
+  }
+  await hold(scenario, r1, KEY)
+  await scenario.until(() => locksOn(scenario, [KEY]) === 3)
+  expect(await isPassed()).toEqual([false])
+  await scenario.put(r0, 'free')
+  expect(await isPassed()).toEqual([true])
 })
 
 test('a transaction that would read or write too much changes nothing', async () => {
