@@ -12,12 +12,12 @@ export const LONG_SUITES: readonly string[] = [
   'test/bench/requests.test.ts',
   'test/examples.test.ts',
   'test/resp/{clients,cluster,differential,first-use,libraries,scripts,security}.test.ts',
-  'test/deploy/{image,monitoring}.test.ts',
+  'test/deploy/{image,monitoring,nginx}.test.ts',
   'test/console/{cluster,data,editor,processes}.test.ts',
   'test/client/{atomic,buckets,calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-log,start-resources}.test.ts',
-  // Tests that need Linux, root, GNU tools or the Docker client.
-  'test/deploy/{stack,swarm-functions}.test.ts',
+  // Tests that need Linux, root, GNU tools, Helm or the Docker client.
+  'test/deploy/{helm,stack,swarm-functions}.test.ts',
   'test/http/listeners.test.ts',
   'test/io/{data-directory,descriptors,directory-lock,full-disk}.test.ts',
   // Fuzzing, and runs of many seeds.

@@ -1,5 +1,5 @@
-// The client of try.sh: writes numbered keys through any node until it is stopped, then reads back every acknowledged
-// write.
+// The client of try.sh, here and for Helm: writes numbered keys through any node until it is stopped, then reads back
+// every acknowledged write. The argument is the pause between writes, in milliseconds.
 
 import { setDefaultCACertificates } from 'node:tls'
 
@@ -7,6 +7,7 @@ setDefaultCACertificates([process.env['QUORATE_TLS_CA'] ?? ''])
 const authorization = `Bearer ${process.env['QUORATE_TOKEN']}`
 const origin = 'https://quorate:7480/v1/kv/try/'
 const retries = 20
+const pauseMs = Number(process.argv[2] ?? 5)
 const written: number[] = []
 let isStopped = false
 let refused = 0
@@ -37,7 +38,7 @@ for (let key = 0; !isStopped; key++) {
     headers: { authorization, 'idempotency-key': `try-${key}` },
   })
   if (status === 201 || status === 204) written.push(key)
-  await new Promise((resolve) => setTimeout(resolve, 5))
+  await new Promise((resolve) => setTimeout(resolve, pauseMs))
 }
 const lost: string[] = []
 for (const key of written) {

@@ -1,0 +1,67 @@
+{{/* The limit leaves room for what Kubernetes appends to the name of a StatefulSet in a label. */}}
+{{- define "quorate.cluster" -}}
+{{- $cluster := .Values.cluster | default .Release.Name -}}
+{{- range list .Release.Name $cluster -}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" .) -}}
+{{- fail (printf "The name of a release or cluster must be a DNS label of at most 52 characters that starts with a letter (got %q)." .) -}}
+{{- end -}}
+{{- end -}}
+{{- $cluster -}}
+{{- end -}}
+
+{{/* Selects the pods of the whole cluster, in every zone. */}}
+{{- define "quorate.members" -}}
+app.kubernetes.io/name: quorate
+app.kubernetes.io/part-of: {{ include "quorate.cluster" . | quote }}
+{{- end -}}
+
+{{/* Selects the pods of this release. */}}
+{{- define "quorate.labels" -}}
+{{ include "quorate.members" . }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{/* The ports for clients, by name. */}}
+{{- define "quorate.ports" -}}
+{{ ternary "http" "https" (empty .Values.secrets.tls) }}: 7480
+{{- if .Values.redis.enabled }}
+redis: 7482
+{{- if .Values.redis.sentinel }}
+sentinel: 26379
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The environment of a node, as a map. */}}
+{{- define "quorate.settings" -}}
+{{- $cluster := include "quorate.cluster" . -}}
+{{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain -}}
+{{- $ports := include "quorate.ports" . | fromYaml -}}
+QUORATE_CLUSTER: {{ $cluster | quote }}
+QUORATE_JOIN: {{ $cluster }}-peers.{{ $domain }}
+# A name instead of an address, because a certificate can cover it, and Sentinels hand it to clients.
+QUORATE_ADVERTISE: $(QUORATE_NAME).{{ $cluster }}-peers.{{ $domain }}
+# The node ignores QUORATE_URL and QUORATE_TLS_CA. They are for commands that are run in the pod.
+QUORATE_URL: {{ ternary "http" "https" (empty .Values.secrets.tls) }}://$(QUORATE_NAME).{{ $cluster }}-peers.{{ $domain }}:7480
+{{- with .Values.zone }}
+QUORATE_ZONE: {{ quote . }}
+{{- end }}
+{{- with $ports.redis }}
+QUORATE_RESP_PORT: {{ . }}
+{{- end }}
+{{- with $ports.sentinel }}
+QUORATE_SENTINEL_PORT: {{ . }}
+{{- end }}
+{{- if .Values.secrets.peer }}
+QUORATE_SECRET_FILE: /etc/quorate/peer/secret
+QUORATE_PEER_ENCRYPTION: required
+{{- end }}
+{{- if .Values.secrets.auth }}
+QUORATE_AUTH_FILE: /etc/quorate/auth/auth.json
+{{- end }}
+{{- if .Values.secrets.tls }}
+QUORATE_TLS_CERT: /etc/quorate/tls/tls.crt
+QUORATE_TLS_KEY: /etc/quorate/tls/tls.key
+QUORATE_TLS_CA: /etc/quorate/tls/ca.crt
+{{- end }}
+{{- end -}}
