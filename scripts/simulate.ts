@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { useCompileCache } from '../src/cli/runtime.ts'
+import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../src/cli/seed-range.ts'
 import { GUARANTEES } from '../src/simulator/violation.ts'
 import type { Workload } from '../src/simulator/workloads.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'
@@ -68,9 +69,6 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   hours: ['from', 'on-disk', 'followers', ...MANY],
   seeds: ['on-disk', 'followers', ...MANY],
 }
-
-/** Limited because all results are kept in memory until the end. */
-const SEEDS_MAX = 1_000_000
 
 // If the reader closes the pipe (`--trace | head`), exit as on SIGPIPE: nothing failed, but the run is incomplete.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -142,8 +140,8 @@ async function main(): Promise<number> {
     })
   }
   if (values.merge !== undefined) {
-    const { simulateMerge } = await import('./merge.ts')
-    return simulateMerge(values.merge, seedsOf(values.seed ?? values.seeds ?? '1..10'))
+    const { simulateMerge } = await import('../src/cli/merge-simulation.ts')
+    return simulateMerge(values.merge, seedsOf(values.seed ?? values.seeds ?? MERGE_SEEDS_DEFAULT), process)
   }
   const seed = values.seed === undefined ? null : wholeNumber('seed', values.seed, 0, USAGE)
   const html = values.html ?? null
@@ -195,13 +193,9 @@ function rangeOf(seed: number | null, values: { seeds?: string; hours?: string; 
   return { from: wholeNumber('from', values.from ?? '1', 0, USAGE), count: SEEDS_MAX, simulatedMs: hours * 3_600_000 }
 }
 
-function seedsOf(text: string): { from: number; count: number } {
-  const [, first = '', last = first] = /^(\d{1,15})(?:\.\.(\d{1,15}))?$/.exec(text) ?? []
-  const from = Number(first)
-  const count = Number(last) - from + 1
-  if (first === '' || count < 1 || count > SEEDS_MAX)
-    refuse(`--seeds takes A..B, 1 to ${SEEDS_MAX} seeds; not "${text}"`, USAGE)
-  return { from, count }
+function seedsOf(text: string): Seeds {
+  const seeds = parseSeeds(text)
+  return typeof seeds === 'string' ? refuse(seeds, USAGE) : seeds
 }
 
 function workloadOf(flags: Partial<Record<Workload, boolean>>): Workload {

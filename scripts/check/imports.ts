@@ -2,7 +2,7 @@
 // modules, between the files of one module, and between scripts.
 
 import { posix } from 'node:path'
-import { OPEN_TO_ALL, MODULES, type AllowedImports } from './modules.ts'
+import { OPEN_TO_ALL, LOADS_USER_CODE, MODULES, type AllowedImports } from './modules.ts'
 import { checkSources, references, violation, type Source, type Violation } from './source.ts'
 
 /** The module of a project path: `src/core/ring/x.ts` → core, `src/errors.ts` → errors; null outside src. */
@@ -40,7 +40,7 @@ export function importViolations(
       const { specifier, typeOnly, start } = reference
       const fail = (message: string): void => void found.push(violation(source, start, message))
       if (specifier === null) {
-        fail('a computed import cannot be checked; use a string literal')
+        if (source.path !== LOADS_USER_CODE) fail('a computed import cannot be checked; use a string literal')
         continue
       }
       if (!specifier.startsWith('.')) {

@@ -15,6 +15,9 @@ export interface AllowedImports {
 /** Importable from everywhere. */
 export const OPEN_TO_ALL: readonly string[] = ['errors']
 
+/** The one file that may compute the name of an import, because the user names the module. */
+export const LOADS_USER_CODE = 'src/cli/merge-simulation.ts'
+
 const LOWER = ['protocol', 'ports', 'core']
 const ENGINE = [
   'storage',
@@ -93,6 +96,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
       'config',
       'telemetry',
       'capacity',
+      'simulator',
       'core',
     ],
   },

@@ -1,7 +1,6 @@
 // The table of commands. Each command's module is loaded only when that command runs.
 
 import type { Command } from 'commander'
-import { IS_CLONE } from './clone.ts'
 import type { CommandIo } from './command-io.ts'
 
 /** Declares a command's arguments and options, and what it does. */
@@ -12,11 +11,6 @@ export interface CatalogueEntry {
   readonly summary: string
   readonly load: () => Promise<{ readonly register: Register }>
 }
-
-/** These run scripts of the repository, so an installed package does not offer them. */
-const CLONE_COMMANDS: readonly CatalogueEntry[] = [
-  { name: 'simulate', summary: 'run the simulator', load: () => import('./commands/simulate.ts') },
-]
 
 export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'start', summary: 'run one node', load: () => import('./commands/start.ts') },
@@ -64,7 +58,11 @@ export const COMMANDS: readonly CatalogueEntry[] = [
     summary: 'measure the throughput and latency of a running cluster',
     load: () => import('./commands/bench.ts'),
   },
-  ...(IS_CLONE ? CLONE_COMMANDS : []),
+  {
+    name: 'simulate',
+    summary: 'test a merge function under simulated faults',
+    load: () => import('./commands/simulate.ts'),
+  },
   {
     name: 'config',
     summary: 'show the effective settings and their sources',

@@ -1,39 +1,12 @@
 // Checks the relative links of every Markdown file, both in the repository and in the npm package.
 
 import { existsSync, globSync, readFileSync } from 'node:fs'
-import { join, posix } from 'node:path'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { PROJECT_ROOT } from '../../scripts/release/checkout.ts'
+import { anchorsOf, linksOf } from './markdown.ts'
 
 const read = (file: string): string => readFileSync(join(PROJECT_ROOT, file), 'utf8')
-const withoutCodeBlocks = (markdown: string): string => markdown.replace(/^ *(`{3,})[^]*?^ *\1$/gm, '')
-
-/** The relative links of a page. `target` is a path from the project's root, and `anchor` may be empty. */
-function linksOf(page: string, markdown: string) {
-  const prose = withoutCodeBlocks(markdown).replace(/`[^`\n]*`/g, '')
-  return [...prose.matchAll(/(?:\]\(|^\[[^\]]+\]: +|\b(?:href|src)=")([^\s)"]+)/gm)]
-    .map(([, url = '']) => url)
-    .filter((url) => !/^[a-z]+:/.test(url))
-    .map((url) => {
-      const [path = '', anchor = ''] = decodeURI(url).split('#')
-      return { page, url, target: path === '' ? page : posix.join(posix.dirname(page), path), anchor }
-    })
-}
-
-/** The anchors that GitHub gives to the headings. It numbers those that repeat. */
-function anchorsOf(markdown: string): string[] {
-  const slugs = [...withoutCodeBlocks(markdown).matchAll(/^#{1,6} +(.+)$/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/\]\([^)]*\)|[^\p{L}\p{N} _-]/gu, '')
-      .replaceAll(' ', '-'),
-  )
-  return slugs.map((slug, at) => {
-    const repeats = slugs.slice(0, at).filter((earlier) => earlier === slug).length
-    return repeats === 0 ? slug : `${slug}-${repeats}`
-  })
-}
-
 const pages = globSync(['*.md', '{docs,examples,scripts,src,test}/**/*.md'], { cwd: PROJECT_ROOT })
 const anchors = new Map(pages.map((page) => [page, anchorsOf(read(page))]))
 const links = pages.flatMap((page) => linksOf(page, read(page)))

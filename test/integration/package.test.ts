@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import {
   cpSync,
   existsSync,
+  globSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -26,6 +27,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freeBasePort } from '../../scripts/harness/ports.ts'
 import { until } from '../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { linksOf } from '../docs/markdown.ts'
 import { IS_RELEASE } from '../suites.ts'
 import {
   EVERY_ENTRY_POINT,
@@ -115,10 +117,7 @@ it.for(Object.entries({ tarball: async () => project, ...(IS_RELEASE && { git: i
 
     const help = await quorate('--help')
     expect(help).toContain('  bench')
-    expect(help + (await quorate('bench', '--help'))).not.toMatch(/simulate|clone|repository/)
-    await expect(quorate('simulat')).rejects.toMatchObject({
-      stderr: expect.not.stringContaining('simulate') as string,
-    })
+    expect(help + (await quorate('bench', '--help'))).not.toMatch(/clone|repository/)
 
     const port = await freeBasePort(2)
     const dev = spawn(command, ['dev', '--nodes', '2', '--base-port', String(port)], { cwd: project, env })
@@ -155,6 +154,37 @@ it.for(Object.entries({ tarball: async () => project, ...(IS_RELEASE && { git: i
     expect(dev.exitCode, output).toBe(0)
   },
 )
+
+describe('simulate in the installed package', { timeout: TIMEOUT_MS }, () => {
+  const simulate = (...args: string[]): Promise<string> =>
+    run(project, join(project, 'node_modules/.bin/quorate'), 'simulate', ...args)
+
+  it('passes a merge that loses nothing, and fails one that loses edits', async () => {
+    cpSync(join(ROOT, 'scripts/simulate-merge/cart-union.ts'), join(project, 'union.mts'))
+    expect(await simulate('--merge', 'union.mts', '--seed', '1')).toMatch(/^1 seeds.*converges {2}yes.*no violation/ms)
+    writeFileSync(join(project, 'first.mjs'), 'export default (siblings) => siblings[0]')
+    await expect(simulate('--merge', 'first.mjs', '--seeds', '1..1')).rejects.toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/lost +\d+ of \d+ acknowledged edits/) as string,
+    })
+  })
+
+  it.for([
+    [[], "required option '--merge <file>'"],
+    [['--merge', 'none.mjs'], 'there is no '],
+    [['--merge', 'none.mjs', '--seeds', '9..1'], '--seeds takes A..B'],
+  ] as const)('refuses %j', async ([args, why]) => {
+    await expect(simulate(...args)).rejects.toMatchObject({ code: 2, stderr: expect.stringContaining(why) as string })
+  })
+})
+
+it('ships every file that one of its pages links to', () => {
+  const installed = join(project, 'node_modules/quorate')
+  const pages = globSync(['*.md', '{docs,examples,scripts}/**/*.md'], { cwd: installed })
+  const links = pages.flatMap((page) => linksOf(page, readFileSync(join(installed, page), 'utf8')))
+  expect(links.length).toBeGreaterThan(100)
+  expect(links.filter(({ target }) => !existsSync(join(installed, target)))).toEqual([])
+})
 
 describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
   const installed = (file: string): string => join(project, 'node_modules/quorate', file)

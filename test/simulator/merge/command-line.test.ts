@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { simulateMerge } from '../../../scripts/merge.ts'
+import { simulateMerge } from '../../../src/cli/merge-simulation.ts'
 import { type Ended, runScript } from '../run-script.ts'
 
 const folder = { path: '' }
@@ -15,7 +15,7 @@ afterAll(() => rmSync(folder.path, { recursive: true, force: true }))
 async function simulate(file: string): Promise<Ended> {
   using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
   using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
-  const status = await simulateMerge(file, { from: 1, count: 1 })
+  const status = await simulateMerge(file, { from: 1, count: 1 }, process)
   return { status, stdout: stdout.mock.calls.join(''), stderr: stderr.mock.calls.join('') }
 }
 

@@ -1,4 +1,4 @@
-// `npm run simulate -- --merge FILE`: loads and validates the user's merge module, runs it under the faults of several
+// `simulate --merge FILE`: loads and validates the user's merge module, runs it under the faults of several
 // seeds and prints a report. The exit status is 0 only if the merge converged, no edit was lost and the store violated
 // no guarantee.
 
@@ -6,6 +6,8 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { createContext, Script } from 'node:vm'
+import { EXIT } from '../command/exit-status.ts'
+import { escapeDocument } from '../command/text.ts'
 import {
   addToList,
   type Json,
@@ -14,14 +16,16 @@ import {
   MergeFailed,
   MergeFunction,
   type MergeModule,
-} from '../src/simulator/merge/merge-function.ts'
-import { MergeLaws } from '../src/simulator/merge/merge-laws.ts'
-import { MergeReport } from '../src/simulator/merge/merge-report.ts'
-import { type MergeResult, runMergeSeed } from '../src/simulator/merge/merge-run.ts'
+} from '../simulator/merge/merge-function.ts'
+import { MergeLaws } from '../simulator/merge/merge-laws.ts'
+import { MergeReport } from '../simulator/merge/merge-report.ts'
+import { type MergeResult, runMergeSeed } from '../simulator/merge/merge-run.ts'
+import { type CommandIo, print } from './command-io.ts'
+import type { Seeds } from './seed-range.ts'
 
 const TIME_LIMIT_MS = 2000
 
-const CONTRACT = `A merge is a module like this one (.js, .mjs or .ts):
+export const MERGE_CONTRACT: string = `A merge is a module like this one (.js, .mjs or .ts):
 
   export default function merge(siblings) {   // JSON values, two or more; returns the value that replaces them
     return [...new Set(siblings.flat())].sort()
@@ -33,16 +37,11 @@ If the values are not lists, it may also export:
   change(value, edit, random) returns the value after a client's edit (default: appends edit.id)
   lost(edits, value)          ids of the edits that the value does not show (default: those whose id is nowhere in it)`
 
-export interface MergeParams {
-  readonly from: number
-  readonly count: number
-}
-
 /** If the module is unusable, prints the reason to stderr and returns null. */
-async function loadMerge(file: string): Promise<MergeModule | null> {
+async function loadMerge(file: string, io: CommandIo): Promise<MergeModule | null> {
   const path = resolve(file)
   const refuse = (why: string): null => {
-    process.stderr.write(`--merge: ${why}\n\n${CONTRACT}\n`)
+    io.stderr.write(`--merge: ${escapeDocument(why)}\n\n${MERGE_CONTRACT}\n`)
     return null
   }
   if (!existsSync(path)) return refuse(`there is no ${path}`)
@@ -89,9 +88,9 @@ function isTimeout(error: unknown): boolean {
 }
 
 /** Resolves with the exit status. */
-export async function simulateMerge(file: string, { from, count }: MergeParams): Promise<number> {
-  const module = await loadMerge(file)
-  if (module === null) return 2
+export async function simulateMerge(file: string, { from, count }: Seeds, io: CommandIo): Promise<number> {
+  const module = await loadMerge(file, io)
+  if (module === null) return EXIT.usage
   const merging = new MergeFunction(module, limitOf(TIME_LIMIT_MS))
   const laws = new MergeLaws()
   const results: MergeResult[] = []
@@ -101,6 +100,6 @@ export async function simulateMerge(file: string, { from, count }: MergeParams):
     if (result.failure !== null) break
   }
   const report = new MergeReport(results, laws)
-  process.stdout.write(report.text)
-  return report.isGood ? 0 : 1
+  await print(io, report.text)
+  return report.isGood ? EXIT.done : EXIT.failed
 }
