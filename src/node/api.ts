@@ -10,6 +10,7 @@ import type { Coordinator } from '../coordinator/calls.ts'
 import type { UpgradeRequired } from '../coordinator/operations.ts'
 import type { ScriptRequest } from '../protocol/messages.ts'
 import type {
+  BucketSize,
   ClusterStatus,
   HintStatus,
   HotKeyReport,
@@ -161,6 +162,8 @@ export interface NodeApi {
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
   /** Estimates a bucket's keys in the whole cluster from the records on this node. */
   estimateKeys(bucket: string): KeyEstimate
+  /** Estimates a bucket's keys and size from the records on every reachable member. */
+  bucketSize(bucket: string): Promise<BucketSize>
   /** Asks every reachable member for its vital signs. */
   overview(): Promise<MembersOverview>
   repairStatus(): RepairStatus

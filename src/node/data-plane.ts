@@ -25,6 +25,7 @@ import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { bucketsHeldHere } from './bucket-listing.ts'
+import { sizeHere } from './bucket-size.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { dispatcher } from './dispatch.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
@@ -73,6 +74,7 @@ export function buildDataPlane(
   const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= RESYNC_LEVEL
   registerReplicaHandlers(below.requests, { service, listHere, knowsResync })
   below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
+  below.requests.registerGuarded('size', (_from, { bucket }) => sizeHere(below, bucket, nowMs()))
 
   const { hybridNow } = below.peerClocks
   const replicas = new Replicas({

@@ -7,17 +7,28 @@ import { isLive } from '../core/causality/version.ts'
 import { EVERY_HASH } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import type { KeyEstimate } from './api.ts'
-import type { Components } from './components.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+type EstimateDeps = StorageLayer & ControlPlane
 
 const SAMPLE_MAX = 200
 /** The most records that one estimate visits, including those of other buckets. */
 const VISITED_MAX = 4000
 
-export function estimateKeys(
-  { storage, buckets, clusterView }: Components,
-  bucket: string,
-  nowMs: number,
-): KeyEstimate {
+/** What this node holds of a bucket, as a primary replica of so many partitions. The counts may be fractions. */
+interface Held extends KeyEstimate {
+  readonly bytes: number
+  readonly partitions: number
+}
+
+export function estimateKeys(deps: EstimateDeps, bucket: string, nowMs: number): KeyEstimate {
+  const { keys, withTtl, meanTtlMs, partitions } = estimateHeld(deps, bucket, nowMs)
+  const scale = deps.clusterView().ring.partitions / Math.max(1, partitions)
+  return { keys: Math.round(keys * scale), withTtl: Math.round(withTtl * scale), meanTtlMs }
+}
+
+export function estimateHeld({ storage, buckets, clusterView }: EstimateDeps, bucket: string, nowMs: number): Held {
   const { memtable } = storage
   const { ring, self } = clusterView()
   const stored = storedNameOf(bucket, buckets.generationOf(bucket))
@@ -25,11 +36,11 @@ export function estimateKeys(
   const own = Array.from({ length: ring.partitions }, (_, at) => partitionId(at, n)).filter((id) =>
     ring.isPrimary(id, self),
   )
-  const records = (memtable.usageOf(stored).keys * ring.partitions) / Math.max(1, own.length)
+  const { keys: records, bytes, diskBytes } = memtable.usageOf(stored)
   let [visited, sampled, live, withTtl, ttlMs] = [0, 0, 0, 0, 0]
   const isWanted = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean =>
     ++visited > 0 && name === stored
-  const isEnough = (): boolean => records === 0 || sampled >= SAMPLE_MAX || visited >= VISITED_MAX
+  const isEnough = (): boolean => sampled >= Math.min(records, SAMPLE_MAX) || visited >= VISITED_MAX
   for (const partition of own) {
     if (isEnough()) break
     for (const entry of memtable.scanMatching(partition, EVERY_HASH, isWanted)) {
@@ -41,10 +52,12 @@ export function estimateKeys(
       if (version?.expiresAtMs) [withTtl, ttlMs] = [withTtl + 1, ttlMs + version.expiresAtMs - nowMs]
     }
   }
-  const scaled = (count: number): number => Math.round((records * count) / Math.max(1, sampled))
+  const scaled = (count: number): number => (records * count) / Math.max(1, sampled)
   return {
     keys: scaled(sampled === 0 ? 1 : live),
     withTtl: scaled(withTtl),
     meanTtlMs: Math.round(ttlMs / Math.max(1, withTtl)),
+    bytes: bytes + diskBytes,
+    partitions: own.length,
   }
 }

@@ -19,6 +19,7 @@ import { afterMicrotasks } from '../link/outbox.ts'
 import type { Coordinator } from '../coordinator/calls.ts'
 import { sleep } from '../ports/clock.ts'
 import type {
+  BucketSize,
   ClusterStatus,
   HintStatus,
   HotKeyReport,
@@ -46,6 +47,7 @@ import type {
   WatchListener,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
+import { bucketSize } from './bucket-size.ts'
 import { guardedChange } from './change-guard.ts'
 import { EventLog } from './event-log.ts'
 import { hotKeyReport } from './hot-key-report.ts'
@@ -311,6 +313,10 @@ export class QuorateNode implements NodeApi {
 
   estimateKeys(bucket: string): KeyEstimate {
     return estimateKeys(this.#joined(), bucket, this.nowMs())
+  }
+
+  async bucketSize(bucket: string): Promise<BucketSize> {
+    return bucketSize(this.#joined(), bucket, this.nowMs())
   }
 
   repairStatus(): RepairStatus {

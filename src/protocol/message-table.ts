@@ -191,6 +191,7 @@ const MESSAGES: Table = {
     },
     reply: { isTaken: BOOLEAN },
   },
+  size: { code: 61, request: { bucket: BUCKET }, reply: { keys: AMOUNT, bytes: AMOUNT, partitions: INTEGER } },
   rates: {
     code: 60,
     request: {},

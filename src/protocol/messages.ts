@@ -202,6 +202,12 @@ export interface RatesRequest {
   readonly type: 'rates'
 }
 
+/** Asks how much the receiver holds of a bucket, by its plain name. Feature level 3. */
+export interface SizeRequest {
+  readonly type: 'size'
+  readonly bucket: string
+}
+
 /** Takes, renews, releases or checks a key's lease at its lease owner (cache/lease-table.ts). Feature level 1. */
 export interface LeaseRequest extends KeyName {
   readonly type: 'lease'
@@ -246,6 +252,7 @@ export type Request =
   | AbsenceRequest
   | RemovalsRequest
   | RatesRequest
+  | SizeRequest
   | ScriptRequest
   | VitalsRequest
   | LeaseRequest
@@ -360,6 +367,15 @@ export interface RatesReply {
   readonly keys: readonly KeyRate[]
 }
 
+export interface SizeReply {
+  readonly type: 'size'
+  /** An estimate of the keys that have a value. */
+  readonly keys: number
+  readonly bytes: number
+  /** The number of partitions that these are spread over. */
+  readonly partitions: number
+}
+
 export interface BucketsReply {
   readonly type: 'buckets'
   /** Stored names, in order. A node that has too many sends only the first (node/bucket-listing.ts). */
@@ -436,6 +452,7 @@ export type Reply =
   | AbsenceReply
   | RemovalsReply
   | RatesReply
+  | SizeReply
   | ScriptReply
   | VitalsReply
   | LeaseReply

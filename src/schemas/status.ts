@@ -317,6 +317,14 @@ export const HotKeysJson = Type.Object({
   unreported: texts('Members whose requests are not counted, because they did not answer or run an older version.'),
 })
 
+export const BucketSizeJson = Type.Object({
+  keys: orNull(integer(), 'The keys that have a value. Null if no member could report.'),
+  bytes: orNull(integer(), 'One replica of the records, in memory or on disk, with their metadata and tombstones.'),
+  unreported: texts(
+    'Members that are left out: they did not answer, are still receiving data or run an older version.',
+  ),
+})
+
 export const WhoamiJson = Type.Object({
   name: orNull(text(), 'The token’s name. Null if authentication is off.'),
   scopes: texts('The token’s scopes. `["admin"]` if authentication is off.'),
@@ -336,6 +344,7 @@ export const LinksJson = Type.Object({
   unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
 })
 
+export type BucketSize = Shape<typeof BucketSizeJson>
 export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
 export type Removal = ClusterStatus['removals'][number]

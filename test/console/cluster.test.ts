@@ -57,7 +57,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
 
   test('the overview shows the traffic and the hot keys of other members', async () => {
     const isShown = async (): Promise<boolean> => {
-      await (await fetch(`${cluster.urls[3]}/v1/kv/pages/%3Cb%3Ehome`)).text()
+      const read = async (): Promise<string> => (await fetch(`${cluster.urls[3]}/v1/kv/pages/%3Cb%3Ehome`)).text()
+      await Promise.all(Array.from({ length: 20 }, read))
       const requests = await page.getByRole('region', { name: 'Requests' }).innerText()
       return /Reads [1-9]/.test(requests) && page.getByRole('link', { name: '<b>home' }).isVisible()
     }

@@ -84,6 +84,17 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     rmSync(folder, { recursive: true, force: true })
   }, TEST_MS)
 
+  test('the list of buckets estimates their keys and size, and a key that is read once is not hot', async () => {
+    for (const key of ['a', 'b']) await api('PUT', pathOf('a-sized', key), 'x'.repeat(100 * 1024))
+    await open('a-sized', 'a')
+    await press(page, 'Reload the buckets')
+    await shows(page, 'about 2 keys, 200 KiB')
+    const report = { keys: [{ bucket: 'b', key: 'calm', readsPerSecond: 0.3, writesPerSecond: 0 }], unreported: [] }
+    await using _route = await page.route('**/v1/hot-keys*', (route) => route.fulfill({ json: report }))
+    await page.goto(`${cluster.urls[0]}/console#/overview`)
+    await shows(page, 'No key is hot right now')
+  })
+
   test('siblings are shown side by side, and resolved by keeping one or by merging', async () => {
     for (const key of ['kept', 'merged'])
       for (const text of ['milk', 'bread']) await api('PUT', `kv/carts/${key}`, text, { 'quorate-meta-by': text })

@@ -10,6 +10,7 @@ import { byName, formatCount } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
+import { BucketEstimate } from './bucket-size.tsx'
 import { kindOf } from './modes.ts'
 
 const SHOWN_MAX = 100
@@ -70,6 +71,7 @@ export function BucketList({ listing: { value, error, reload }, current, identit
           <li key={bucket}>
             <a href={hrefOf({ screen: 'data', bucket })} aria-current={bucket === current ? 'true' : undefined}>
               <Visible text={bucket} /> <small>{kinds.get(bucket)}</small>
+              <BucketEstimate bucket={bucket} listing={value} />
             </a>
           </li>
         ))}

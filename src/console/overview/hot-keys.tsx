@@ -10,6 +10,8 @@ import { Visible } from '../ui/text.tsx'
 
 /** The node's rates cover three to four seconds, so a faster poll would show nothing new. */
 const POLL_MS = 3000
+/** About the rate from which a node treats a key as hot: 16 requests in those seconds. */
+const HOT_PER_SECOND_MIN = 5
 
 export function HotKeys() {
   const { value, error } = useLoad(
@@ -18,16 +20,17 @@ export function HotKeys() {
     () => POLL_MS,
   )
   const missing = value?.unreported.length ? ` Requests through ${listed(value.unreported)} are not counted.` : ''
-  const most = Math.max(...(value?.keys ?? []).map((one) => one.readsPerSecond + one.writesPerSecond))
+  const keys = (value?.keys ?? []).filter((one) => one.readsPerSecond + one.writesPerSecond >= HOT_PER_SECOND_MIN)
+  const most = Math.max(...keys.map((one) => one.readsPerSecond + one.writesPerSecond))
   return (
-    <Card title="Hot keys" note={`The most requested keys of the last few seconds.${missing}`}>
+    <Card title="Hot keys" note={`The most requested keys, from ${HOT_PER_SECOND_MIN} requests a second.${missing}`}>
       <Failure error={error} />
       {!value && !error && <Loading what="hot keys" />}
-      {value?.keys.length === 0 && <Empty title="No key is busy right now" />}
-      {value && value.keys.length > 0 && (
+      {value && keys.length === 0 && <Empty title="No key is hot right now" />}
+      {keys.length > 0 && (
         <Table label="Hot keys" head={['Key', 'Bucket', 'Load', '>Reads/s', '>Writes/s']}>
           <tbody>
-            {value.keys.map(({ bucket, key, readsPerSecond, writesPerSecond }) => (
+            {keys.map(({ bucket, key, readsPerSecond, writesPerSecond }) => (
               <tr key={JSON.stringify([bucket, key])}>
                 <th scope="row" class="clip mono">
                   <a href={hrefOf({ screen: 'data', bucket, key })}>

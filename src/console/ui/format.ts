@@ -6,6 +6,10 @@ export function formatCount(count: number): string {
 
 const COMPACT = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
 
+export function formatCompact(count: number): string {
+  return COMPACT.format(count)
+}
+
 export function formatRate(rate: number): string {
   return COMPACT.format(rate < 10 ? Math.round(rate * 10) / 10 : Math.round(rate))
 }

@@ -16,6 +16,7 @@ import {
 } from '../../core/membership/bucket-settings.ts'
 import type { BucketState, NodeApi } from '../../node/api.ts'
 import { optional, text } from '../../schemas/parts.ts'
+import { BucketSizeJson } from '../../schemas/status.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { refusalOfAccess } from '../authorization.ts'
@@ -103,6 +104,18 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
       return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), node.getBucket(bucket))
+    },
+  })
+  route<BucketRoute>('GET', '/v1/buckets/:bucket/size', {
+    permission: 'read',
+    summary: 'Estimates a bucket’s keys and size',
+    operationId: 'getBucketSize',
+    params: BucketPath,
+    answer: jsonDoc('An estimate from the counters of the members and a sample of their records.', BucketSizeJson),
+    problems: ['bad-key', 'key-too-long'],
+    handler: ({ params: { bucket } }) => {
+      throwIfRejected(service.admit(bucket))
+      return node.bucketSize(bucket)
     },
   })
   route<BucketRoute & { Body: BucketChangesShape }>('PUT', '/v1/buckets/:bucket', {
