@@ -17,6 +17,7 @@ import { formatAuthFile, hashToken } from '../../src/cli/auth-file.ts'
 import { connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { issue, type KeyPair, newAuthority } from '../certificates.ts'
+import { IS_RELEASE } from '../suites.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const CONFIG = readFileSync(join(ROOT, 'scripts/deploy/nginx.conf'), 'utf8')
@@ -124,6 +125,19 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
   test('waits longer than the longest poll', async () => {
     const seconds = Number(/proxy_read_timeout (\d+)s;/.exec(CONFIG)?.[1])
     expect((await ask('GET', `/v1/kv/polls/k/watch?wait=${seconds}`)).status).toBe(400)
+  })
+
+  if (IS_RELEASE)
+    test('holds a long poll for 90 seconds', { timeout: 2 * WITHIN_MS }, async () => {
+      const { etag } = (await ask('PUT', '/v1/kv/polls/k', 'v')).headers
+      expect((await ask('GET', '/v1/kv/polls/k/watch?wait=90', '', { 'if-none-match': etag })).status).toBe(304)
+    })
+
+  test.for(['a\0b', '../../../../a'])('refuses the key %j in a path, which a batch can carry', async (key) => {
+    expect((await ask('GET', `/v1/kv/odd/${encodeURIComponent(key)}`)).status).toBe(400)
+    const batch = JSON.stringify({ ops: [{ op: 'get', bucket: 'odd', key }] })
+    const { body } = await ask('POST', '/v1/batch', batch, { 'content-type': 'application/json' })
+    expect(JSON.parse(body)).toMatchObject({ results: [{ status: 404 }] })
   })
 
   test('delivers each event of a stream at once', async () => {

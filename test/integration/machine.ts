@@ -2,8 +2,9 @@
 // processes, and its own /etc, /opt, /usr/local and /var, which are folders that outlast a crash. The other programs
 // are those of this machine.
 //
-// Node.js and Quorate are installed already: the checkout is /opt/quorate, and `quorate` runs its sources. So is
-// Prometheus, if it is on the PATH. There is no systemd and no SSH server, so `systemctl` and `scp` are substitutes.
+// Node.js and Quorate are installed already: the checkout is /opt/quorate and stands in for the global package, and
+// `quorate` runs its sources. So is Prometheus, if it is on the PATH.
+// There is no systemd and no SSH server, so `systemctl` and `scp` are substitutes.
 
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +24,8 @@ export const PROMETHEUS: string = spawnSync('sh', ['-c', 'command -v prometheus'
 /** Fills an empty folder with the machine's files. The Prometheus service is that of Debian's package, simplified. */
 const INSTALL = String.raw`
   umask 022
-  mkdir -p etc/{prometheus,ssl,systemd/system} opt/quorate root usr/local/bin var/{backups,lib,log,tmp}
+  mkdir -p etc/{prometheus,ssl,systemd/system} opt/quorate root usr/local/{bin,lib/node_modules} var/{backups,lib,log,tmp}
+  ln -s /opt/quorate usr/local/lib/node_modules/quorate
   chmod 1777 var/tmp
   for file in ld.so.cache ssl/openssl.cnf; do [[ ! -e /etc/$file ]] || cp /etc/$file etc/$file; done
   printf '%s\n' root:x:0:0::/:/bin/sh prometheus:x:100:100::/:/bin/false >etc/passwd

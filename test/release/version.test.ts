@@ -28,6 +28,8 @@ test.each([
   ['scripts/deploy/compose.yml', /-quorate:(.+)\}/g],
   ['scripts/deploy/swarm/stack.yml', /-quorate:(.+)\}/g],
   ['docs/operations/swarm.md', /(?:-t |`)quorate:(\d[\w.-]*\w)(?: \.|` \|)/g],
+  ['scripts/deploy/helm/quorate/Chart.yaml', /^(?:version|appVersion): (.+)/gm],
+  ['docs/operations/production.md', /quorate-(\S+)\.tgz/g],
   ['README.md', /quorate-(\S+)\.tgz/g],
 ])('%s has the version', (file, pattern) => {
   expect(new Set(found(file, pattern))).toEqual(new Set([version]))
