@@ -3,7 +3,8 @@
 //
 // In the package, the bundle replaces `dist/main.js` and adds `dist/server`. The other files in `dist` stay, for the
 // entry points that applications import. A process runs either the bundle or those files, since `quorate/testing` starts
-// its nodes as child processes, so no object meets a second copy of its class.
+// its nodes as child processes, and `simulate` passes only streams to its files, so no object meets a second copy of
+// its class.
 /// <reference types="node" />
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -37,7 +38,7 @@ export async function bundleServer(folder, entry, locationOf) {
     input: join(SOURCES, 'main.ts'),
     platform: 'node',
     external: EXTERNAL,
-    plugins: [keepLocations(locationOf), requireHttp(), licences()],
+    plugins: [keepLocations(locationOf), leaveOutSimulator(locationOf), requireHttp(), licences()],
     onLog: (_level, log) => {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
     },
@@ -75,6 +76,21 @@ function keepLocations(locationOf) {
     return { code: code.replace(/import\.meta\.(\w+)/g, (all, name) => values[String(name)] ?? all), map: null }
   }
   return { name: 'keep-locations', transform: { filter: { code: /import\.meta/ }, handler } }
+}
+
+/**
+ * Lets `simulate` load the simulator unbundled. In the bundle it would share the engine with `start`, and so split the
+ * server's code into two files that call each other through imports.
+ * @param {(source: string) => string} locationOf
+ * @returns {import('rolldown').Plugin}
+ */
+function leaveOutSimulator(locationOf) {
+  const location = locationOf('cli/merge-simulation.ts')
+  const id = URL.canParse(location) ? location : `../${location}`
+  return {
+    name: 'leave-out-simulator',
+    resolveId: { filter: { id: /\/merge-simulation\.ts$/ }, handler: () => ({ id, external: true }) },
+  }
 }
 
 /**

@@ -122,15 +122,14 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     expect((await ask('GET', '/v1/kv/large/k?timeout=60s')).body.length).toBe(value.length)
   })
 
-  test('waits longer than the longest poll', async () => {
+  test('has a read timeout above the longest wait that a node accepts', async () => {
     const seconds = Number(/proxy_read_timeout (\d+)s;/.exec(CONFIG)?.[1])
     expect((await ask('GET', `/v1/kv/polls/k/watch?wait=${seconds}`)).status).toBe(400)
   })
 
   if (IS_RELEASE)
     test('holds a long poll for 90 seconds', { timeout: 2 * WITHIN_MS }, async () => {
-      const { etag } = (await ask('PUT', '/v1/kv/polls/k', 'v')).headers
-      expect((await ask('GET', '/v1/kv/polls/k/watch?wait=90', '', { 'if-none-match': etag })).status).toBe(304)
+      expect((await ask('GET', '/v1/kv/polls/k/watch?after=none&wait=90')).status).toBe(304)
     })
 
   test.for(['a\0b', '../../../../a'])('refuses the key %j in a path, which a batch can carry', async (key) => {
@@ -168,7 +167,7 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     ['DELETE', 1],
     ['POST', 1],
     ['GET', 2],
-  ] as const)('sends a %s that a node has received, but not answered, %i times in all', async ([method, times]) => {
+  ] as const)('after a node has received a %s but not answered, the attempts end at %i', async ([method, times]) => {
     let received = 0
     await using dying = createServer(pair, ({ socket }) => void (++received && socket.destroy()))
     await once(dying.listen(0, '127.0.0.1'), 'listening')
