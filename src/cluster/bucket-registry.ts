@@ -54,6 +54,7 @@ export interface BucketRegistryDeps
 const EDITS_LEVEL = 3
 const ATTEMPTS_MAX = 16
 const PAUSE_MS_MAX = 400
+const YIELD_MS_MAX = 1500
 
 export class BucketRegistry extends BucketCatalog {
   readonly reservation: BucketReservation
@@ -166,12 +167,18 @@ export class BucketRegistry extends BucketCatalog {
     })
   }
 
-  /** Members that change the same bucket concurrently back off and retry, each after a different pause. */
+  /**
+   * Members that change the same bucket concurrently back off and retry, each after a different pause. Over slow links
+   * that pause is shorter than an attempt, so a member also leaves time for the rivals whose names sort first.
+   */
   async #whileContended<T extends BucketChange | BucketDeletion>(run: (isRetry: boolean) => Promise<T>): Promise<T> {
+    const { clock, self } = this.#deps
     for (let attempt = 1; ; attempt++) {
+      const startedAt = clock.monotonic()
       const outcome = await run(attempt > 1)
       if (outcome.type !== 'contended' || attempt === ATTEMPTS_MAX) return outcome
-      await this.#backOff(attempt)
+      const ahead = outcome.members.filter((member) => member < self).length
+      await this.#backOff(attempt, Math.min(3 * ahead * (clock.monotonic() - startedAt), YIELD_MS_MAX))
     }
   }
 
@@ -193,9 +200,9 @@ export class BucketRegistry extends BucketCatalog {
     }
   }
 
-  #backOff(attempt: number): Promise<unknown> {
+  #backOff(attempt: number, yieldMs: number = 0): Promise<unknown> {
     const { clock, self } = this.#deps
-    return sleep(clock, 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
+    return sleep(clock, yieldMs + 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
   }
 
   async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange> {

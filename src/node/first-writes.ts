@@ -24,6 +24,8 @@ export class FirstWrites {
   readonly #budgetMs: number
   /** By mode and bucket. */
   readonly #running = new Map<string, Promise<FirstWriteOutcome>>()
+  /** By bucket, the writes that wait. They go on as soon as any node has configured it, while this one may be backing off. */
+  readonly #waiting = new Map<string, Set<(outcome: FirstWriteOutcome) => void>>()
   #lastPoll: Promise<unknown> = Promise.resolve()
   #nextPoll: Promise<HeldBuckets> | null = null
 
@@ -32,6 +34,9 @@ export class FirstWrites {
     this.#components = components
     this.#clock = clock
     this.#budgetMs = budgetMs
+    components.buckets.onChange((bucket) => {
+      for (const resume of this.#waiting.get(bucket) ?? []) resume(READY)
+    })
   }
 
   /** See `NodeApi.prepareFirstWrite`. */
@@ -41,7 +46,12 @@ export class FirstWrites {
     this.#running.set(id, running)
     const late = Promise.withResolvers<FirstWriteOutcome>()
     const timer = this.#clock.after(timeoutMs, () => late.resolve({ type: 'timeout' }))
-    const outcome = await Promise.race([running, late.promise]).finally(() => timer.cancel())
+    const waiting = this.#waiting.get(bucket) ?? new Set()
+    this.#waiting.set(bucket, waiting.add(late.resolve))
+    const outcome = await Promise.race([running, late.promise]).finally(() => {
+      timer.cancel()
+      if (waiting.delete(late.resolve) && waiting.size === 0) this.#waiting.delete(bucket)
+    })
     // Whatever became of this attempt, another node's may have succeeded.
     return this.#components.buckets.configured.has(bucket) ? READY : outcome
   }

@@ -98,3 +98,11 @@ test('beside a member of feature level 2, a creation needs every member', async 
   expect(await prepare(scenario, r0, 'atomic')).toEqual(READY)
   expect(modes(scenario)).toEqual(['atomic'])
 })
+
+test('first writes through all nodes at once end in time over slow links', async () => {
+  const { cluster } = await Scenario.begin({ latency: { minMs: 40, meanMs: 52, bytesPerMs: 125_000 } })
+  const writes = cluster.hosts.flatMap((host) =>
+    ['a', 'b', 'c', 'd', 'e', 'f'].map((bucket) => nodeOf(host).prepareFirstWrite(bucket, 'atomic', 5000)),
+  )
+  expect(await cluster.time.runToCompletion(Promise.all(writes))).toEqual(writes.map(() => READY))
+})
