@@ -72,7 +72,10 @@ describe('on three nodes', () => {
   it('a command beyond a limit is refused and changes nothing', async () => {
     const client = await clientOf(1)
     const [x, y] = ['x', 'y'].map((letter) => letter.repeat(600_000)) as [string, string]
-    const [tooMany, tooLarge] = [matching(/^-TOOLARGE a negative count/), matching(/^-ERR a value has at most 1048576/)]
+    const [tooMany, tooLarge] = [
+      matching(/^-TOOLARGE a negative count/),
+      matching(/^-TOOLARGE a value has at most 1048576/),
+    ]
     expect(
       await client.pipeline(
         ['SADD', 'wide', x],

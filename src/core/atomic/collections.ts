@@ -18,7 +18,7 @@ export type Entry<Value> = readonly [member: string, value: Value]
 
 export interface Collection<Value> {
   readonly members: readonly string[]
-  /** In the order of `members`. */
+  /** For a hash, in the order of `members`. */
   readonly values: ReadonlyMap<string, Value>
 }
 
@@ -59,7 +59,7 @@ export const SORTED_SET: CollectionType<number> = {
 export const COLLECTION_TYPES: readonly CollectionType<unknown>[] = [HASH, SET, SORTED_SET]
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const decoded = new DecodedValues<Collection<unknown> | null>((collection) => collection?.members.length ?? 0)
+const decoded = new DecodedValues<Collection<unknown> | null>((collection) => collection?.values.size ?? 0)
 
 /** Null if the content is a string. */
 export function collectionTypeOf(content: Content): CollectionType<unknown> | null {
@@ -114,8 +114,18 @@ export function isAscii(text: string): boolean {
   return !/[\x80-\uffff]/.test(text)
 }
 
-function collectionOf<Value>(values: ReadonlyMap<string, Value>): Collection<Value> {
-  return { members: [...values.keys()], values }
+/** Without `compare`, `values` must be in order already. The members are listed only if a command needs them. */
+export function collectionOf<Value>(
+  values: ReadonlyMap<string, Value>,
+  { compare }: Pick<CollectionType<Value>, 'compare'> = {},
+): Collection<Value> {
+  let members: string[] | undefined
+  return {
+    values,
+    get members() {
+      return (members ??= compare ? [...values].sort(compare).map(([member]) => member) : [...values.keys()])
+    },
+  }
 }
 
 function parse<Value>(type: CollectionType<Value>, bytes: Uint8Array): Collection<Value> | null {

@@ -218,9 +218,9 @@ export function isReading({ op }: { readonly op: Op | 'check' }): boolean {
   return op === 'get' || op === 'check'
 }
 
-function sumOf(op: Op, { bytes }: Content): bigint | null {
-  if (op === 'increment') return integerOf(bytes)
-  return op === 'append' || op === 'strlen' ? BigInt(bytes.length) : null
+function sumOf(op: Op, content: Content): bigint | null {
+  if (op === 'increment') return integerOf(content.bytes)
+  return op === 'append' || op === 'strlen' ? BigInt(content.bytes.length) : null
 }
 
 export function isInt64(value: bigint): boolean {

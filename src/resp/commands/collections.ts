@@ -3,16 +3,18 @@
 
 import {
   type Collection,
+  collectionOf,
   type CollectionType,
   decodeCollection,
   encodeCollection,
   isAscii,
 } from '../../core/atomic/collections.ts'
 import { GET } from '../../core/atomic/steps.ts'
+import { type Content, NO_META } from '../../core/causality/version.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import type { Words } from '../parser.ts'
-import type { Reply } from '../reply.ts'
+import { type Reply, ValueTooLarge } from '../reply.ts'
 import { cursorOf, SYNTAX, WRONG_TYPE } from './arguments.ts'
 import type { KeyCommand } from './command.ts'
 import { changing, DELETE, onKey, reading } from './plans.ts'
@@ -22,6 +24,13 @@ import { scanOptionsOf } from './scans.ts'
 export const SETS_LEVEL = 3
 
 const EMPTY: Collection<never> = { members: [], values: new Map<string, never>() }
+/** The most that JSON makes of one byte, and that it adds to an entry. */
+const JSON_BYTES_MAX = { byte: 6, entry: 48 }
+
+/** The collections of the contents whose bytes nobody has asked for yet. */
+const unencoded = new WeakMap<Content, Collection<unknown>>()
+/** The collection that a draft has stored last, and an upper bound of its bytes. */
+const lastEdits = new WeakMap<Draft, { readonly content: Content; readonly bytesMax: number }>()
 
 /** The words after the key. */
 export function textsOf(words: Words): string[] {
@@ -38,9 +47,45 @@ export function bulkOf(text: string | undefined): Reply {
 }
 
 export function collectionIn<Value>(type: CollectionType<Value>, { content }: Result): Collection<Value> {
+  return unencodedOf(type, content) ?? decodedOf(type, content)
+}
+
+function unencodedOf<Value>(type: CollectionType<Value>, content: Content | null): Collection<Value> | undefined {
+  return content?.contentType === type.contentType ? (unencoded.get(content) as Collection<Value>) : undefined
+}
+
+function decodedOf<Value>(type: CollectionType<Value>, content: Content | null): Collection<Value> {
   const collection = content ? decodeCollection(type, content) : EMPTY
   if (collection === null) throw WRONG_TYPE
   return collection
+}
+
+function encodeLater<Value>(type: CollectionType<Value>, collection: Collection<Value>): Content {
+  let encoded: Content | undefined
+  const content: Content = {
+    contentType: type.contentType,
+    meta: NO_META,
+    get bytes() {
+      encoded ??= encodeCollection(type, (unencoded.get(content) as Collection<Value>).values)
+      unencoded.delete(content)
+      return encoded.bytes
+    },
+  }
+  unencoded.set(content, collection)
+  return content
+}
+
+function encodeNow<Value>(type: CollectionType<Value>, values: ReadonlyMap<string, Value>, bytesMax: number): Content {
+  // The encoding can be six times as long as the members, so it is not built if they cannot fit.
+  let bytes = 0
+  for (const [member, value] of values)
+    bytes += member.length + (typeof value === 'string' ? value.length + '["",""],'.length : '"",'.length)
+  const content = bytes > bytesMax ? null : encodeCollection(type, values)
+  if (content !== null && content.bytes.length <= bytesMax) return content
+  // Clients may rely on the released code for hashes. phpredis turns that code into `false`, so the others get their own.
+  throw new ValueTooLarge(
+    `${type.name === 'hash' ? 'ERR' : 'TOOLARGE'} a value has at most ${bytesMax} bytes, and this one would have ${content?.bytes.length ?? bytes} or more`,
+  )
 }
 
 /** A read whose arguments cannot be wrong. */
@@ -52,10 +97,19 @@ export function readingMembers<Value>(
   return reading(arity, (words) => onKey(words, [GET], (result) => reply(collectionIn(type, result), textsOf(words))))
 }
 
-/** Changes a copy of a collection, because others may be reading the decoded one. */
+/**
+ * Changes a copy of a collection, because others may be reading the decoded one.
+ *
+ * A script may add thousands of members one by one. So a draft's further changes are encoded only once their bytes are
+ * needed, and until then that draft changes its copy in place. A script that exceeds the size limit is discarded as a
+ * whole, so such a change never has to be undone.
+ */
 export class Editor<Value> {
+  /** Read it before the first change. */
   readonly before: Collection<Value>
+  readonly #isOwn: boolean
   #copy: Map<string, Value> | null = null
+  #addedBytesMax = 0
 
   /** Stores the collection if `change` has changed it. An empty one is deleted. */
   static run<Value, Outcome>(
@@ -63,22 +117,28 @@ export class Editor<Value> {
     draft: Draft,
     change: (editor: Editor<Value>) => Outcome,
   ): Outcome {
-    const editor = new Editor(collectionIn(type, draft.apply(GET)))
+    const [held, last] = [draft.apply(GET).content, lastEdits.get(draft)]
+    const own = last?.content === held ? unencodedOf(type, held) : undefined
+    const editor = new Editor(own ?? decodedOf(type, held), own !== undefined)
     const outcome = change(editor)
     const values = editor.#copy
     if (values === null) return outcome
-    // The encoding can be six times as long as the members, so it is not built if they cannot fit.
-    let bytes = 0
-    for (const [member, value] of values)
-      bytes += member.length + (typeof value === 'string' ? value.length + '["",""],'.length : '"",'.length)
-    draft.requireRoom(bytes)
+    lastEdits.delete(draft)
     if (values.size === 0) draft.apply(DELETE)
-    else draft.replace(encodeCollection(type, values))
+    else {
+      const bytesMax = last?.content === held ? last.bytesMax + editor.#addedBytesMax : Infinity
+      const { valueBytesMax } = draft.limits
+      const fits = bytesMax <= valueBytesMax
+      const content = fits ? encodeLater(type, collectionOf(values, type)) : encodeNow(type, values, valueBytesMax)
+      lastEdits.set(draft, { content, bytesMax: fits ? bytesMax : content.bytes.length })
+      draft.apply({ ...GET, op: 'replace', content })
+    }
     return outcome
   }
 
-  private constructor(before: Collection<Value>) {
+  private constructor(before: Collection<Value>, isOwn: boolean) {
     this.before = before
+    this.#isOwn = isOwn
   }
 
   get(member: string): Value | undefined {
@@ -89,6 +149,8 @@ export class Editor<Value> {
   set(member: string, value: Value): boolean {
     const isNew = this.get(member) === undefined
     this.#changed().set(member, value)
+    const bytes = member.length + (typeof value === 'string' ? value.length : 0)
+    this.#addedBytesMax += bytes * JSON_BYTES_MAX.byte + JSON_BYTES_MAX.entry
     return isNew
   }
 
@@ -98,7 +160,7 @@ export class Editor<Value> {
   }
 
   #changed(): Map<string, Value> {
-    return (this.#copy ??= new Map(this.before.values))
+    return (this.#copy ??= this.#isOwn ? (this.before.values as Map<string, Value>) : new Map(this.before.values))
   }
 }
 

@@ -74,7 +74,7 @@ export const HASH_COMMANDS: Readonly<Record<string, KeyCommand>> = {
     map: Array.from(values, ([field, value]) => [bulkOf(field), bulkOf(value)]),
   })),
   hexists: readingMembers(HASH, 3, ({ values }, [field = '']) => Number(values.has(field))),
-  hlen: readingMembers(HASH, 2, ({ members }) => members.length),
+  hlen: readingMembers(HASH, 2, ({ values }) => values.size),
   hkeys: readingMembers(HASH, 2, ({ members }) => members.map(bulkOf)),
   hvals: readingMembers(HASH, 2, ({ values }) => Array.from(values.values(), bulkOf)),
   hstrlen: readingMembers(HASH, 3, ({ values }, [field = '']) => values.get(field)?.length ?? 0),

@@ -35,7 +35,7 @@ export const SET_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   sismember: readingMembers(SET, 3, ({ values }, [member = '']) => Number(values.has(member))),
   smismember: readingMembers(SET, -3, ({ values }, members) => members.map((member) => Number(values.has(member)))),
   smembers: readingMembers(SET, 2, ({ members }) => ({ set: inRedisOrder(members).map(bulkOf) })),
-  scard: readingMembers(SET, 2, ({ members }) => members.length),
+  scard: readingMembers(SET, 2, ({ values }) => values.size),
   srandmember: sampling(SET),
   sscan: scanning(SET),
   sadd: changingSet(-3, sadd),

@@ -162,8 +162,8 @@ function popping(isReversed: boolean): KeyCommand {
     const count = popCountOf(words)
     return Editor.run(SORTED_SET, draft, (set) => {
       const members = sliceOf(set.before, [0, set.before.members.length], { isReversed, offset: 0, limit: count ?? 1 })
-      set.delete(members)
       const pairs = pairsOf(set.before, members)
+      set.delete(members)
       return count === null ? pairs.flat() : { pairs }
     })
   })
@@ -172,7 +172,7 @@ function popping(isReversed: boolean): KeyCommand {
 export const SORTED_SET_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   zscore: readingMembers(SORTED_SET, 3, ({ values }, [member = '']) => doubleOf(values.get(member))),
   zmscore: readingMembers(SORTED_SET, -3, ({ values }, members) => members.map((one) => doubleOf(values.get(one)))),
-  zcard: readingMembers(SORTED_SET, 2, ({ members }) => members.length),
+  zcard: readingMembers(SORTED_SET, 2, ({ values }) => values.size),
   zcount,
   zrank: ranking(false),
   zrevrank: ranking(true),

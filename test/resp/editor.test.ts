@@ -1,0 +1,72 @@
+// The commands of a script share a draft, and change its collection in place until the bytes are needed.
+
+import fc from 'fast-check'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { SORTED_SET } from '../../src/core/atomic/collections.ts'
+import type { Cell } from '../../src/core/atomic/steps.ts'
+import type { KeyCommand } from '../../src/resp/commands/command.ts'
+import { runOnDraft } from '../../src/resp/commands/plans.ts'
+import { COMMANDS } from '../../src/resp/commands/table.ts'
+import { Draft } from '../../src/resp/draft.ts'
+import type { Words } from '../../src/resp/parser.ts'
+import { type Reply, ValueTooLarge } from '../../src/resp/reply.ts'
+
+const ABSENT: Cell = { revision: 0, value: null }
+const draftOf = (cell: Cell, valueBytesMax: number = 1 << 20): Draft => new Draft(cell, 0, valueBytesMax, Math.random)
+const textOf = ({ value }: Cell): string => Buffer.from(value?.content.bytes ?? []).toString()
+
+function run(draft: Draft, line: string): Reply {
+  const words = line.split(' ').map((word) => Buffer.from(word, 'latin1')) as unknown as Words
+  return runOnDraft(draft, COMMANDS.get(String(words[0])) as KeyCommand, words)
+}
+
+it('encodes a collection after the first of many changes, and then only at the end', () => {
+  const jsonOf = vi.spyOn(SORTED_SET, 'jsonOf')
+  onTestFinished(() => jsonOf.mockRestore())
+  const draft = draftOf(ABSENT)
+  for (let at = 1; at <= 301; at++)
+    expect([run(draft, `zadd k ${-at} m${at}`), run(draft, 'zrange k 0 0')]).toEqual([1, [`m${at}`]])
+  expect(run(draft, 'zpopmin k')).toEqual(['m301', { double: '-301' }])
+  expect(JSON.parse(textOf(draft.cell))).toEqual(Array.from({ length: 300 }, (_, at) => [`m${300 - at}`, at - 300]))
+  expect(jsonOf).toHaveBeenCalledTimes(301)
+})
+
+it('gives the replies and the value that a draft for each command gives', () => {
+  const changes = ['zadd k # m#', 'zincrby k -# m#', 'zrem k m#', 'zpopmax k', 'zremrangebyrank k # #', 'del k']
+  const others = ['zrange k 0 -1', 'zrank k m#', 'type k', 'sadd k m#', 'hset k m# #', 'hdel k m#', 'hgetall k']
+  const lines = fc
+    .tuple(fc.constantFrom(...changes, ...others), fc.nat(4))
+    .map(([line, number]) => line.replaceAll('#', String(number)))
+  fc.assert(
+    fc.property(fc.array(lines, { size: 'medium' }), (all) => {
+      const shared = draftOf(ABSENT)
+      let separate = draftOf(ABSENT)
+      for (const line of all) {
+        separate = draftOf(separate.cell)
+        expect(run(shared, line)).toEqual(run(separate, line))
+      }
+      expect(textOf(shared.cell)).toBe(textOf(separate.cell))
+    }),
+  )
+})
+
+it('leaves the value with which a draft began as it was', () => {
+  const first = draftOf(ABSENT)
+  for (const line of ['sadd k a', 'sadd k b', 'sadd k c']) run(first, line)
+  const second = draftOf(first.cell)
+  for (const line of ['srem k a', 'sadd k d']) run(second, line)
+  expect([textOf(first.cell), textOf(second.cell)]).toEqual(['["a","b","c"]', '["b","c","d"]'])
+})
+
+it.for([
+  ['sadd k \x01\x01\x01#', 'TOOLARGE'],
+  ['zadd k -1.2345678901234567e-6 \xff#', 'TOOLARGE'],
+  ['hset k \xff# \xfe', 'ERR'],
+] as const)('refuses exactly the first %j that does not fit', ([line, code]) => {
+  const [draft, unlimited] = [draftOf(ABSENT, 2000), draftOf(ABSENT)]
+  for (let at = 0, fits = true; fits; at++) {
+    const [reply] = [draft, unlimited].map((one) => run(one, line.replace('#', String(at))))
+    fits = textOf(unlimited.cell).length <= 2000
+    expect(reply instanceof ValueTooLarge ? reply.message.split(' ')[0] : reply).toBe(fits ? 1 : code)
+  }
+})
