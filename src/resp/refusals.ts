@@ -18,7 +18,8 @@ const LOG_INTERVAL_MS = 60_000
 const ORDINARY =
   /^(?:WRONGTYPE|NOSCRIPT|NOAUTH|WRONGPASS|NOPERM|EXECABORT .* previous errors|ERR (?:no such key|(?:hash )?value is not an? |increment|resulting score))/
 /** A script can return any error. These are the ones that it does not choose. */
-const OF_SCRIPTS = /nothing was written$|nonexistent global|Unknown Redis command|needs a |at most \d/
+const OF_SCRIPTS =
+  /nothing was written$|nonexistent global|attempt to call field|RESP2 only|Redis command|syntax error|Error compiling|shebang|needs a |at most \d/
 
 export class Refusals {
   readonly #counts: RedisCounters['refused']
@@ -66,9 +67,14 @@ function culpritOf(name: string, message: string): string {
   return /does not support '(\w+)' in a script/.exec(message)?.[1] ?? name
 }
 
-/** Leaves out the quoted words, which may be keys, values or passwords, but not the library that a script misses. */
+/** Leaves out the quoted words, which may be keys, values or passwords, but not the library or function that a script misses. */
 function reasonOf(message: string): string {
-  const missing = /nonexistent global variable '\w+'/.exec(message)?.[0]
-  const reason = missing ? `ERR the script uses the ${missing}` : message.replace(/(?<= )'(?:.*'|.*)/s, '…')
-  return reason.slice(0, REASON_CHARS_MAX).replaceAll(/[^ -~…]/g, '?')
+  const missing = /(?:Script attempted to access nonexistent global variable|attempt to call field) '\w+'/.exec(
+    message,
+  )?.[0]
+  const reason = missing ? `ERR ${missing}` : message.replace(/(?<= )'(?:.*'|.*)/s, '…')
+  return reason
+    .trim()
+    .slice(0, REASON_CHARS_MAX)
+    .replaceAll(/[^ -~…]/g, '?')
 }

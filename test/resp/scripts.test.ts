@@ -137,12 +137,24 @@ it.each([CACHE, ATOMIC])('a binary key works wherever a key does, in database %i
 it('a script that is refused is counted, and one that returns an error of its own is not', async () => {
   const client = await clientOf(2)
   const refused = async (): Promise<string[]> =>
-    (await (await fetch(`${cluster.urls[2]}/metrics`)).text()).match(/(?<=^quorate_redis_refused_total).*/gm) ?? []
+    (await (await fetch(`${cluster.urls[2]}/metrics`)).text()).match(/(?<=^quorate_redis_refused_total)\{.*/gm) ?? []
   const before = await refused()
   await client.pipeline(['EVAL', "return redis.error_reply('ERR busy')", 0], 'EVALSHA 00 0', 'SET word a', 'INCR word')
   expect(await refused()).toEqual(before)
   await client.pipeline(['EVAL', "redis.pcall('xadd', KEYS[1])", 1, 'k'], ['EVAL_RO', 'return cmsgpack.pack(1)', 0])
   expect(await refused()).toEqual([...before, '{command="xadd"} 1', '{command="eval_ro"} 1'])
+  const scripts = [
+    'redis.set_repl(0)',
+    'redis.setresp(3)',
+    "redis.call('zrank', KEYS[1], 'a', 'withscore')",
+    "redis.call('set', KEYS[1], 1, 'ifeq', 2)",
+    "redis.call('client', 'id')",
+    '#!lua name=library\n',
+    'goto next',
+  ]
+  const evalsOf = (lines: string[]): number => Number(/"eval"\} (\d+)/.exec(lines.join())?.[1] ?? 0)
+  await client.pipeline(...scripts.map((script) => ['EVAL', script, 1, 'k']))
+  expect(evalsOf(await refused()) - evalsOf(before)).toBe(scripts.length)
 })
 
 describe('a value that is too large', () => {

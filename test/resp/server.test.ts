@@ -50,7 +50,7 @@ it('counts each refusal under its name, and logs it once without its arguments',
     'xadd 2',
   ])
   expect(logger.lines).toHaveLength(6)
-  expect(logger.lines[0]).toMatchObject({ level: 'warn', command: 'xadd', reason: 'ERR unknown command … ' })
+  expect(logger.lines[0]).toMatchObject({ level: 'warn', command: 'xadd', reason: 'ERR unknown command …' })
   expect(logger.text()).not.toContain('secret')
 })
 
