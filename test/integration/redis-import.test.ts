@@ -275,6 +275,15 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
       })
   })
 
+  test('warns if no Redis client can reach the bucket', async () => {
+    const { client, url } = await startRedis()
+    await client.send('SET', 'k', 'v')
+    expect(await runImport(url, '--bucket', 'aside')).toMatchObject({
+      status: 0,
+      stderr: saying(/aside\S* is not a Redis database.*--resp-databases/),
+    })
+  })
+
   test('a binary key survives a backup and the mirror', async () => {
     const client = await ours(7)
     await client.send('SET', binary('\xff\0/'), 'kept')

@@ -38,7 +38,7 @@ export async function importFromRedis(
   if (primaries.length > 1) env.note(`the source is a cluster, so its ${primaries.length} primaries are read in turn`)
   if (options.dryRun) return dryRun(primaries, address.database, options, env)
   await using connection = await env.connect()
-  const target = await targetOf(connection, address.database, options.bucket)
+  const target = await targetOf(connection, address.database, options.bucket, env.warn)
   const { valueBytesMax = VALUE_BYTES_MAX, hasSets } = target
   const input = new RedisInput(primaries, { match: options.match, valueBytesMax, hasSets }, env)
   await new Import(connection, await create(connection, target), input, options, env).run()
@@ -158,10 +158,10 @@ async function targetIfReachable(
 ): Promise<Target | null> {
   await using connection = await env.connect().catch((error: unknown) => {
     if (!(error instanceof CommandError) || error instanceof UsageError) throw error
-    env.warn(`the default limits are assumed, because no node could be asked: ${error.message}`)
+    env.warn(`the default limits are assumed, because no node could be asked: ${error.message.split('\n', 1)[0]}`)
     return null
   })
-  return connection && (await targetOf(connection, database, bucket))
+  return connection && (await targetOf(connection, database, bucket, env.warn))
 }
 
 /** A key that is not UTF-8 has `\x` escapes, as in redis-cli. */

@@ -54,9 +54,10 @@ const KINDS: ReadonlyMap<RedisReply | undefined, Kind> = new Map(
 
 interface Candidate {
   readonly key: string
-  readonly kind: string
+  readonly name: string
+  readonly kind: Kind
   /** An estimate of its size in a reply. */
-  bytes: number
+  readonly bytes: number
 }
 
 const PAGE_KEYS = 1000
@@ -97,39 +98,36 @@ async function* readPage(
   const typed: Candidate[] = []
   const types = await server.ask(keys.map((key) => ['TYPE', key]))
   for (const [at, key] of keys.entries()) {
-    const kind = types[at] as string | RedisError
+    const name = types[at] as string | RedisError
+    const kind = KINDS.get(name)
     const skipped = (reason: string): KeyOutcome => ({ key, type: 'skipped', reason })
-    if (kind instanceof RedisError) yield outcomeOf(key, kind, options)
-    else if (kind === 'none') yield { key, type: 'vanished' }
-    else if (!KINDS.has(kind)) yield skipped(`Quorate lacks the type ${kind}`)
-    else if (kind.endsWith('set') && !hasSets) yield skipped(`the type ${kind} needs a newer Quorate on every member`)
+    if (name instanceof RedisError) yield outcomeOf(key, name, options)
+    else if (name === 'none') yield { key, type: 'vanished' }
+    else if (kind === undefined) yield skipped(`Quorate lacks the type ${name}`)
+    else if (name.endsWith('set') && !hasSets) yield skipped(`the type ${name} needs a newer Quorate on every member`)
     else if (checkKey(storedNameOf(key)) !== null) yield skipped('the key is too long, empty, "." or ".."')
-    else typed.push({ key, kind, bytes: 0 })
+    else typed.push({ key, name, kind, bytes: 0 })
   }
 
-  const lengths = await server.ask(typed.map(({ key, kind }) => [kindOf(kind).length, key]))
-  const fitting = new Set<Candidate>()
-  const counts = new Map<Candidate, number>()
+  const lengths = await server.ask(typed.map(({ key, kind }) => [kind.length, key]))
+  const fitting: Candidate[] = []
+  const collections: (readonly [Candidate, members: number])[] = []
   for (const [at, one] of typed.entries()) {
     const length = lengths[at] as number | RedisError
     if (length instanceof RedisError) yield outcomeOf(one.key, length, options)
-    else if (length * (one.kind === 'string' ? 1 : MEMBER_BYTES.jsonMin) > valueBytesMax)
+    else if (length * (one.name === 'string' ? 1 : MEMBER_BYTES.jsonMin) > valueBytesMax)
       yield outcomeOf(one.key, OVERSIZED, options)
-    else {
-      fitting.add(one)
-      if (one.kind === 'string') one.bytes = length
-      else counts.set(one, length)
-    }
+    else if (one.name === 'string') fitting.push({ ...one, bytes: length })
+    else collections.push([one, length])
   }
 
-  const memories = await server.ask([...counts].map(([{ key }]) => ['MEMORY', 'USAGE', key, 'SAMPLES', 0]))
-  for (const [at, [one, count]] of [...counts].entries()) {
+  const memories = await server.ask(collections.map(([{ key }]) => ['MEMORY', 'USAGE', key, 'SAMPLES', 0]))
+  for (const [at, [one, members]] of collections.entries()) {
     const memory = memories[at]
     // Some servers deny MEMORY.
-    one.bytes = typeof memory === 'number' ? memory : valueBytesMax / 16
-    if (one.bytes <= EXPANSION_MAX * valueBytesMax + count * MEMBER_BYTES.overheadMax) continue
-    fitting.delete(one)
-    yield outcomeOf(one.key, OVERSIZED, options)
+    const bytes = typeof memory === 'number' ? memory : valueBytesMax / 16
+    if (bytes <= EXPANSION_MAX * valueBytesMax + members * MEMBER_BYTES.overheadMax) fitting.push({ ...one, bytes })
+    else yield outcomeOf(one.key, OVERSIZED, options)
   }
 
   const group: Candidate[] = []
@@ -151,9 +149,9 @@ async function readValues(
 ): Promise<KeyOutcome[]> {
   const askedAtMs = Date.now()
   const expiry = server.hasExpireTime ? 'PEXPIRETIME' : 'PTTL'
-  const commands = group.flatMap(({ key, kind }) => [kindOf(kind).read(key), [expiry, key]])
+  const commands = group.flatMap(({ key, kind }) => [kind.read(key), [expiry, key]])
   const replies = await server.ask(commands, EXPANSION_MAX * options.valueBytesMax)
-  return group.map(({ key, kind }, at): KeyOutcome => {
+  return group.map(({ key, name, kind }, at): KeyOutcome => {
     const [value, time] = replies.slice(2 * at, 2 * at + 2) as [
       string | string[] | null | RedisError,
       number | RedisError,
@@ -162,12 +160,12 @@ async function readValues(
     if (time instanceof RedisError) return outcomeOf(key, time, options)
     const words = typeof value === 'string' ? [value] : (value ?? [])
     if (time === -2 || words.length === 0) return { key, type: time === -2 ? 'vanished' : 'changed' }
-    const { bytes, contentType } = kindOf(kind).encode(words)
+    const { bytes, contentType } = kind.encode(words)
     if (bytes.length > options.valueBytesMax) return outcomeOf(key, OVERSIZED, options)
     const expiresAtMs =
       time === -1 ? null : Math.min(expiry === 'PTTL' ? askedAtMs + time : time, askedAtMs + TTL_MS_MAX)
     const values = [{ bytes: Buffer.from(bytes), contentType, contentEncoding: null, meta: [], expiresAtMs }]
-    return { key, type: 'record', kind, record: { key: storedNameOf(key), values } }
+    return { key, type: 'record', kind: name, record: { key: storedNameOf(key), values } }
   })
 }
 
@@ -176,10 +174,6 @@ function outcomeOf(key: string, error: RedisError, { valueBytesMax }: KeyOptions
   if (error.text.startsWith('WRONGTYPE')) return { key, type: 'changed' }
   // The rest of the text may name the key, and skipped keys are counted by reason.
   return { key, type: 'skipped', reason: `Redis answered ${/^[A-Z]{1,20}/.exec(error.text)?.[0] ?? 'an error'}` }
-}
-
-function kindOf(name: string): Kind {
-  return KINDS.get(name) as Kind
 }
 
 function storedNameOf(key: string): string {

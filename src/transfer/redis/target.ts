@@ -10,6 +10,7 @@ import { bucketsOf } from '../../resp/databases.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { type Bucket, configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
+import type { Warn } from '../environment.ts'
 
 export interface Target {
   readonly bucket: Bucket
@@ -20,11 +21,18 @@ export interface Target {
   readonly hasSets: boolean
 }
 
-export async function targetOf(connection: Connection, database: number, named: string | undefined): Promise<Target> {
+export async function targetOf(
+  connection: Connection,
+  database: number,
+  named: string | undefined,
+  warn: Warn,
+): Promise<Target> {
   const answer = await connection.ask({ method: 'GET', path: '/v1/redis' })
   const redis = answer.status === 404 ? null : expectJson(answer, 'databases')
-  const mapped = redis && objectsAt(redis, 'databases').find((one) => numberAt(one, 'number') === database)
-  const name = named ?? (redis ? mapped && textAt(mapped, 'bucket') : bucketsOf([]).get(database))
+  const buckets = redis
+    ? new Map(objectsAt(redis, 'databases').map((one) => [numberAt(one, 'number'), textAt(one, 'bucket')]))
+    : bucketsOf([])
+  const name = named ?? buckets.get(database)
   if (typeof name !== 'string')
     throw new UsageError(`the cluster has no database ${database}; give --bucket, and map it with --resp-databases`)
   const bucket = await lookUpBucket(connection, name)
@@ -33,6 +41,12 @@ export async function targetOf(connection: Connection, database: number, named: 
     throw new CommandError(
       `the bucket ${quote(name)} has conflict=${String(bucket.settings['conflict'])}, but a Redis database needs atomic or lww; delete it, or name another with --bucket`,
     )
+  if (redis === null && (named === undefined || !isUsable))
+    warn(
+      `the node is too old to report --resp-databases and --resp-cache, so their defaults are assumed; if you use them, create the database's bucket first and name it with --bucket`,
+    )
+  if (redis !== null && ![...buckets.values()].includes(name))
+    warn(`the bucket ${quote(name)} is not a Redis database; map a number to it with --resp-databases`)
   const creation = redis && flagAt(redis, 'cache') ? { preset: 'cache' } : { conflict: 'atomic' }
   const valueBytesMax = (redis && numberAt(redis, 'valueBytesMax')) ?? undefined
   const levels = objectsAt(await connection.confirm(), 'members').map((member) => numberAt(member, 'featureLevel'))
