@@ -5,11 +5,10 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { SORTED_SET } from '../../src/core/atomic/collections.ts'
 import type { Cell } from '../../src/core/atomic/steps.ts'
 import type { KeyCommand } from '../../src/resp/commands/command.ts'
-import { runOnDraft } from '../../src/resp/commands/plans.ts'
 import { COMMANDS } from '../../src/resp/commands/table.ts'
 import { Draft } from '../../src/resp/draft.ts'
 import type { Words } from '../../src/resp/parser.ts'
-import { type Reply, ValueTooLarge } from '../../src/resp/reply.ts'
+import { attempt, type Reply, ValueTooLarge } from '../../src/resp/reply.ts'
 
 const ABSENT: Cell = { revision: 0, value: null }
 const draftOf = (cell: Cell, valueBytesMax: number = 1 << 20): Draft => new Draft(cell, 0, valueBytesMax, Math.random)
@@ -17,7 +16,12 @@ const textOf = ({ value }: Cell): string => Buffer.from(value?.content.bytes ?? 
 
 function run(draft: Draft, line: string): Reply {
   const words = line.split(' ').map((word) => Buffer.from(word, 'latin1')) as unknown as Words
-  return runOnDraft(draft, COMMANDS.get(String(words[0])) as KeyCommand, words)
+  const { change, plan } = COMMANDS.get(String(words[0])) as KeyCommand
+  return attempt(() => {
+    if (change) return change(words, draft)
+    const { operations, reply } = plan(words, draft)
+    return reply(operations.flatMap(({ steps }) => steps.map((step) => draft.apply(step))))
+  })
 }
 
 it('encodes a collection after the first of many changes, and then only at the end', () => {
