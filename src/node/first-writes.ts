@@ -24,7 +24,7 @@ export class FirstWrites {
   readonly #budgetMs: number
   /** By mode and bucket. */
   readonly #running = new Map<string, Promise<FirstWriteOutcome>>()
-  /** By bucket, the writes that wait. They go on as soon as any node has configured it, while this one may be backing off. */
+  /** By bucket, the writes that wait. They go on as soon as any node has created it, while this one may be backing off. */
   readonly #waiting = new Map<string, Set<(outcome: FirstWriteOutcome) => void>>()
   #lastPoll: Promise<unknown> = Promise.resolve()
   #nextPoll: Promise<HeldBuckets> | null = null
@@ -34,8 +34,8 @@ export class FirstWrites {
     this.#components = components
     this.#clock = clock
     this.#budgetMs = budgetMs
-    components.buckets.onChange((bucket) => {
-      for (const resume of this.#waiting.get(bucket) ?? []) resume(READY)
+    components.buckets.onChange((bucket, _before, { settings }) => {
+      if (settings.conflict !== 'siblings') for (const resume of this.#waiting.get(bucket) ?? []) resume(READY)
     })
   }
 
