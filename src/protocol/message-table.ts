@@ -191,6 +191,7 @@ const MESSAGES: Table = {
     },
     reply: { isTaken: BOOLEAN },
   },
+  size: { code: 61, request: { bucket: BUCKET }, reply: { keys: AMOUNT, bytes: AMOUNT, partitions: INTEGER } },
   rates: {
     code: 60,
     request: {},
@@ -234,6 +235,7 @@ const MESSAGES: Table = {
   nudge: { code: 82, ...NUDGE },
   changes: { code: 83, ...CHANGES },
   cursor: { code: 84, ...CURSOR },
+  attempt: { code: 85, request: { attempt: LABEL }, reply: { isRunning: BOOLEAN } },
   increment: { code: 90, ...INCREMENT },
 }
 
