@@ -21,7 +21,7 @@ describe('the examples in the manual', () => {
   it.for([
     ['the README and then the tutorial', tutorialAfterReadme(), stepsOf(page('docs/guides/tutorial.md')).length + 7],
     ['the capacity guide', page('docs/operations/capacity.md'), 1],
-    ['the caching guide', page('docs/guides/caching.md'), 10],
+    ['the example of leases', page('examples/leases.md'), 10],
   ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
     const steps = stepsOf(markdown)
     expect(steps.length).toBeGreaterThanOrEqual(stepsMin)
