@@ -7,7 +7,7 @@
 
 import type { TransactionTooLarge } from '../coordinator/operations.ts'
 import type { KeyPlan } from '../coordinator/plan.ts'
-import { isSmallerHash } from '../core/atomic/hash.ts'
+import { isSmallerCollection } from '../core/atomic/collections.ts'
 import { type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from '../core/atomic/lock.ts'
 import { aged, asRetry, type Command } from '../core/atomic/proposal.ts'
 import { afterExpiry, type Cell, type Cells, EMPTY, GET, STAT, type StepResult } from '../core/atomic/steps.ts'
@@ -218,7 +218,7 @@ export class Transaction {
       writes.set(key, { revision, value: keepsContent ? { ...value, content: EMPTY } : value, keepsContent })
       if (value === null || keepsContent) continue
       bytes += value.content.bytes.length
-      needsSpace ||= !isSmallerHash(value.content, before.value?.content)
+      needsSpace ||= !isSmallerCollection(value.content, before.value?.content)
     }
     const isAnchorKept = writes.get(lock.anchor)?.keepsContent ?? true
     const keptBytes = (isAnchorKept && cells.get(lock.anchor)?.value?.content.bytes.length) || 0

@@ -5,7 +5,8 @@ import { isUtf8 } from 'node:buffer'
 import { isInt64, parseInt64 } from '../../core/atomic/steps.ts'
 import { type Content, NO_META } from '../../core/causality/version.ts'
 import { checkContent, checkKey } from '../../service/checks.ts'
-import { TTL_SECONDS_MAX } from '../../service/limits.ts'
+import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '../../service/limits.ts'
+import { BINARY_KEY_BYTES_MAX, nameOfKey } from '../binary-keys.ts'
 import { errorOfRejected } from '../failures.ts'
 import type { Words } from '../parser.ts'
 import { ReplyError } from '../reply.ts'
@@ -42,16 +43,28 @@ export function integerOf(word: Buffer = NOTHING): bigint {
   return value
 }
 
+/** The count of SPOP, ZPOPMIN and ZPOPMAX. Null if there is none. */
+export function popCountOf(words: Words): number | null {
+  if (words.length > 3) throw SYNTAX
+  if (words.length < 3) return null
+  const count = parseInt64(wordOf(words[2])) ?? -1n
+  if (count < 0n) throw new ReplyError('ERR value is out of range, must be positive')
+  return Number(count)
+}
+
 export function cursorOf(word: Buffer | undefined): number {
   const cursor = wordOf(word)
   if (!/^\d{1,20}$/.test(cursor) || BigInt(cursor) >= 2n ** 64n) throw new ReplyError('ERR invalid cursor')
   return Number(cursor)
 }
 
+/** The name under which a key is stored. */
 export function keyOf(word: Buffer = NOTHING): string {
-  // Decoding would replace each invalid byte with U+FFFD, so different keys would become one.
-  if (!isUtf8(word)) throw new ReplyError('ERR the key is not valid UTF-8; encode binary keys, for example in base64')
-  const key = word.toString()
+  if (word.length > BINARY_KEY_BYTES_MAX && !isUtf8(word))
+    throw new ReplyError(
+      `ERR a key has at most ${KEY_BYTES_MAX} bytes as it is stored, or ${BINARY_KEY_BYTES_MAX} if it is not UTF-8 (got ${word.length})`,
+    )
+  const key = nameOfKey(word)
   const rejection = checkKey(key)
   if (rejection !== null) throw errorOfRejected(rejection)
   return key
