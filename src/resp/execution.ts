@@ -29,6 +29,22 @@ export function groupSizeOf({ node }: Shared): number {
   return Math.min(GROUP_KEYS_MAX, Math.ceil(WINDOW_BYTES / node.largestValueBytes))
 }
 
+/** A task that uses only these keys, which are distinct, and does not submit operations to their queues. */
+export function jobOnKeys(keys: readonly string[], task: Task, shared: Shared): Job {
+  if (keys.length > groupSizeOf(shared)) return exclusiveJob(task)
+  const run: Job['run'] = (execution, receiver) =>
+    answer(
+      receiver,
+      execution.queues.inTurn(keys, () => task(execution)),
+    )
+  return {
+    operations: keys.length,
+    reservedBytes: keys.length * shared.node.largestValueBytes,
+    isExclusive: false,
+    run,
+  }
+}
+
 export function jobOf(plan: CommandPlan, shared: Shared): Job {
   const { operations } = plan
   if (operations.length > 1 && operations.length > groupSizeOf(shared))

@@ -3,7 +3,8 @@
 
 import type { Failure } from '../coordinator/operations.ts'
 import type { BucketOutcome } from '../node/api.ts'
-import type { ExecuteResult, ListResult, Rejected } from '../service/requests.ts'
+import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+import type { ExecuteResult, ListResult, Rejected, TransactResult } from '../service/requests.ts'
 import { shortfallOf } from '../service/shortfall.ts'
 import { REPLY_BYTES_MAX } from './limits.ts'
 import { type Reply, ReplyError, ValueTooLarge } from './reply.ts'
@@ -12,6 +13,19 @@ export const NO_AUTH: ReplyError = new ReplyError('NOAUTH Authentication require
 export const REPLY_TOO_LARGE: ReplyError = new ReplyError(
   `ERR the reply would exceed ${REPLY_BYTES_MAX} bytes; ask for fewer keys at a time, for example with SCAN`,
 )
+
+export const TOO_MANY_KEYS: ReplyError = new ReplyError(
+  `TOOLARGE a transaction uses at most ${TRANSACTION_KEYS_MAX} keys; nothing was written`,
+)
+
+/** `older` are the members that keep an atomic database from running transactions, and null for any other database. */
+export function needsTransactions(what: string, older: readonly string[] | null): ReplyError {
+  return new ReplyError(
+    older === null
+      ? `CROSSSLOT ${what} needs a bucket with conflict=atomic; nothing was written`
+      : `UPGRADE ${what} needs a newer version of Quorate on every member; upgrade these first: ${older.join(', ')}`,
+  )
+}
 
 export class ValueLost extends ReplyError {
   /** A command on several keys names the one whose value is lost. */
@@ -62,7 +76,10 @@ export function errorOfRejected({ reason, detail }: Rejected): ReplyError {
 
 type Unsuccessful =
   | Failure
-  | Exclude<ExecuteResult | ListResult | BucketOutcome, { readonly type: 'executed' | 'page' | 'ok' }>
+  | Exclude<
+      ExecuteResult | ListResult | TransactResult | BucketOutcome,
+      { readonly type: 'executed' | 'page' | 'committed' | 'ok' }
+    >
 
 export function errorOf(outcome: Unsuccessful): ReplyError {
   switch (outcome.type) {
@@ -97,6 +114,8 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
       )
     case 'value-lost':
       return new ValueLost()
+    case 'transaction-too-large':
+      return new ReplyError(`TOOLARGE ${outcome.detail}; nothing was written`)
     case 'bad-quorum':
       return new ReplyError(`ERR ${outcome.detail}`)
     default:

@@ -24,6 +24,9 @@ interface Waiter {
   readonly receiver: Receiver<readonly Result[]>
 }
 
+/** Is called when its key is free, and keeps the key until `#next`. */
+type Turn = () => void
+
 /** Well within the service's limits on one atomic command, whatever the largest value is. */
 const SHARED_STEPS_MAX = 256
 const SHARED_BYTES_MAX = 256 * 1024
@@ -53,7 +56,7 @@ export class KeyQueues<Tag = unknown> {
    * For each key with a call in progress, the operations behind it, or null if there are none. Ordering equal keys of
    * different databases too does no harm.
    */
-  readonly #queues = new Map<string, Waiter[] | null>()
+  readonly #queues = new Map<string, (Waiter | Turn)[] | null>()
 
   readonly #ends: PlainEnds<Tag>
   readonly #isWatched: (bucket: string, key: string) => boolean
@@ -119,13 +122,29 @@ export class KeyQueues<Tag = unknown> {
   submit(target: Target, operation: KeyOperation, receiver: Waiter['receiver']): void {
     const isWatched = this.#isWatched(target.bucket, operation.key)
     const waiter = { operation, target, isWrite: !operation.steps.every(isRead), isWatched, receiver }
-    const queue = this.#queues.get(operation.key)
-    if (queue) return void queue.push(waiter)
-    this.#queues.set(operation.key, queue === null ? [waiter] : null)
-    if (queue === undefined) this.#start(waiter)
+    this.#enqueue(operation.key, waiter)
   }
 
-  #start(first: Waiter): void {
+  /** Runs `work` after the operations that are queued on these distinct keys, and before those that come later. */
+  async inTurn<Outcome>(keys: readonly string[], work: () => Promise<Outcome>): Promise<Outcome> {
+    // All queues are entered at once, so they agree on the order and cannot deadlock.
+    await Promise.all(keys.map((key) => new Promise<void>((resolve) => this.#enqueue(key, resolve))))
+    try {
+      return await work()
+    } finally {
+      for (const key of keys) this.#next(key)
+    }
+  }
+
+  #enqueue(key: string, entry: Waiter | Turn): void {
+    const queue = this.#queues.get(key)
+    if (queue) return void queue.push(entry)
+    this.#queues.set(key, queue === null ? [entry] : null)
+    if (queue === undefined) this.#start(entry)
+  }
+
+  #start(first: Waiter | Turn): void {
+    if (typeof first === 'function') return first()
     const { target, isWrite } = first
     let mode: Mode | Promise<Mode>
     try {
@@ -148,7 +167,7 @@ export class KeyQueues<Tag = unknown> {
     if (mode === 'lww' && atomicFeature !== undefined)
       return this.#fail([first], needsAtomic(atomicFeature, target.bucket))
     const queue = this.#queues.get(key)
-    const run = queue ? [first, ...queue.splice(0, countSharing(first, queue, mode))] : [first]
+    const run = queue ? [first, ...(queue.splice(0, countSharing(first, queue, mode)) as Waiter[])] : [first]
     const whole = run.length === 1 ? operation : { key, steps: run.flatMap((waiter) => waiter.operation.steps) }
     // A cache's read with R=1 could be older than the revision that WATCH got, and EXEC would then lose an update.
     const isExact = mode === 'cache' && !isWrite && run.some(({ isWatched }) => isWatched)
@@ -189,11 +208,11 @@ function asReadError(error: unknown): unknown {
 }
 
 /** How many operations at the head of the queue can run in one call with `first`. */
-function countSharing(first: Waiter, queue: readonly Waiter[], mode: Mode): number {
+function countSharing(first: Waiter, queue: readonly (Waiter | Turn)[], mode: Mode): number {
   if (first.isWrite && mode !== 'atomic') return 0
   let [steps, bytes, gets] = [0, 0, 0]
   const end = [first, ...queue].findIndex((waiter) => {
-    if (waiter.target !== first.target) return true
+    if (typeof waiter === 'function' || waiter.target !== first.target) return true
     if (!first.isWrite) return waiter.isWrite
     for (const { op, condition, content } of waiter.operation.steps) {
       // A WATCH guard that fails would also stop the other commands in the call.

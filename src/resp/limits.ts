@@ -19,6 +19,8 @@ export const UNAUTHENTICATED_ARGUMENTS_MAX = 10
 export const UNAUTHENTICATED_BULK_BYTES_MAX: number = 16 * KIB
 
 export const TRANSACTION_COMMANDS_MAX = 10_000
+/** How often a transaction runs its scripts to find their keys. Each run finds at least one. */
+export const TRANSACTION_RUNS_MAX = 300
 export const PATTERN_BYTES_MAX: number = 4 * KIB
 /** The values or keys in one reply. */
 export const REPLY_BYTES_MAX: number = 64 * MIB
@@ -48,6 +50,8 @@ export const SCRIPT_MS_MAX = 250
 export const LUA_BYTES_MAX: number = 64 * MIB
 /** Limits a value that a script returns, encodes or passes to a command. Each element counts 16 extra bytes. */
 export const LUA_VALUE_BYTES_MAX: number = 16 * MIB
+/** The reply of a script that writes in a transaction. A primary replica has the same limit. */
+export const SCRIPT_REPLY_BYTES_MAX: number = 8 * MIB
 export const LUA_DEPTH_MAX = 1000
 /** The array elements and object members that `cjson.decode` takes. The time limit cannot interrupt its parser. */
 export const LUA_JSON_ITEMS_MAX = 250_000

@@ -9,26 +9,29 @@ import type { Words } from './parser.ts'
 import { isArray, type Reply, ReplyError } from './reply.ts'
 
 export interface Program {
-  /** Null while it is not known which key a script uses. */
+  /** The key at whose primary replica it runs, or null. */
   readonly key: string | null
   readonly words: Words
   /** Whether the client's token may write. */
   readonly mayWrite: boolean
+  /** Whether a script may go on to other keys. If it lacks any, its reply is `{ wanted }`, and it changes nothing. */
+  readonly mayAddKeys: boolean
 }
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true })
 
-export function programStep({ key, words, mayWrite }: Program): Step {
+export function programStep({ key, words, mayWrite, mayAddKeys }: Program): Step {
   return {
     ...GET,
     op: 'program',
-    content: { contentType: '', meta: NO_META, bytes: packr.pack([key, words, mayWrite]) },
+    content: { contentType: '', meta: NO_META, bytes: packr.pack([key, words, mayWrite, mayAddKeys]) },
   }
 }
 
 export function decodeProgram(bytes: Uint8Array): Program {
-  const [key, words, mayWrite] = unpack(packr, bytes) as [string | null, Words, boolean]
-  return { key, words, mayWrite }
+  // A member of feature level 2 sends three elements.
+  const [key, words, mayWrite, mayAddKeys = false] = unpack(packr, bytes) as [string, Words, boolean, boolean?]
+  return { key, words, mayWrite, mayAddKeys }
 }
 
 export function packReply(reply: Reply): Uint8Array {

@@ -1,5 +1,5 @@
-// Runs programs (`program-codec.ts`) at a primary replica, one at a time and in time slices, so that the node keeps
-// serving.
+// Runs programs (`program-codec.ts`), one at a time and in time slices, so that the node keeps serving. It runs them for
+// the keys of which this node is a primary replica, and for the transactions of its own clients.
 //
 // A hook in Lua cannot interrupt a library function such as a pattern match, and `pcall` would catch its error. So V8's
 // watchdog ends a slice that takes too long, wherever it is. The interpreter is then in an unknown state, and is
@@ -8,15 +8,19 @@
 import { setImmediate } from 'node:timers/promises'
 import { type Context, createContext, Script } from 'node:vm'
 import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
+import type { Cells } from '../core/atomic/steps.ts'
+import { hashOfFields } from '../core/hash64.ts'
 import type { ScriptRequest } from '../node/api.ts'
+import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { wordOf } from './commands/arguments.ts'
-import { type MembersBelow, runOnDraft } from './commands/plans.ts'
+import type { Run, Sequence } from './commands/command.ts'
+import { type MembersBelow, runOnDrafts } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
-import { Draft } from './draft.ts'
-import { SCRIPT_MS_MAX } from './limits.ts'
+import { Drafts } from './draft.ts'
+import { REPLY_BYTES_MAX, SCRIPT_MS_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
 import { decodeProgram, packReply, type Program } from './program-codec.ts'
-import { type Reply, ReplyError } from './reply.ts'
+import { type Reply, ReplyError, weightOf } from './reply.ts'
 import { type AskMembers, ScriptCache } from './script-cache.ts'
 
 const SLICE_MS = 10
@@ -28,7 +32,8 @@ const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was writte
 
 interface Task {
   readonly resolve: () => void
-  readonly work: (interpret: Interpreter) => void
+  /** A task that was stopped is called once more, with the reply to give instead of running its program. */
+  readonly work: (stop: ReplyError | null) => void
   retries: number
 }
 
@@ -44,6 +49,8 @@ export class RedisPrograms implements Programs {
   #hasRunScript = false
   #isWatched = false
   #runner: ScriptRunner | null = null
+  /** Those of the script that is running or was just stopped. */
+  #drafts: Drafts | null = null
 
   constructor(valueBytesMax: number, ask: AskMembers, random: () => number, membersBelow: MembersBelow) {
     this.#membersBelow = membersBelow
@@ -57,14 +64,66 @@ export class RedisPrograms implements Programs {
   }
 
   prepare(program: Uint8Array): Promise<unknown> | null {
-    const { words } = decodeProgram(program)
+    return this.#prepare(decodeProgram(program))
+  }
+
+  #prepare({ words }: Program): Promise<unknown> | null {
     const name = wordOf(words[0])
     this.#needsLua ||= COMMANDS.get(name)?.kind !== 'key'
     const sha = name.startsWith('evalsha') ? wordOf(words[1]) : null
     return sha === null || this.scripts.get(sha) ? null : this.scripts.find(sha)
   }
 
-  schedule(work: Task['work']): Promise<void> {
+  schedule(work: (interpret: Interpreter) => void): Promise<void> {
+    return this.#enqueue((stop) =>
+      work((bytes, cell, nowMs, replyBytesMax) => {
+        const program = decodeProgram(bytes)
+        const key = program.key as string
+        const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, this.random, stop)
+        if (program.mayAddKeys && drafts.lacksKey) return { cell, reply: packReply({ wanted: drafts.keys }) }
+        const packed = packReply(reply)
+        return packed.length <= replyBytesMax
+          ? { cell: drafts.of(key).cell, reply: packed }
+          : { cell, reply: packReply(TOO_LARGE) }
+      }),
+    )
+  }
+
+  /** Fetches the programs' scripts. No program starts after `endsAt`, which is on the clock of `performance.now`. */
+  async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
+    await Promise.all(programs.flatMap((program) => this.#prepare(program) ?? []))
+    const seeds = programs.map(() => this.random())
+    return async (before, nowMs) => {
+      const [cells, keys, replies] = [new Map(before), new Set<string>(), [] as Reply[]]
+      // A task may be repeated, so it only records its changes, and the next one applies them.
+      const outcomes = new Map<number, { readonly changes: Cells; readonly weight: number }>()
+      let type = 'done' as Run['type']
+      const advance = (at: number): number => {
+        const { changes = [], weight = 0 } = outcomes.get(at - 1) ?? {}
+        outcomes.delete(at - 2)
+        for (const [key, cell] of changes) cells.set(key, cell)
+        if (weight > REPLY_BYTES_MAX) type = 'too-large'
+        return weight
+      }
+      const runOne = (program: Program, at: number, stop: ReplyError | null): void => {
+        const weight = advance(at)
+        if (performance.now() >= endsAt) type = 'late'
+        if (type !== 'done' || keys.size > TRANSACTION_KEYS_MAX) return
+        const { drafts, reply } = this.#run(program, cells, nowMs, randomFrom(seeds[at] as number), stop)
+        const isTooLarge = drafts.changes.size > 0 && packReply(reply).length > SCRIPT_REPLY_BYTES_MAX
+        if (isTooLarge) drafts.discardChanges()
+        replies[at] = isTooLarge ? TOO_LARGE : reply
+        for (const key of drafts.keys) keys.add(key)
+        outcomes.set(at, { changes: drafts.changes, weight: weight + weightOf(replies[at]) })
+      }
+      await Promise.all(programs.map((program, at) => this.#enqueue((stop) => runOne(program, at, stop))))
+      advance(programs.length)
+      if (![...keys].every((key) => before.has(key))) type = 'lacks-key'
+      return { type, replies, changes: cells, keys: [...keys] }
+    }
+  }
+
+  #enqueue(work: Task['work']): Promise<void> {
     return new Promise((resolve) => {
       if (this.#tasks.push({ work, resolve, retries: 0 }) === 1) void this.#drain()
     })
@@ -87,7 +146,7 @@ export class RedisPrograms implements Programs {
     const [endsAt, usage] = [performance.now() + SLICE_MS, process.threadCpuUsage()]
     let done = 0
     const slice = (): void => {
-      do (tasks[done] as Task).work(this.#interpret)
+      do (tasks[done] as Task).work(null)
       while (++done < tasks.length && performance.now() < endsAt && this.#runner?.isUsable !== false)
     }
     const hasScripts = this.#hasRunScript
@@ -103,8 +162,7 @@ export class RedisPrograms implements Programs {
       const { user, system } = process.threadCpuUsage(usage)
       const wasStarved = isTimeout && (user + system) / 1000 < SCRIPT_MS_MAX / 2
       if (task === undefined || (wasStarved && task.retries++ < RETRIES_MAX)) return done
-      const reply = packReply(isTimeout ? TOO_SLOW : errorOf(error))
-      task.work((_program, cell) => ({ cell, reply }))
+      task.work(isTimeout ? TOO_SLOW : errorOf(error))
       return done + 1
     }
   }
@@ -122,20 +180,34 @@ export class RedisPrograms implements Programs {
     }
   }
 
-  #runScript(program: Program, draft: Draft): Reply {
-    this.#hasRunScript = true
-    return this.#watched(() => (this.#runner ? this.#runner.run(program, draft) : NO_LUA))
+  #run(
+    program: Program,
+    cells: Cells,
+    nowMs: number,
+    random: () => number,
+    stop: ReplyError | null,
+  ): { readonly drafts: Drafts; readonly reply: Reply } {
+    const drafts = new Drafts(cells, nowMs, this.#valueBytesMax, random)
+    // A script may have run for too long only because it lacked a key, so its keys still count.
+    for (const key of (stop && this.#drafts?.keys) ?? []) drafts.of(key)
+    this.#drafts = drafts
+    const command = COMMANDS.get(wordOf(program.words[0]))
+    const reply =
+      stop ?? (command?.kind === 'key' ? runOnDrafts(drafts, command, program.words) : this.#runScript(program, drafts))
+    this.#drafts = null
+    return { drafts, reply }
   }
 
-  readonly #interpret: Interpreter = (bytes, cell, nowMs, replyBytesMax) => {
-    const program = decodeProgram(bytes)
-    const draft = new Draft(cell, nowMs, this.#valueBytesMax, this.random)
-    const command = COMMANDS.get(wordOf(program.words[0]))
-    const reply = packReply(
-      command?.kind === 'key' ? runOnDraft(draft, command, program.words) : this.#runScript(program, draft),
-    )
-    return reply.length <= replyBytesMax ? { cell: draft.cell, reply } : { cell, reply: packReply(TOO_LARGE) }
+  #runScript(program: Program, drafts: Drafts): Reply {
+    this.#hasRunScript = true
+    return this.#watched(() => (this.#runner ? this.#runner.run(program, drafts) : NO_LUA))
   }
+}
+
+/** Returns the same numbers for the same seed, which is from 0 to 1. */
+function randomFrom(seed: number): () => number {
+  let count = 0
+  return () => hashOfFields([String(seed), String(count++)]).lo / 2 ** 32
 }
 
 function errorOf(error: unknown): ReplyError {

@@ -29,8 +29,8 @@ export type Reply =
   /** Several messages that answer one command, as after SUBSCRIBE. */
   | { readonly pushes: readonly (readonly Reply[])[] }
   | typeof NULL_ARRAY
-  /** Never sent: the key that a script needs (`commands/scripts.ts`). */
-  | { readonly wanted: Buffer }
+  /** Never sent: the keys that a script needs (`commands/scripts.ts`). */
+  | { readonly wanted: readonly string[] }
 
 /** What EXEC answers if a watched key has changed. */
 export const NULL_ARRAY: unique symbol = Symbol('null array')

@@ -6,6 +6,7 @@ import { STEP_BYTES_MAX } from '../service/limits.ts'
 import type { Caller } from '../service/requests.ts'
 import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
+import { jointWorkOf } from './commands/joint.ts'
 import { whyTooNew } from './commands/plans.ts'
 import { levelOfScript, scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
@@ -60,7 +61,7 @@ export class Session {
   }
 
   isWatching(bucket: string, key: string): boolean {
-    return this.#watch?.guard?.key === key && this.#watch.bucket === bucket
+    return this.#watch?.bucket === bucket && this.#watch.revisions.has(key)
   }
 
   accept(parsed: Parsed): Action {
@@ -101,6 +102,8 @@ export class Session {
       if (command.kind === 'script')
         return { job: scriptJob(command, words, this.client.target, this.#shared), bytes, wordCount }
       const plan = command.plan(words, this.#shared)
+      const joint = jointWorkOf(command, words, this.client.target.bucket, this.#shared)
+      if (joint !== null) return { job: joint.job, bytes, wordCount }
       const refusal = overBudget(valueIn(name, words), this.client.target, this.#shared)
       if (refusal !== null) throw refusal
       return { job: this.#lockWaits.around(plan, jobOf(plan, this.#shared)), bytes, wordCount }

@@ -1,43 +1,52 @@
-// The key that a connection watches. WATCH reads its revision, and EXEC sends that as the guard of its command.
+// The keys that a connection watches. WATCH reads their revisions, and EXEC runs only if they still have them.
 
-import type { StepResult } from '../core/atomic/steps.ts'
+import { STAT, type StepResult } from '../core/atomic/steps.ts'
+import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { keyOf } from './commands/arguments.ts'
 import type { Execution } from './commands/command.ts'
-import { STAT } from './commands/plans.ts'
 import { needsAtomic } from './databases.ts'
-import { errorOf, isFailure, tryAgain, UnknownOutcome } from './failures.ts'
-import type { KeyOperation } from './key-operation.ts'
+import { errorOf, isFailure, TOO_MANY_KEYS, tryAgain, UnknownOutcome } from './failures.ts'
 import type { Words } from './parser.ts'
 import { OK, type Reply, ReplyError } from './reply.ts'
+import { hasTransactions } from './several-keys.ts'
 
-const SECOND_KEY = new ReplyError('ERR a connection can watch only one key at a time')
+const SECOND_KEY = new ReplyError(
+  'ERR a connection can watch only one key at a time, unless its database is atomic and every member runs release 0.4.0 or later',
+)
+export const OTHER_DATABASE: ReplyError = new ReplyError(
+  'ERR a transaction and the keys that it watches must be in one database',
+)
 
 let pins = 0
 
 export class Watch {
-  key: Buffer | null = null
   bucket: string | null = null
-  /** Null if the revision could not be read. EXEC then fails as if the key had changed. */
-  guard: KeyOperation | null = null
+  readonly revisions = new Map<string, number>()
+  /** Whether a revision could not be read. EXEC then fails as if the key had changed. */
+  isIncomplete = false
   /** Clients may ignore an error from WATCH, so EXEC repeats it. */
   refusal: ReplyError | null = null
 
-  async add([, ...keys]: Words, execution: Execution): Promise<Reply> {
+  async add([, ...words]: Words, execution: Execution): Promise<Reply> {
     const { bucket } = execution.target
-    const isFirst = this.key === null
-    const key = (this.key ??= keys[0] as Buffer)
     try {
-      if ((this.bucket ??= bucket) !== bucket || !keys.every((other) => key.equals(other))) throw SECOND_KEY
-      if (isFirst) this.guard = await guardOf(keyOf(key), execution)
+      if ((this.bucket ??= bucket) !== bucket) throw OTHER_DATABASE
+      const keys = [...new Set(words.map((word) => keyOf(word)))].filter((key) => !this.revisions.has(key))
+      const count = this.revisions.size + keys.length
+      if (count > 1 && !hasTransactions(bucket, execution.shared)) throw SECOND_KEY
+      if (count > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+      const revisions = await Promise.all(keys.map((key) => revisionOf(key, execution)))
+      for (const [at, key] of keys.entries()) this.revisions.set(key, revisions[at] as number)
       return OK
     } catch (error) {
+      this.isIncomplete = true
       if (error instanceof ReplyError && !isFailure(error)) this.refusal ??= error
       throw error instanceof UnknownOutcome ? tryAgain(error.why) : error
     }
   }
 }
 
-async function guardOf(key: string, { shared: { databases, service }, target }: Execution): Promise<KeyOperation> {
+async function revisionOf(key: string, { shared: { databases, service }, target }: Execution): Promise<number> {
   const mode = await databases.open(target.bucket, target.principal, 'write')
   if (mode === 'lww') throw needsAtomic('WATCH', target.bucket)
   const stat = async (idempotencyKey?: string): Promise<StepResult> => {
@@ -54,5 +63,5 @@ async function guardOf(key: string, { shared: { databases, service }, target }: 
   let result = await stat()
   // An absent key has a revision only while it has a register. An idempotency key keeps one for five minutes.
   if (!result.existed && mode === 'atomic') result = await stat(`watch ${performance.timeOrigin} ${++pins}`)
-  return { key, steps: [{ ...STAT, condition: 'revision', versions: [result.revision] }], atomicFeature: 'WATCH' }
+  return result.revision
 }

@@ -1,6 +1,5 @@
 // Redis clients and tools, unchanged and with their default options, against one real node.
 
-import { createKeyv } from '@keyv/redis'
 import { RedisStore } from 'connect-redis'
 import type { SessionData } from 'express-session'
 import { Redis } from 'ioredis6'
@@ -63,19 +62,12 @@ describe('clients', { timeout: 120_000 }, () => {
     expect(await store.ids()).toEqual([])
   })
 
-  it('@keyv/redis', async () => {
-    const keyv = createKeyv(`${url}/3`, { namespace: 'app' })
-    onTestFinished(() => keyv.disconnect())
-    await keyv.set('a', { n: 1 }, 1e8)
-    await keyv.setMany([
-      { key: 'b', value: 2 },
-      { key: 'c', value: 3, ttl: 1e8 },
-    ])
-    expect(await keyv.getMany(['a', 'b', 'c', 'd'])).toEqual([{ n: 1 }, 2, 3, undefined])
-    expect(await keyv.hasMany(['a', 'd'])).toEqual([true, false])
-    expect([await keyv.deleteMany(['a', 'b']), await keyv.has('a'), await keyv.has('c')]).toEqual([true, false, true])
-    await keyv.clear()
-    expect(await keyv.get('c')).toBeUndefined()
+  it('ioredis, whose MULTI on several keys --resp-loose-multi runs as a batch of any size', async () => {
+    const redis = new Redis(`${url}/3`)
+    onTestFinished(() => redis.disconnect())
+    const batch = redis.multi(Array.from({ length: 300 }, (_, at) => ['set', `key:${at}`, '1']))
+    batch.rename('key:0', 'moved').eval("return redis.call('get', 'moved')", 1, 'key:1').dbsize()
+    expect((await batch.exec())?.slice(-4).map(([error, reply]) => error ?? reply)).toEqual(['OK', 'OK', '1', 300])
   })
 
   it('redis-cli and redis-benchmark', async ({ skip }) => {

@@ -87,13 +87,13 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
     expect(await client.pipeline('SELECT 2', 'SET k 3')).toEqual(Array(2).fill(matching(/^-ERR .*conflict=siblings/)))
   })
 
-  it('runs MULTI on one key atomically, and refuses it on several', async () => {
+  it('runs MULTI on one key atomically, and refuses it with a command that cannot be atomic', async () => {
     const clients = await Promise.all([0, 1, 2].map((node) => clientOf(node)))
     const transactions = Array.from({ length: 20 }, () => ['MULTI', 'INCR pair', 'DECR pair', 'EXEC']).flat()
     const replies = (await Promise.all(clients.map((client) => client.pipeline(...transactions)))).flat()
     expect(replies.filter((reply) => Array.isArray(reply))).toEqual(Array(60).fill(['*2', ':1', ':0']))
     const refusals = [
-      ['SET m2 x', /^-ERR .*one key.*--resp-loose-multi/],
+      ['DBSIZE', /^-ERR .*scan.*--resp-loose-multi/],
       ['LPUSH m1 x', /^-ERR unknown command 'LPUSH'/],
       ['SELECT 1', /^-ERR Command not allowed/],
     ] as const

@@ -147,7 +147,7 @@ describe('on three nodes', () => {
   })
 })
 
-it('sets are refused while a member runs 0.3.0, and hashes work through both versions', async ({ skip }) => {
+it('sets and several keys are refused while a member runs 0.3.0, and hashes work through both versions', async ({ skip }) => {
   const { commit } = releaseOf('0.3.0')
   const why = whyUnavailable(commit)
   if (why !== null) return skip(why)
@@ -187,6 +187,15 @@ it('sets are refused while a member runs 0.3.0, and hashes work through both ver
       ['*2', matching(refusal), matching(refusal)],
     ])
     expect(await olderClient.pipeline(script, `HLEN ${key}`)).toEqual([inScript, ':2'])
+
+    const onOneKey = ['EVAL', "return redis.call('hlen', KEYS[2])", 2, 'other', key]
+    const onTwoKeys = ['EVAL', "redis.call('del', KEYS[1], 'other')", 1, key]
+    for (const one of [client, olderClient])
+      expect(await one.pipeline(onTwoKeys, onOneKey)).toEqual([matching(/^-CROSSSLOT /), ':2'])
+    const needsUpgrade = matching(new RegExp(`^-(?:ERR|UPGRADE) .* first: ${older.name}`))
+    expect(await client.pipeline(`MSETNX ${key} 1`, `RENAME ${key} other`, 'MULTI', `DEL ${key} other`, 'EXEC')).toEqual([
+      ...[':0', needsUpgrade, '+OK', '+QUEUED', ['*1', needsUpgrade]],
+    ])
   }
 
   await older.terminate()

@@ -13,7 +13,7 @@ import type { TestCluster } from '../../src/testing/index.ts'
 import { type PortBlock, reservePorts } from '../../src/testing/port-blocks.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { collectionCommand, COLLECTION_CASES } from './collection-commands.ts'
-import { SCRIPTS, SHEBANGS } from './lua-scripts.ts'
+import { SCRIPTS, SCRIPTS_ON_KEYS, SHEBANGS } from './lua-scripts.ts'
 import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 import { probe, TOOLS_ENV } from './tools.ts'
 
@@ -118,6 +118,7 @@ class Generator {
       () => ['INCRBYFLOAT', key(), this.pick(FLOATS)],
       () => ['SETRANGE', key(), offset(), value()],
       () => ['DEL', key()],
+      () => [this.pick(['RENAME', 'RENAMENX']), key(), key()],
       () => [this.pick(['HSET', 'HMSET']), key(), field(), value(), ...this.#some(2, () => [field(), value()]).flat()],
       () => [this.pick(['HSET', 'HSETNX', 'HINCRBY']), key(), field(), value()],
       () => ['HINCRBYFLOAT', key(), field(), this.pick(FLOATS)],
@@ -135,6 +136,17 @@ class Generator {
         value(),
       ],
     ]
+    const only = key()
+    const jointKey = this.#isCache ? () => only : key
+    atomic.push(
+      () => ['MSETNX', jointKey(), value(), ...this.#some(2, () => [jointKey(), value()]).flat()],
+      () => ['SUNIONSTORE', jointKey(), ...this.#some(3, jointKey)],
+    )
+    const onKeys = (): Word[] => {
+      const declared = [key(), key()].slice(this.pick([0, 0, 1, 2]))
+      return [this.pick(['EVAL', 'EVAL', 'EVAL_RO']), this.pick(SCRIPTS_ON_KEYS), declared.length, ...declared, key()]
+    }
+    if (!this.#isCache) atomic.push(onKeys, onKeys, onKeys)
     const words = this.pick(this.#isAtomic ? [...everywhere, ...atomic] : everywhere)()
     return this.#random.next() < 0.04 ? words.slice(0, Math.max(1, words.length - 1)) : words
   }
@@ -166,8 +178,9 @@ class Generator {
 
   #transaction(): Word[][] {
     const key = this.pick(KEYS)
+    const keys = this.#isCache ? [key] : [key, ...this.#some(2, () => this.pick(KEYS))]
     const command = (): Word[] =>
-      this.#random.next() < 0.1 ? this.pick([['PING'], ['MULTI'], ['NOSUCH']]) : this.keyCommand(() => key)
+      this.#random.next() < 0.1 ? this.pick([['PING'], ['MULTI'], ['NOSUCH']]) : this.keyCommand(() => this.pick(keys))
     // Redis counts some commands that change nothing as a change.
     const between = this.pick([
       [],
@@ -177,12 +190,13 @@ class Generator {
       // In a cache, deleting a missing key counts as a change.
       this.#isCache ? [] : [['DEL', key]],
       [['UNWATCH']],
+      this.#isCache ? [] : [['RENAME', this.pick(KEYS), this.pick(KEYS)]],
       [
         ['SET', key, 'v'],
         ['DEL', key],
       ],
     ])
-    const watch = this.#random.next() < 0.5 ? [['WATCH', key], ...between] : []
+    const watch = this.#random.next() < 0.5 ? [['WATCH', ...keys.slice(0, this.pick([1, 3]))], ...between] : []
     return [...watch, ['MULTI'], ...this.#some(6, command), [this.pick(['EXEC', 'EXEC', 'EXEC', 'DISCARD'])]]
   }
 
@@ -266,6 +280,27 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
       normalized(commands, await theirs.pipeline(...commands)),
     )
   })
+
+  for (const protocol of [2, 3])
+    it(`for commands and scripts on two keys of each type, RESP${protocol}`, async ({ skip }) => {
+      if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
+      const { port } = ports
+      using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+      using ours = await RawClient.connect(cluster.node(protocol % 3).sparePort)
+      for (const client of [theirs, ours]) await client.pipeline(`HELLO ${protocol}`, 'FLUSHDB')
+      const split = (...texts: string[]): Word[][] => texts.map((text) => text.split(' '))
+      const joint = split('RENAME a b', 'RENAMENX a b', 'RENAME a a', 'RENAMENX a a', 'MSETNX a 1 b 2 a 3', 'MSETNX a 1 b')
+      joint.push(...split('SUNIONSTORE b a', 'SUNIONSTORE a a', 'SUNIONSTORE ab a b'))
+      const scripts = SCRIPTS_ON_KEYS.map((script) => ['EVAL', script, 2, 'a', 'b', 'ab'])
+      const states = [['PING'], ['SET a 1', `EXPIRE a ${STEP_S}`], ['SADD a 5 4', 'SADD b 4 6', `EXPIRE b ${STEP_S}`]]
+      states.push(['ZADD a 1 x', 'SET b 2'])
+      const shown = split('MULTI', 'MGET a b ab', 'TYPE a', 'TYPE b', 'TTL a', 'TTL b', 'SMEMBERS b', 'SMEMBERS ab', 'EXEC')
+      const commands = [...joint, ...scripts].flatMap((words) =>
+        states.flatMap((state) => [...split('DEL a b ab', ...state), words, ...shown]),
+      )
+      const [expected, actual] = await Promise.all([theirs.pipeline(...commands), ours.pipeline(...commands)])
+      expect(normalized(commands, actual)).toEqual(normalized(commands, expected))
+    })
 
   it('for the names of the fields of CLIENT INFO', async ({ skip }) => {
     if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')

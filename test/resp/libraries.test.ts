@@ -1,9 +1,12 @@
-// Lock and rate-limiter libraries, unchanged and with their default options, through three real nodes.
+// Cache, lock and rate-limiter libraries, unchanged and with their default options, through three real nodes.
 
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import fastifyRateLimit from '@fastify/rate-limit'
+import { createKeyv } from '@keyv/redis'
+import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis'
+import { createCache } from 'cache-manager'
 import express from 'express'
 import { rateLimit } from 'express-rate-limit'
 import Fastify from 'fastify'
@@ -11,7 +14,9 @@ import { Redis } from 'ioredis6'
 import { RedisStore } from 'rate-limit-redis'
 import { RateLimiterRedis, RateLimiterRes } from 'rate-limiter-flexible'
 import { createClient } from 'redis'
+import { Mutex, Semaphore } from 'redis-semaphore'
 import Redlock from 'redlock'
+import Redlock5 from 'redlock5'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { runCli } from '../cli/fake-node.ts'
@@ -100,6 +105,12 @@ print(int(a.get('py-guarded')), a.exists('py-mutex'))`
     expect(await printed(program)).toEqual(['30 0'])
   })
 
+  it('runs a pipeline on several keys', async ({ skip }) => {
+    skip(python === undefined, NO_REDIS_PY)
+    const program = `print(a.pipeline().set('py-1', 1).incr('py-2').execute(), b.mget('py-1', 'py-2'))`
+    expect(await printed(program)).toEqual(["[True, 1] [b'1', b'1']"])
+  })
+
   it('repeats a transaction whose watched key has changed', async ({ skip }) => {
     skip(python === undefined, NO_REDIS_PY)
     const program = `
@@ -121,6 +132,46 @@ in_six_threads(lambda client: [client.transaction(increment, 'py-watched') for _
 print(int(c.get('py-watched')))`
     expect(await printed(program)).toEqual(['[True] [1, 5] 10', '40'])
   })
+})
+
+it('@keyv/redis and cache-manager store, find and delete many keys at once', WITHIN, async () => {
+  const keyv = createKeyv(`redis://127.0.0.1:${portOf(0)}/3`, { namespace: 'app' })
+  onTestFinished(() => keyv.disconnect())
+  await keyv.set('a', { n: 1 }, HOUR_MS)
+  await createCache({ stores: [keyv] }).mset([
+    { key: 'b', value: 2 },
+    { key: 'c', value: 3, ttl: HOUR_MS },
+  ])
+  expect(await keyv.getMany(['a', 'b', 'c', 'd'])).toEqual([{ n: 1 }, 2, 3, undefined])
+  expect(await keyv.hasMany(['a', 'd'])).toEqual([true, false])
+  expect([await keyv.deleteMany(['a', 'b']), await keyv.has('a'), await keyv.has('c')]).toEqual([true, false, true])
+  await keyv.clear()
+  expect(await keyv.get('c')).toBeUndefined()
+})
+
+it('redlock 5 locks several resources together or not at all', WITHIN, async () => {
+  const [first, second] = [0, 1].map((node) => new Redlock5([ioredisOf(node)], { retryCount: 0 }))
+  const observer = ioredisOf(2)
+  const lock = await (await first.acquire(['left', 'middle'], HOUR_MS)).extend(3 * HOUR_MS)
+  await expect(second.acquire(['right', 'middle'], HOUR_MS)).rejects.toThrow('quorum')
+  expect(await observer.pttl('middle')).toBeGreaterThan(2 * HOUR_MS)
+  expect(await observer.exists('right')).toBe(0)
+  await lock.release()
+  await second.acquire(['right', 'middle'], HOUR_MS)
+  expect([await observer.exists('left'), await observer.exists('right', 'middle')]).toEqual([0, 2])
+})
+
+it('redis-semaphore hands out only its permits, and again after a release', WITHIN, async () => {
+  const options = { lockTimeout: HOUR_MS, acquireAttemptsLimit: 1 }
+  const clients = [...NODES, ...NODES].map(ioredisOf)
+  for (const [permits, locks] of [
+    [1, clients.map((redis) => new Mutex(redis, 'jobs', options))],
+    [4, clients.map((redis) => new Semaphore(redis, 'jobs', 4, options))],
+  ] as const)
+    for (const _ of range(2)) {
+      expect((await Promise.all(locks.map((lock) => lock.tryAcquire()))).filter(Boolean)).toHaveLength(permits)
+      await Promise.all(locks.map((lock) => lock.release()))
+    }
 })
 
 describe('redlock', WITHIN, () => {
@@ -215,6 +266,15 @@ describe('rate limiters admit exactly their limit through three nodes', WITHIN, 
     expect(await apps[0].store.get('127.0.0.1')).toMatchObject({ totalHits: 3 * CALLS_PER_NODE })
     await apps[1].store.resetKey('127.0.0.1')
     expect(await apps[2].admits()).toBe(true)
+  })
+
+  it('@nest-lab/throttler-storage-redis', async () => {
+    const admits = NODES.map((node) => {
+      const storage = new ThrottlerStorageRedisService(`redis://127.0.0.1:${portOf(node)}`)
+      onTestFinished(() => storage.onModuleDestroy())
+      return async () => !(await storage.increment('alice', HOUR_MS, LIMIT, HOUR_MS, 'default')).isBlocked
+    })
+    expect(await countAdmitted(admits)).toBe(LIMIT)
   })
 
   it('@fastify/rate-limit', async () => {

@@ -80,3 +80,19 @@ export const SHEBANGS: readonly string[] = [
 ]
   .map((line) => `${line}\n`)
   .concat('#!lua ')
+
+/** Scripts on several keys. Each gets two keys and the name of a third, and may declare only some of them. */
+export const SCRIPTS_ON_KEYS: readonly string[] = String.raw`
+return { redis.call('mget', 'a', 'b', ARGV[1]), redis.call('exists', 'a', 'b', 'ab') }
+redis.call('set', KEYS[1], 1) return { redis.call('incr', KEYS[2]), redis.call('get', KEYS[1]) }
+local first, second = KEYS[1], KEYS[2] return { redis.call('type', first), redis.call('del', first, second) }
+for _, key in ipairs(KEYS) do redis.call('append', key, 'x') end return #KEYS
+redis.call('set', ARGV[1], 'kept') redis.call('hset', 'b', 'f', 1) error('after two writes')
+return { redis.pcall('rename', 'a', ARGV[1]), redis.pcall('renamenx', ARGV[1], 'b'), redis.call('msetnx', 'a', 1, ARGV[1], 2) }
+redis.call('set', 'a', ARGV[1]) return redis.pcall('get', redis.call('get', 'a'))
+local next = redis.call('get', ARGV[1]) if next == '41' or next == '1' then return redis.call('setnx', 'user:' .. next, 'a') end
+local all = {} for _, key in ipairs { 'a', 'b', 'ab', ARGV[1] } do all[#all + 1] = redis.call('get', key):len() end return all
+redis.call('del', 'a') redis.call('sadd', 'a', 3, 1) redis.pcall('sadd', 'b', 2) return { redis.pcall('sunionstore', ARGV[1], 'a', 'b'), redis.call('type', ARGV[1]) }
+`
+  .trim()
+  .split('\n')

@@ -80,9 +80,10 @@ describe.each([
     expect(await watcher.pipeline('MULTI', 'SET w lost', 'EXEC')).toEqual(['+OK', '+QUEUED', ['*-1']])
     expect(await watcher.send('GET', 'w')).not.toBe('$lost')
   })
+})
 
-  it('a watched transaction uses one key, whatever the client does with the error', async () => {
-    const client = await clientOf(2, database)
+  it('a watched transaction in a cache uses one key, whatever the client does with the error', async () => {
+    const client = await clientOf(2, CACHE)
     const refusal = matching(/^-ERR .*one key/)
     expect((await client.pipeline('WATCH a', 'MULTI', 'SET b 1', 'EXEC')).at(-1)).toEqual(['*1', refusal])
     expect(await client.pipeline('WATCH a b', 'MULTI', 'SET a 1', 'EXEC', 'EXISTS a b')).toEqual([
@@ -93,7 +94,6 @@ describe.each([
       ':0',
     ])
   })
-})
 
 it('--resp-cache creates a cache, which runs a MULTI of several keys as a batch and says that it evicts', async () => {
   const client = await clientOf(1, 5)
@@ -242,7 +242,6 @@ it('the cache of scripts drops the least recently used', () => {
 
 describe('the sandbox', () => {
   it.each([
-    ['a second key', "pcall(redis.call, 'get', 'other')", /^-CROSSSLOT .*only one key/],
     ['an unsupported command', "redis.pcall('lpush', KEYS[1], 1)", /does not support 'lpush'/],
     ['a command that only Redis allows there', "redis.pcall('select', 1)", /does not support 'select'/],
     ['a value that is too large', "redis.pcall('set', KEYS[1], ('a'):rep(2 ^ 20 + 1))", /at most 1048576 bytes/],

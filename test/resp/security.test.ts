@@ -72,6 +72,19 @@ describe('with tokens and TLS', { timeout: 120_000 }, () => {
     expect(replies.slice(3)).toEqual([['*1', matching(/^-NOPERM /)], matching(/number_of_cached_scripts:0/)])
   })
 
+  it('lets a token that may only read use several keys, but not write them', async () => {
+    using client = secureClient()
+    await client.pipeline(`AUTH ${tokens.writer}`, 'MSET x 1 y 2', `AUTH ${tokens.reader}`)
+    const denied = matching(/^-NOPERM /)
+    const sum = ['EVAL', "return redis.call('get', KEYS[1]) + redis.call('get', 'y')", 1, 'x']
+    const write = ['EVAL', "redis.call('del', KEYS[1], KEYS[2])", 2, 'x', 'y']
+    expect(await client.pipeline(sum, write, 'RENAME x y')).toEqual([':3', denied, denied])
+    expect((await client.pipeline('MULTI', 'GET x', 'DEL y', 'EXEC')).at(-1)).toEqual(['*2', denied, denied])
+    expect((await client.pipeline('MULTI', 'GET x', 'GET y', 'EXEC')).at(-1)).toEqual(['*2', '$1', '$2'])
+    await client.send('AUTH', tokens.monitor)
+    expect(await client.pipeline(sum, write, 'RENAME x y')).toEqual([denied, denied, denied])
+  })
+
   it('takes the token from a URL', async () => {
     const url = `rediss://default:${tokens.writer}@127.0.0.1:${cluster.node(0).sparePort}`
     const client = await createClient({ url, socket: { tls: true, ca } }).connect()

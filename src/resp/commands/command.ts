@@ -2,16 +2,17 @@
 // one definition serves a single command, a transaction, and either kind of bucket.
 
 import type { Socket } from 'node:net'
-import type { Programs } from '../../atomic/serial-batch.ts'
+import type { Cells } from '../../core/atomic/steps.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { RedisCounters } from '../../telemetry/traffic.ts'
 import type { Databases } from '../databases.ts'
-import type { Draft } from '../draft.ts'
+import type { Draft, Drafts } from '../draft.ts'
 import type { KeyOperation, Result, Target } from '../key-operation.ts'
 import type { RespLimits } from '../limits.ts'
 import type { Words } from '../parser.ts'
+import type { Program } from '../program-codec.ts'
 import type { Protocol, Reply } from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
 
@@ -23,13 +24,29 @@ export interface Context {
   readonly random: () => number
 }
 
+/** Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. */
+export type Sequence = (cells: Cells, nowMs: number) => Promise<Run>
+
+export interface Run {
+  /** The replies and changes count only with `done`. `lacks-key`: the commands used a key that they were not given. */
+  readonly type: 'done' | 'lacks-key' | 'too-large' | 'late'
+  readonly replies: readonly Reply[]
+  readonly changes: Cells
+  /** In the order of their first use. */
+  readonly keys: readonly string[]
+}
+
 /** State shared by all connections to a port. */
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
     'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket' | 'membersBelow'
   >
-  readonly programs: Programs & { readonly scripts: ScriptCache }
+  /** The node's `RedisPrograms`. */
+  readonly programs: {
+    readonly scripts: ScriptCache
+    sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence>
+  }
   readonly counters: RedisCounters
   /** The port's `Refusals`. */
   readonly refusals: { note(name: string, reply: Reply): void }
@@ -60,7 +77,10 @@ export interface Execution {
   readonly shared: Shared
   readonly target: Target
   /** The connection's `KeyQueues`. */
-  readonly queues: { submit(target: Target, operation: KeyOperation, receiver: Receiver<readonly Result[]>): void }
+  readonly queues: {
+    submit(target: Target, operation: KeyOperation, receiver: Receiver<readonly Result[]>): void
+    inTurn<Outcome>(keys: readonly string[], work: () => Promise<Outcome>): Promise<Outcome>
+  }
   /** Counts bytes that the reply will contain. False if they would make it too large. */
   hold(bytes: number): boolean
 }
@@ -90,6 +110,10 @@ export interface KeyCommand extends Described {
   readonly plan: (words: Words, context: Context) => CommandPlan
   /** For a command whose change depends on the value: runs it on a copy of the key, at a primary (`programs.ts`). */
   readonly change?: (words: Words, draft: Draft) => Reply
+  /** For a command that changes its keys together (`joint.ts`). Its `plan` applies only if they are all the same. */
+  readonly changeAll?: (words: Words, drafts: Drafts) => Reply
+  /** Takes the place of `changeAll` in a cache, which has no transactions. */
+  readonly runInCache?: (words: Words, execution: Execution) => Promise<Reply>
 }
 
 /** EVAL and its variants. */

@@ -1,12 +1,12 @@
 // The commands on the existence and expiry of keys.
 
 import { COLLECTION_TYPES } from '../../core/atomic/collections.ts'
-import { type Condition, GET, type Step } from '../../core/atomic/steps.ts'
+import { type Condition, GET, STAT, type Step } from '../../core/atomic/steps.ts'
 import type { Result } from '../key-operation.ts'
 import { ReplyError } from '../reply.ts'
 import { expiryOf, integerOf, keyOf, quoted, type TimeUnit, wordOf } from './arguments.ts'
 import type { KeyCommand } from './command.ts'
-import { DELETE, STAT, STRLEN, onKey, PERSIST, reading, writing } from './plans.ts'
+import { DELETE, STRLEN, onKey, PERSIST, reading, writing } from './plans.ts'
 
 /** Runs `step` on every key, and counts those that existed. */
 function countingKeys(step: Step): KeyCommand['plan'] {

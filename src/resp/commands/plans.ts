@@ -1,7 +1,7 @@
 // The pieces from which key commands build their plans.
 
-import { GET, type Step } from '../../core/atomic/steps.ts'
-import type { Draft } from '../draft.ts'
+import { GET, STAT, type Step } from '../../core/atomic/steps.ts'
+import type { Drafts } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import type { Words } from '../parser.ts'
 import { decodeReply, programStep } from '../program-codec.ts'
@@ -9,8 +9,6 @@ import { attempt, type Reply } from '../reply.ts'
 import { keyOf, WRONG_TYPE, wordOf } from './arguments.ts'
 import type { KeyCommand, CommandPlan } from './command.ts'
 
-/** Reads a key's existence, revision and expiry without transferring its value. */
-export const STAT: Step = { ...GET, op: 'strlen' }
 export const GET_STRING: Step = { ...GET, needsString: true }
 export const STRLEN: Step = { ...STAT, needsString: true }
 export const DELETE: Step = { ...GET, op: 'delete' }
@@ -38,10 +36,10 @@ export function onKey(
 }
 
 /** A plan that runs the command at a primary replica of `key` (`programs.ts`). */
-export function programPlan(key: string, words: Words): CommandPlan {
+export function programPlan(key: string, words: Words, mayAddKeys: boolean = false): CommandPlan {
   const atomicFeature = wordOf(words[0]).toUpperCase()
   return {
-    operations: [{ key, steps: [programStep({ key, words, mayWrite: true })], atomicFeature }],
+    operations: [{ key, steps: [programStep({ key, words, mayWrite: true, mayAddKeys })], atomicFeature }],
     reply: ([result]) => decodeReply(result?.content?.bytes),
   }
 }
@@ -72,11 +70,11 @@ export function keysOf({ keyStep }: KeyCommand, words: Words): readonly Buffer[]
   return words.filter((_, at) => at > 0 && (at - 1) % (keyStep ?? Infinity) === 0)
 }
 
-/** Runs a key command on a draft, whose key must be the only one that the command names. */
-export function runOnDraft(draft: Draft, command: KeyCommand, words: Words): Reply {
+export function runOnDrafts(drafts: Drafts, command: KeyCommand, words: Words): Reply {
   return attempt(() => {
-    if (command.change) return command.change(words, draft)
-    const { operations, reply } = command.plan(words, draft)
-    return reply(operations.flatMap(({ steps }) => steps.map((step) => draft.apply(step))))
+    if (command.changeAll) return command.changeAll(words, drafts)
+    if (command.change) return command.change(words, drafts.of(keyOf(words[1])))
+    const { operations, reply } = command.plan(words, drafts)
+    return reply(operations.flatMap(({ key, steps }) => steps.map((step) => drafts.of(key).apply(step))))
   })
 }

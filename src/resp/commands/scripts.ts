@@ -1,21 +1,25 @@
-// EVAL and SCRIPT. A script that may write and declares exactly one key runs at a primary replica of that key. Any
-// other script first runs on this node, which reveals the key that it uses, if any.
+// EVAL and SCRIPT. A script that may write and has one key runs at a primary replica of that key, and one with several
+// keys runs as a transaction. A script whose keys are not declared first runs on this node, which reveals them.
 
 import { isUtf8 } from 'node:buffer'
-import { type Cell, GET } from '../../core/atomic/steps.ts'
-import { exclusiveJob, type Job, jobOf, runOperations } from '../execution.ts'
+import { type Cells, GET } from '../../core/atomic/steps.ts'
+import { checkKey } from '../../service/checks.ts'
+import { nameOfKey } from '../binary-keys.ts'
+import { exclusiveJob, type Job, jobOf, jobOnKeys, runOperations } from '../execution.ts'
 import { errorOfRejected } from '../failures.ts'
 import { cellOf, type Result, type Target } from '../key-operation.ts'
+import { usesOnlyDeclaredKeys } from '../lua/declared-keys.ts'
 import type { Words } from '../parser.ts'
-import { decodeReply, type Program, programStep } from '../program-codec.ts'
+import type { Program } from '../program-codec.ts'
 import { OK, type Reply, ReplyError } from '../reply.ts'
+import { hasTransactions, runAlone } from '../several-keys.ts'
 import { integerOf, keyOf, wordOf } from './arguments.ts'
 import type { Execution, ScanCommand, ScriptCommand, Shared } from './command.ts'
 import { programPlan } from './plans.ts'
 import { subcommandOf } from './server.ts'
 
 const SUBCOMMANDS = { load: 3, exists: -3, flush: -2 }
-const NO_KEY: Cell = { revision: 0, value: null }
+const NO_CELLS: Cells = new Map()
 
 /** Throws if the number of keys is wrong. */
 export function keyCountOf(words: Words): number {
@@ -35,12 +39,22 @@ export function levelOfScript(words: Words): { readonly level: number } | null {
   return words.slice(3, 3 + Number(wordOf(words[2]))).every(isUtf8) ? null : { level: 3 }
 }
 
+/** Without duplicates. A script may declare what is no valid key, as long as it does not use it. */
+export function declaredKeysOf(words: Words): string[] {
+  const declared = words.slice(3, 3 + Math.max(0, Number(wordOf(words[2]))))
+  return [...new Set(declared.map(nameOfKey))].filter((key) => checkKey(key) === null)
+}
+
 export function scriptJob(command: ScriptCommand, words: Words, { principal, bucket }: Target, shared: Shared): Job {
-  const key =
-    command.access === 'write' && shared.service.access.allows(principal, 'write', bucket) && declaredKeyOf(words)
-  return key
-    ? jobOf(programPlan(keyOf(key), words), shared)
-    : exclusiveJob((execution) => runScript(command, words, execution))
+  const isWrite = command.access === 'write' && shared.service.access.allows(principal, 'write', bucket)
+  const mayAddKeys = hasTransactions(bucket, shared)
+  if (!mayAddKeys || usesOnlyDeclaredKeys(words, shared)) {
+    const key = isWrite && declaredKeyOf(words)
+    if (key) return jobOf(programPlan(keyOf(key), words), shared)
+    const keys = mayAddKeys ? declaredKeysOf(words) : []
+    if (keys.length > 1) return jobOnKeys(keys, (execution) => runAlone({ words, keys, isWrite }, execution), shared)
+  }
+  return exclusiveJob((execution) => runScript(command, words, execution))
 }
 
 /** A script takes time and space in the cache even if it uses no key, so it needs a scope on the selected database. */
@@ -49,27 +63,36 @@ function authorize({ shared, target }: Execution, permission: 'read' | 'write', 
   if (rejection !== null) throw errorOfRejected(rejection)
 }
 
+/** It needs the connection to itself. */
 export async function runScript({ access }: ScriptCommand, words: Words, execution: Execution): Promise<Reply> {
   authorize(execution, 'read', 'script')
   const { shared, target } = execution
   const mayWrite = shared.service.access.allows(target.principal, 'write', target.bucket)
-  const first = await runHere({ key: null, words, mayWrite }, NO_KEY, shared)
-  if (typeof first !== 'object' || first === null || !('wanted' in first)) return first
-  const key = keyOf(first.wanted)
-  if (access === 'write' && mayWrite) {
-    const { operations, reply } = programPlan(key, words)
-    return reply(await runOperations(operations, execution))
+  const [isWrite, mayAddKeys] = [access === 'write' && mayWrite, hasTransactions(target.bucket, shared)]
+  const keys = mayAddKeys || (isWrite && declaredKeyOf(words)) ? declaredKeysOf(words) : []
+  const here = (cells: Cells): Promise<Reply> => runHere({ key: null, words, mayWrite, mayAddKeys }, cells, shared)
+  let reply = keys.length > 0 ? { wanted: keys } : await here(NO_CELLS)
+  const [key, second] = wantedBy(reply) ?? []
+  if (key !== undefined && second === undefined) {
+    const plan = isWrite ? programPlan(key, words, mayAddKeys) : null
+    const results = await runOperations(plan?.operations ?? [{ key, steps: [GET] }], execution)
+    reply = plan ? plan.reply(results) : await here(new Map([[key, cellOf(results[0] as Result)]]))
   }
-  const [read] = await runOperations([{ key, steps: [GET] }], execution)
-  return runHere({ key, words, mayWrite }, cellOf(read as Result), shared)
+  const used = wantedBy(reply)
+  if (used === null) return reply
+  // Which key a script uses can depend on the time or on chance.
+  if (!mayAddKeys) throw new ReplyError('CROSSSLOT a script can use only one key here; nothing was written')
+  return runAlone({ words, keys, isWrite }, execution, used)
 }
 
-async function runHere(program: Program, cell: Cell, { programs, node }: Shared): Promise<Reply> {
-  const bytes = programStep(program).content?.bytes as Uint8Array
-  let reply: Uint8Array | undefined
-  await programs.prepare(bytes)
-  await programs.schedule((interpret) => ({ reply } = interpret(bytes, cell, node.nowMs(), Infinity)))
-  return decodeReply(reply)
+function wantedBy(reply: Reply): readonly string[] | null {
+  return typeof reply === 'object' && reply !== null && 'wanted' in reply ? reply.wanted : null
+}
+
+async function runHere(program: Program, cells: Cells, { programs, node }: Shared): Promise<Reply> {
+  const sequence = await programs.sequenceOf([program], Infinity)
+  const { type, keys, replies } = await sequence(cells, node.nowMs())
+  return type === 'lacks-key' ? { wanted: keys } : (replies[0] as Reply)
 }
 
 async function script(words: Words, execution: Execution): Promise<Reply> {
@@ -78,7 +101,7 @@ async function script(words: Words, execution: Execution): Promise<Reply> {
   const { scripts } = shared.programs
   switch (subcommandOf(words, SUBCOMMANDS)) {
     case 'load': {
-      const sha = await runHere({ key: null, words, mayWrite: false }, NO_KEY, shared)
+      const sha = await runHere({ key: null, words, mayWrite: false, mayAddKeys: false }, NO_CELLS, shared)
       if (!(sha instanceof ReplyError)) await scripts.everywhere('add', words[2])
       return sha
     }

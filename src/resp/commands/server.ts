@@ -36,7 +36,8 @@ export function commandOver(table: ReadonlyMap<string, Command>): LocalCommand {
     const command = table.get(name)
     if (command === undefined) return null
     const flags = 'access' in command ? [{ status: command.access }] : []
-    const keys = command.kind === 'key' ? [1, command.keyStep ? -1 : 1, command.keyStep ?? 1] : [0, 0, 0]
+    const last = command.arity < 0 ? -1 : command.arity - 1
+    const keys = command.kind === 'key' ? [1, command.keyStep ? last : 1, command.keyStep ?? 1] : [0, 0, 0]
     return [name, command.arity, flags, ...keys, [], [], [], []]
   }
   const run = (words: Words): Reply => {

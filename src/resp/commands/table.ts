@@ -4,6 +4,7 @@ import type { Command } from './command.ts'
 import { CONNECTION_COMMANDS } from './connection.ts'
 import { HASH_COMMANDS } from './hashes.ts'
 import { INFO_COMMANDS } from './info.ts'
+import { JOINT_COMMANDS } from './joint.ts'
 import { KEY_COMMANDS } from './keys.ts'
 import { SCAN_COMMANDS } from './scans.ts'
 import { SCRIPT_COMMANDS } from './scripts.ts'
@@ -19,6 +20,7 @@ const table = new Map<string, Command>(
     ...SET_COMMANDS,
     ...SORTED_SET_COMMANDS,
     ...KEY_COMMANDS,
+    ...JOINT_COMMANDS,
     ...SCRIPT_COMMANDS,
     ...SCAN_COMMANDS,
     ...CONNECTION_COMMANDS,
@@ -49,10 +51,10 @@ export const UNSUPPORTED: ReadonlySet<string> = new Set(
   `acl asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop
   bzpopmax bzpopmin cluster copy debug dump failover fcall fcall_ro function geoadd geodist geohash geopos georadius
   georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore getbit lastsave latency lcs lindex
-  linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory migrate module monitor move msetnx object
-  pfadd pfcount pfmerge psubscribe publish pubsub punsubscribe randomkey readonly readwrite rename renamenx replicaof restore
+  linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory migrate module monitor move object
+  pfadd pfcount pfmerge psubscribe publish pubsub punsubscribe randomkey readonly readwrite replicaof restore
   role rpop rpoplpush rpush rpushx sdiff sdiffstore setbit sinter sintercard sinterstore slaveof slowlog smove sort
-  sort_ro spublish ssubscribe subscribe substr sunion sunionstore sunsubscribe swapdb unsubscribe wait xack xadd
+  sort_ro spublish ssubscribe subscribe substr sunion sunsubscribe swapdb unsubscribe wait xack xadd
   xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zdiff zdiffstore zinter
   zintercard zinterstore zlexcount zmpop zrandmember zrangebylex zrangestore zremrangebylex zrevrangebylex zunion
   zunionstore`.split(/\s+/),

@@ -6,9 +6,9 @@
 // interpreter's memory.
 
 /**
- * This Lua source returns a function that takes a script's SHA-1, its source, KEYS and ARGV. Without KEYS it only
- * compiles. Its result is a table with one of `value`, `error` (and perhaps `line`), `invalid`, or `uncompiled` if it
- * needs the source.
+ * This Lua source returns a function that takes a script's SHA-1, its source, KEYS, ARGV and perhaps a seed for
+ * `math.random`. Without KEYS it only compiles. Its result is a table with one of `value`, `error` (and perhaps `line`),
+ * `invalid`, or `uncompiled` if it needs the source.
  */
 export const SANDBOX: string = String.raw`
 local host = { call = host_call, pcall = host_pcall, sha1hex = host_sha1hex, encode = host_encode, decode = host_decode }
@@ -73,7 +73,7 @@ end
 
 local compiled, count, bytes = {}, 0, 0
 
-return function(sha, source, keys, arguments)
+return function(sha, source, keys, arguments, seed)
   local script = compiled[sha]
   if not script then
     if not source then return { uncompiled = true } end
@@ -85,6 +85,7 @@ return function(sha, source, keys, arguments)
     compiled[sha], count, bytes = script, count + 1, bytes + #source
   end
   if not keys then return {} end
+  if seed then math.randomseed(seed) end
   local environment = { KEYS = keys, ARGV = arguments }
   environment._G = environment
   setfenv(script, setmetatable(environment, environment_meta))

@@ -1,22 +1,24 @@
-// Runs a script on a copy of one key, with Redis's conversions between replies and Lua values.
+// Runs a script on copies of keys, with Redis's conversions between replies and Lua values.
 //
 // Invariant: as in Redis, a script keeps what it wrote before an error. One that is refused or reaches a limit writes
 // nothing.
 
 import { hash } from 'node:crypto'
 import { isInt64 } from '../../core/atomic/steps.ts'
-import { keyOfName, nameOfKey } from '../binary-keys.ts'
-import { quoted, wordOf } from '../commands/arguments.ts'
+import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
+import { keyOfName } from '../binary-keys.ts'
+import { keyOf, quoted, wordOf } from '../commands/arguments.ts'
 import { ping, timeOf } from '../commands/connection.ts'
 import { formatNumber } from '../commands/floats.ts'
-import { keysOf, type MembersBelow, runOnDraft, whyTooNew } from '../commands/plans.ts'
+import { keysOf, type MembersBelow, runOnDrafts, whyTooNew } from '../commands/plans.ts'
 import { keyCountOf } from '../commands/scripts.ts'
 import { hasArity } from '../commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
-import type { Draft } from '../draft.ts'
+import type { Drafts } from '../draft.ts'
+import { TOO_MANY_KEYS } from '../failures.ts'
 import type { Words } from '../parser.ts'
 import type { Program } from '../program-codec.ts'
-import { asResp2, attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
+import { asReply, asResp2, attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
 import { decodeJson, encodeJson } from './cjson.ts'
 import { formatInteger, parseUnsigned, WIDE_INTEGERS } from './integers.ts'
@@ -30,12 +32,12 @@ const NOT_IN_SCRIPTS = ['select', 'info', 'command']
 const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 
 interface Run {
-  readonly key: string | null
-  readonly draft: Draft
+  readonly program: Program
+  readonly drafts: Drafts
   /** The error for any command that writes, or null if the script may write. */
   readonly readOnly: ReplyError | null
   /** Replaces the script's result, even if the script has caught the error. */
-  refusal: Reply | undefined
+  refusal: ReplyError | null
 }
 
 export class ScriptRunner {
@@ -74,20 +76,20 @@ export class ScriptRunner {
     return !this.#vm.isOutOfMemory
   }
 
-  /** Runs EVAL, a variant of it, or SCRIPT LOAD. Without a key, the reply may be `{ wanted }`, the key to use. */
-  run(program: Program, draft: Draft): Reply {
-    const { cell } = draft
+  /** Runs EVAL, a variant of it, or SCRIPT LOAD. */
+  run(program: Program, drafts: Drafts): Reply {
     try {
-      return this.#evaluate(program, draft)
+      return this.#evaluate(program, drafts)
     } catch (error) {
-      draft.cell = cell
+      drafts.discardChanges()
       if (error instanceof LuaError) return new ReplyError(`ERR ${error.message}; nothing was written`)
       if (error instanceof ReplyError) return error
       throw error
     }
   }
 
-  #evaluate({ key, words, mayWrite }: Program, draft: Draft): Reply {
+  #evaluate(program: Program, drafts: Drafts): Reply {
+    const { key, words, mayWrite } = program
     const name = wordOf(words[0])
     const keyCount = name === 'script' ? null : keyCountOf(words)
     const source = name.startsWith('evalsha') ? this.#scripts.get(wordOf(words[1])) : words[keyCount === null ? 2 : 1]
@@ -96,18 +98,20 @@ export class ScriptRunner {
     const shebang = shebangOf(source)
     if (name.endsWith('_ro') && shebang?.mayWrite) throw WRITE_FLAG
     const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
-    const run: Run = (this.#run = { key, draft, readOnly, refusal: undefined })
+    const run: Run = (this.#run = { program, drafts, readOnly, refusal: null })
     const texts = words.slice(3).map((word) => word.toString('latin1'))
-    const lists = keyCount === null ? [] : [texts.slice(0, keyCount), texts.slice(keyCount)]
-    let result = this.#vm.call(sha, null, ...lists) as LuaTable
+    // A script that runs again with more keys must choose the same ones.
+    const seed = key === null ? Math.floor(drafts.random() * 2 ** 31) : null
+    const inputs = keyCount === null ? [] : [texts.slice(0, keyCount), texts.slice(keyCount), seed]
+    let result = this.#vm.call(sha, null, ...inputs) as LuaTable
     if (result.has('uncompiled'))
-      result = this.#vm.call(sha, source.toString('latin1', shebang?.length), ...lists) as LuaTable
+      result = this.#vm.call(sha, source.toString('latin1', shebang?.length), ...inputs) as LuaTable
     if (this.#vm.isOutOfMemory) throw OUT_OF_MEMORY
     if (result.has('invalid'))
       throw errorOf(`ERR Error compiling script (new function): ${textOf(result.get('invalid'))}`)
     this.#scripts.add(source, sha)
-    if (run.refusal instanceof ReplyError) throw run.refusal
-    if (keyCount === null || run.refusal !== undefined) return run.refusal ?? sha
+    if (run.refusal) throw run.refusal
+    if (keyCount === null) return sha
     const [text, line] = [textOf(result.get('error')), textOf(result.get('line'))]
     if (text === null) return replyOf(result.get('value') ?? null)
     const error = errorOf(`${text} script: ${sha}${line === null ? '' : `, on @user_script:${line}`}.`)
@@ -129,24 +133,33 @@ export class ScriptRunner {
     if (command === undefined) return new ReplyError('ERR Unknown Redis command called from script')
     if (!hasArity(words, command.arity))
       return new ReplyError('ERR Wrong number of args calling Redis command from script')
-    if (name === 'time') return timeOf(run.draft.node.nowMs())
+    if (name === 'time') return timeOf(run.drafts.node.nowMs())
     if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
     const tooNew = whyTooNew(command, name, this.#membersBelow)
     if (tooNew) return refuse(tooNew)
-    const other = keysOf(command, words).find((key) => nameOfKey(key) !== run.key)
-    if (other === undefined) {
-      const reply = runOnDraft(run.draft, command, words)
-      return reply instanceof ValueTooLarge ? refuse(reply.message) : reply
+    try {
+      for (const word of keysOf(command, words)) useKey(keyOf(word), run)
+    } catch (error) {
+      return refuse(asReply(error).message.replace(/; nothing was written$/, ''))
     }
-    if (run.key !== null)
-      return refuse(
-        `CROSSSLOT a script can use only one key, and this one uses '${quoted(Buffer.from(keyOfName(run.key)))}' and '${quoted(other)}'`,
-      )
-    run.refusal ??= { wanted: other }
-    return new ReplyError('ERR the key is not on this node')
+    const reply = runOnDrafts(run.drafts, command, words)
+    return reply instanceof ValueTooLarge ? refuse(reply.message) : reply
   }
+}
+
+/** Throws if the script may not use the key. */
+function useKey(key: string, { program, drafts }: Run): void {
+  const only = program.mayAddKeys ? key : (program.key ?? drafts.keys[0] ?? key)
+  if (key !== only) {
+    const names = [only, key].map((name) => `'${quoted(Buffer.from(keyOfName(name)))}'`).join(' and ')
+    throw new ReplyError(
+      `CROSSSLOT a script can use only one key, unless its database is atomic and every member runs release 0.4.0 or later, and this one uses ${names}`,
+    )
+  }
+  if (drafts.size > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+  drafts.of(key)
 }
 
 const READ_ONLY = new ReplyError('ERR Write commands are not allowed from read-only scripts.')

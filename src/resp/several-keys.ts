@@ -1,0 +1,124 @@
+// Runs commands on several keys of an atomic database as one transaction: the service locks the keys, this node runs the
+// commands on copies of them, and the service commits the changes.
+//
+// A script may use keys that it has not declared. A run that reaches such a key commits nothing, and the commands run
+// again with the keys that they have used.
+
+import { TRANSACTION_LEVEL } from '../core/atomic/lock.ts'
+import { type Cell, type Cells, GET } from '../core/atomic/steps.ts'
+import { OPERATION_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+import type { GetResult } from '../service/requests.ts'
+import type { Execution, Run, Shared } from './commands/command.ts'
+import { errorOf, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
+import { cellOf, type Result, runSteps } from './key-operation.ts'
+import { TRANSACTION_RUNS_MAX } from './limits.ts'
+import type { Words } from './parser.ts'
+import type { Reply } from './reply.ts'
+
+export interface Work {
+  readonly commands: readonly Words[]
+  /** The keys that the commands are expected to use. */
+  readonly keys: readonly string[]
+  readonly isWrite: boolean
+  /** The revision that each watched key must still have. */
+  readonly watched?: ReadonlyMap<string, number> | undefined
+}
+
+const NO_CELLS: Cells = new Map()
+const UNSETTLED = tryAgain('the keys that the script uses kept changing; nothing was written')
+
+/** The members that keep an atomic database from running transactions. Null for any other database. */
+export function olderMembersOf(bucket: string, { databases, node }: Shared): readonly string[] | null {
+  const isAtomic = (databases.conflictOf(bucket) ?? databases.createdMode) === 'atomic'
+  return isAtomic ? node.membersBelow(TRANSACTION_LEVEL) : null
+}
+
+export function hasTransactions(bucket: string, shared: Shared): boolean {
+  return olderMembersOf(bucket, shared)?.length === 0
+}
+
+/**
+ * Resolves with the commands' replies, or with null if a watched key has changed. The caller keeps the connection's other
+ * commands away from the keys. `used` are the keys that an earlier run has used.
+ */
+export async function runTransaction(
+  work: Work,
+  execution: Execution,
+  used: readonly string[] = [],
+): Promise<readonly Reply[] | null> {
+  const { shared, target } = execution
+  const { commands, isWrite, watched = new Map<string, number>() } = work
+  const mode = await shared.databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
+  const mayWrite = shared.service.access.allows(target.principal, 'write', target.bucket)
+  const endsAt = performance.now() + OPERATION_TIMEOUT_MS
+  const programs = commands.map((words) => ({ key: null, words, mayWrite, mayAddKeys: true }))
+  const sequence = await shared.programs.sequenceOf(programs, endsAt)
+  const run = async (cells: Cells, nowMs: number = shared.node.nowMs()): Promise<Run | null> =>
+    [...watched].every(([key, revision]) => cells.get(key)?.revision === revision) ? sequence(cells, nowMs) : null
+  let cells = NO_CELLS
+  let explores = false
+  for (let runs = 1; runs <= TRANSACTION_RUNS_MAX && performance.now() < endsAt; runs++) {
+    if (target.caller.presence === 'gone') throw tryAgain('the connection is closed')
+    const keys = [...new Set([...watched.keys(), ...used, ...work.keys])].slice(0, TRANSACTION_KEYS_MAX)
+    let ran = null as Run | null
+    if (explores || keys.length === 0 || mode === 'absent')
+      ran = await run((cells = await read(keys, cells, execution)))
+    else if (!isWrite) ran = await run((cells = await snapshot(keys, execution)))
+    else
+      await commit(keys, execution, async (locked, nowMs) => {
+        ran = await run((cells = locked), nowMs)
+        return ran?.type === 'done' ? ran.changes : NO_CELLS
+      })
+    if (ran === null) return null
+    if (ran.type === 'done' && !explores) return ran.replies
+    if (ran.type === 'too-large' && !explores) throw REPLY_TOO_LARGE
+    // Only the first missing key is certainly needed, since the run was void from there on.
+    const needed = [...new Set([...watched.keys(), ...ran.keys])]
+    if (needed.findIndex((key) => !cells.has(key)) >= TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+    // A script that reveals its keys one by one is followed with plain reads, which are far cheaper than locks.
+    explores = ran.type === 'lacks-key' && runs > 1 && ran.keys.length > used.length
+    used = ran.keys
+  }
+  throw performance.now() < endsAt ? UNSETTLED : tryAgain('the transaction ran out of time; nothing was written')
+}
+
+/** Runs one command as a transaction. */
+export async function runAlone(
+  { words, ...work }: Omit<Work, 'commands'> & { readonly words: Words },
+  execution: Execution,
+  used?: readonly string[],
+): Promise<Reply> {
+  return (await runTransaction({ ...work, commands: [words] }, execution, used))?.[0] ?? null
+}
+
+async function commit(
+  keys: readonly string[],
+  { shared, target }: Execution,
+  program: (cells: Cells, nowMs: number) => Promise<Cells>,
+): Promise<void> {
+  const outcome = await shared.service.call('transact', { ...target, keys, program, arrivedBeforeDrain: true })
+  if (outcome.type !== 'committed') throw errorOf(outcome)
+}
+
+/** Reads the keys at one instant. Unlike `commit`, it needs no permission to write. */
+async function snapshot(keys: readonly string[], { shared, target }: Execution): Promise<Cells> {
+  const ops = keys.map((key) => ({ op: 'get', key }) as const)
+  const outcome = await shared.service.call('transact', { ...target, ops, arrivedBeforeDrain: true })
+  if (outcome.type !== 'committed') throw errorOf(outcome)
+  const cellIn = (result: GetResult): Cell =>
+    cellOf((result.type === 'found' && result.versions[0]) || { content: null, expiresAtMs: null })
+  return new Map((outcome.results as GetResult[]).map((result, at) => [keys[at] as string, cellIn(result)]))
+}
+
+/** Reads the keys that are not in `known`, each at its own instant. */
+async function read(keys: readonly string[], known: Cells, { shared, target }: Execution): Promise<Cells> {
+  const readOne = async (key: string): Promise<Cell> => {
+    const [result] = await new Promise<readonly Result[]>((resolve, reject) =>
+      runSteps(shared.service, target, { key, steps: [GET] }, null, { resolve, reject }),
+    )
+    const refusal = result?.existed && shared.databases.whyUnusable(target.bucket)
+    if (refusal) throw refusal
+    return cellOf(result as Result)
+  }
+  return new Map(await Promise.all(keys.map(async (key) => [key, known.get(key) ?? (await readOne(key))] as const)))
+}
