@@ -7,13 +7,14 @@
 import { TRANSACTION_LEVEL } from '../core/atomic/lock.ts'
 import { type Cell, type Cells, GET } from '../core/atomic/steps.ts'
 import { OPERATION_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
-import type { GetResult } from '../service/requests.ts'
+import type { GetResult, TransactRequest } from '../service/requests.ts'
 import type { Execution, Run, Shared } from './commands/command.ts'
+import { groupSizeOf } from './execution.ts'
 import { errorOf, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
 import { cellOf, type Result, runSteps } from './key-operation.ts'
 import { TRANSACTION_RUNS_MAX } from './limits.ts'
 import type { Words } from './parser.ts'
-import type { Reply } from './reply.ts'
+import { type Reply, ReplyError } from './reply.ts'
 
 export interface Work {
   readonly commands: readonly Words[]
@@ -24,7 +25,10 @@ export interface Work {
   readonly watched?: ReadonlyMap<string, number> | undefined
 }
 
+/** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
+const COMMIT_MS = 1000
 const NO_CELLS: Cells = new Map()
+const READS_TOO_LARGE = new ReplyError('TOOLARGE the values of the transaction\'s keys are too large; nothing was written')
 const UNSETTLED = tryAgain('the keys that the script uses kept changing; nothing was written')
 
 /** The members that keep an atomic database from running transactions. Null for any other database. */
@@ -49,9 +53,8 @@ export async function runTransaction(
   const { shared, target } = execution
   const { commands, isWrite, watched = new Map<string, number>() } = work
   const mode = await shared.databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
-  const mayWrite = shared.service.access.allows(target.principal, 'write', target.bucket)
   const endsAt = performance.now() + OPERATION_TIMEOUT_MS
-  const programs = commands.map((words) => ({ key: null, words, mayWrite, mayAddKeys: true }))
+  const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true }))
   const sequence = await shared.programs.sequenceOf(programs, endsAt)
   const run = async (cells: Cells, nowMs: number = shared.node.nowMs()): Promise<Run | null> =>
     [...watched].every(([key, revision]) => cells.get(key)?.revision === revision) ? sequence(cells, nowMs) : null
@@ -63,9 +66,9 @@ export async function runTransaction(
     let ran = null as Run | null
     if (explores || keys.length === 0 || mode === 'absent')
       ran = await run((cells = await read(keys, cells, execution)))
-    else if (!isWrite) ran = await run((cells = await snapshot(keys, execution)))
+    else if (!isWrite) ran = await run((cells = await snapshot(keys, execution, endsAt)))
     else
-      await commit(keys, execution, async (locked, nowMs) => {
+      await commit(keys, execution, endsAt, async (locked, nowMs) => {
         ran = await run((cells = locked), nowMs)
         return ran?.type === 'done' ? ran.changes : NO_CELLS
       })
@@ -91,34 +94,45 @@ export async function runAlone(
   return (await runTransaction({ ...work, commands: [words] }, execution, used))?.[0] ?? null
 }
 
+function requestOf({ target }: Execution, endsAt: number): TransactRequest {
+  const timeoutMs = Math.min(OPERATION_TIMEOUT_MS, Math.ceil(endsAt - performance.now()) + COMMIT_MS)
+  return { ...target, timeoutMs, arrivedBeforeDrain: true }
+}
+
 async function commit(
   keys: readonly string[],
-  { shared, target }: Execution,
+  execution: Execution,
+  endsAt: number,
   program: (cells: Cells, nowMs: number) => Promise<Cells>,
 ): Promise<void> {
-  const outcome = await shared.service.call('transact', { ...target, keys, program, arrivedBeforeDrain: true })
+  const outcome = await execution.shared.service.call('transact', { ...requestOf(execution, endsAt), keys, program })
   if (outcome.type !== 'committed') throw errorOf(outcome)
 }
 
 /** Reads the keys at one instant. Unlike `commit`, it needs no permission to write. */
-async function snapshot(keys: readonly string[], { shared, target }: Execution): Promise<Cells> {
+async function snapshot(keys: readonly string[], execution: Execution, endsAt: number): Promise<Cells> {
   const ops = keys.map((key) => ({ op: 'get', key }) as const)
-  const outcome = await shared.service.call('transact', { ...target, ops, arrivedBeforeDrain: true })
+  const outcome = await execution.shared.service.call('transact', { ...requestOf(execution, endsAt), ops })
   if (outcome.type !== 'committed') throw errorOf(outcome)
   const cellIn = (result: GetResult): Cell =>
     cellOf((result.type === 'found' && result.versions[0]) || { content: null, expiresAtMs: null })
   return new Map((outcome.results as GetResult[]).map((result, at) => [keys[at] as string, cellIn(result)]))
 }
 
-/** Reads the keys that are not in `known`, each at its own instant. */
-async function read(keys: readonly string[], known: Cells, { shared, target }: Execution): Promise<Cells> {
+/** Adds the keys that are not in `known`, each as of its own instant. */
+async function read(keys: readonly string[], known: Cells, execution: Execution): Promise<Cells> {
+  const { shared, target } = execution
   const readOne = async (key: string): Promise<Cell> => {
     const [result] = await new Promise<readonly Result[]>((resolve, reject) =>
       runSteps(shared.service, target, { key, steps: [GET] }, null, { resolve, reject }),
     )
     const refusal = result?.existed && shared.databases.whyUnusable(target.bucket)
     if (refusal) throw refusal
+    if (!execution.hold(result?.content?.bytes.length ?? 0)) throw READS_TOO_LARGE
     return cellOf(result as Result)
   }
-  return new Map(await Promise.all(keys.map(async (key) => [key, known.get(key) ?? (await readOne(key))] as const)))
+  const [cells, missing] = [new Map(known), keys.filter((key) => !known.has(key))]
+  while (missing.length > 0)
+    await Promise.all(missing.splice(0, groupSizeOf(shared)).map(async (key) => cells.set(key, await readOne(key))))
+  return cells
 }
