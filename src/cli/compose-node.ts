@@ -159,6 +159,7 @@ export async function composeNode(
       createHttpServer({
         ...{ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls },
         redis: databasesOf(settings),
+        newBuckets: settings.newBuckets,
       }),
     )
     const share = async ({ httpPort }: SharedPorts): Promise<void> => {

@@ -86,7 +86,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     isMultiLoose: options.isMultiLoose,
     port: options.port,
     programs: options.programs,
-    random: options.programs.random,
+    random: () => options.programs.random(),
     counters,
     refusals: new Refusals(counters, logger),
     mode: sentinels ? 'sentinel' : 'standalone',

@@ -9,7 +9,7 @@ import { unreadableFile } from '../command/file-errors.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
 import { messageOf } from '../errors.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
-import { type Bucket, lookUpBucket } from './buckets.ts'
+import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Environment } from './environment.ts'
 import { toUtf8 } from './input/decoding.ts'
@@ -17,6 +17,7 @@ import { BrokenInput, type Notify } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
 import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
+import { lookUpTarget } from './new-bucket.ts'
 import type { KeyRecord } from '../key-record.ts'
 import { Stopwatch, Tally } from './summary.ts'
 
@@ -61,7 +62,7 @@ export async function runImport(file: string, options: ImportOptions, env: Envir
     if (file !== '-') await refuseOtherFormats(file)
     if (options.bucket === undefined) throw new UsageError("error: required option '--bucket <bucket>' not specified")
     await using connection = await env.connect()
-    const bucket = await lookUpBucket(connection, options.bucket)
+    const bucket = await lookUpTarget(connection, options.bucket)
     await new Import(connection, bucket, fileInput(source, input), options, env).run()
   } finally {
     source.chunks.destroy()
