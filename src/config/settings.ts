@@ -113,7 +113,7 @@ export const SettingsSchema = Type.Object({
     expected: 'a list of at most 1000 entries such as 0=cache,1=locks, with database numbers up to 9999',
   }),
   respCache: switched('create the buckets of Redis databases as caches, which evict, instead of atomic'),
-  respLooseMulti: switched('run a Redis MULTI that cannot be atomic as a plain batch, instead of refusing it'),
+  respLooseMulti: switched('run a Redis MULTI with several keys or a scan as a plain batch, which is not atomic'),
   peerHost: listenAddress('address to listen on for other nodes'),
   peerPort: port('port to listen on for other nodes', 7481),
   advertise: nullableText(

@@ -27,8 +27,11 @@ export interface Work {
 
 /** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
 const COMMIT_MS = 1000
+const lastTurns = new Map<string, Promise<void>>()
 const NO_CELLS: Cells = new Map()
-const READS_TOO_LARGE = new ReplyError('TOOLARGE the values of the transaction\'s keys are too large; nothing was written')
+const READS_TOO_LARGE = new ReplyError(
+  "TOOLARGE the values of the transaction's keys are too large; nothing was written",
+)
 const UNSETTLED = tryAgain('the keys that the script uses kept changing; nothing was written')
 
 /** The members that keep an atomic database from running transactions. Null for any other database. */
@@ -59,13 +62,16 @@ export async function runTransaction(
   const run = async (cells: Cells, nowMs: number = shared.node.nowMs()): Promise<Run | null> =>
     [...watched].every(([key, revision]) => cells.get(key)?.revision === revision) ? sequence(cells, nowMs) : null
   let cells = NO_CELLS
-  let explores = false
+  /** Whether the keys are read without locks. Such a run counts only if it finds a database without a bucket empty. */
+  let explores = mode === 'absent'
+  let endTurn: (() => void) | undefined
+  using _turn = { [Symbol.dispose]: () => endTurn?.() }
   for (let runs = 1; runs <= TRANSACTION_RUNS_MAX && performance.now() < endsAt; runs++) {
+    if (isWrite && used.length > 0) endTurn ??= await takeTurn(`${target.bucket}/${used[0]}`)
     if (target.caller.presence === 'gone') throw tryAgain('the connection is closed')
     const keys = [...new Set([...watched.keys(), ...used, ...work.keys])].slice(0, TRANSACTION_KEYS_MAX)
     let ran = null as Run | null
-    if (explores || keys.length === 0 || mode === 'absent')
-      ran = await run((cells = await read(keys, cells, execution)))
+    if (explores || keys.length === 0) ran = await run((cells = await read(keys, cells, execution)))
     else if (!isWrite) ran = await run((cells = await snapshot(keys, execution, endsAt)))
     else
       await commit(keys, execution, endsAt, async (locked, nowMs) => {
@@ -73,13 +79,14 @@ export async function runTransaction(
         return ran?.type === 'done' ? ran.changes : NO_CELLS
       })
     if (ran === null) return null
-    if (ran.type === 'done' && !explores) return ran.replies
+    const isEmpty = mode === 'absent' && cells.values().every(({ value }) => value === null)
+    if (ran.type === 'done' && (isEmpty || !explores)) return ran.replies
     if (ran.type === 'too-large' && !explores) throw REPLY_TOO_LARGE
     // Only the first missing key is certainly needed, since the run was void from there on.
     const needed = [...new Set([...watched.keys(), ...ran.keys])]
     if (needed.findIndex((key) => !cells.has(key)) >= TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
     // A script that reveals its keys one by one is followed with plain reads, which are far cheaper than locks.
-    explores = ran.type === 'lacks-key' && runs > 1 && ran.keys.length > used.length
+    explores = ran.type === 'lacks-key' && (isEmpty || (runs > 1 && ran.keys.length > used.length))
     used = ran.keys
   }
   throw performance.now() < endsAt ? UNSETTLED : tryAgain('the transaction ran out of time; nothing was written')
@@ -92,6 +99,20 @@ export async function runAlone(
   used?: readonly string[],
 ): Promise<Reply> {
   return (await runTransaction({ ...work, commands: [words] }, execution, used))?.[0] ?? null
+}
+
+/**
+ * If a key's name follows from a counter, each commit voids the runs of all scripts that compete for it. So those that
+ * start with the same key take turns on each node. Resolves with the function that ends the turn.
+ */
+async function takeTurn(name: string): Promise<() => void> {
+  const [before, { promise, resolve }] = [lastTurns.get(name), Promise.withResolvers<void>()]
+  lastTurns.set(name, promise)
+  await before
+  return () => {
+    if (lastTurns.get(name) === promise) lastTurns.delete(name)
+    resolve()
+  }
 }
 
 function requestOf({ target }: Execution, endsAt: number): TransactRequest {

@@ -147,7 +147,9 @@ describe('on three nodes', () => {
   })
 })
 
-it('sets and several keys are refused while a member runs 0.3.0, and hashes work through both versions', async ({ skip }) => {
+it('sets and several keys are refused while a member runs 0.3.0, and hashes work through both versions', async ({
+  skip,
+}) => {
   const { commit } = releaseOf('0.3.0')
   const why = whyUnavailable(commit)
   if (why !== null) return skip(why)
@@ -193,9 +195,9 @@ it('sets and several keys are refused while a member runs 0.3.0, and hashes work
     for (const one of [client, olderClient])
       expect(await one.pipeline(onTwoKeys, onOneKey)).toEqual([matching(/^-CROSSSLOT /), ':2'])
     const needsUpgrade = matching(new RegExp(`^-(?:ERR|UPGRADE) .* first: ${older.name}`))
-    expect(await client.pipeline(`MSETNX ${key} 1`, `RENAME ${key} other`, 'MULTI', `DEL ${key} other`, 'EXEC')).toEqual([
-      ...[':0', needsUpgrade, '+OK', '+QUEUED', ['*1', needsUpgrade]],
-    ])
+    expect(
+      await client.pipeline(`MSETNX ${key} 1`, `RENAME ${key} other`, 'MULTI', `DEL ${key} other`, 'EXEC'),
+    ).toEqual([...[':0', needsUpgrade, '+OK', '+QUEUED', ['*1', needsUpgrade]]])
   }
 
   await older.terminate()

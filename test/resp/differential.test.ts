@@ -289,12 +289,29 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
       using ours = await RawClient.connect(cluster.node(protocol % 3).sparePort)
       for (const client of [theirs, ours]) await client.pipeline(`HELLO ${protocol}`, 'FLUSHDB')
       const split = (...texts: string[]): Word[][] => texts.map((text) => text.split(' '))
-      const joint = split('RENAME a b', 'RENAMENX a b', 'RENAME a a', 'RENAMENX a a', 'MSETNX a 1 b 2 a 3', 'MSETNX a 1 b')
+      const joint = split(
+        'RENAME a b',
+        'RENAMENX a b',
+        'RENAME a a',
+        'RENAMENX a a',
+        'MSETNX a 1 b 2 a 3',
+        'MSETNX a 1 b',
+      )
       joint.push(...split('SUNIONSTORE b a', 'SUNIONSTORE a a', 'SUNIONSTORE ab a b'))
       const scripts = SCRIPTS_ON_KEYS.map((script) => ['EVAL', script, 2, 'a', 'b', 'ab'])
       const states = [['PING'], ['SET a 1', `EXPIRE a ${STEP_S}`], ['SADD a 5 4', 'SADD b 4 6', `EXPIRE b ${STEP_S}`]]
       states.push(['ZADD a 1 x', 'SET b 2'])
-      const shown = split('MULTI', 'MGET a b ab', 'TYPE a', 'TYPE b', 'TTL a', 'TTL b', 'SMEMBERS b', 'SMEMBERS ab', 'EXEC')
+      const shown = split(
+        'MULTI',
+        'MGET a b ab',
+        'TYPE a',
+        'TYPE b',
+        'TTL a',
+        'TTL b',
+        'SMEMBERS b',
+        'SMEMBERS ab',
+        'EXEC',
+      )
       const commands = [...joint, ...scripts].flatMap((words) =>
         states.flatMap((state) => [...split('DEL a b ab', ...state), words, ...shown]),
       )

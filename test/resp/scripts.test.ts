@@ -82,18 +82,18 @@ describe.each([
   })
 })
 
-  it('a watched transaction in a cache uses one key, whatever the client does with the error', async () => {
-    const client = await clientOf(2, CACHE)
-    const refusal = matching(/^-ERR .*one key/)
-    expect((await client.pipeline('WATCH a', 'MULTI', 'SET b 1', 'EXEC')).at(-1)).toEqual(['*1', refusal])
-    expect(await client.pipeline('WATCH a b', 'MULTI', 'SET a 1', 'EXEC', 'EXISTS a b')).toEqual([
-      refusal,
-      '+OK',
-      '+QUEUED',
-      ['*1', refusal],
-      ':0',
-    ])
-  })
+it('a watched transaction in a cache uses one key, whatever the client does with the error', async () => {
+  const client = await clientOf(2, CACHE)
+  const refusal = matching(/^-ERR .*one key/)
+  expect((await client.pipeline('WATCH a', 'MULTI', 'SET b 1', 'EXEC')).at(-1)).toEqual(['*1', refusal])
+  expect(await client.pipeline('WATCH a b', 'MULTI', 'SET a 1', 'EXEC', 'EXISTS a b')).toEqual([
+    refusal,
+    '+OK',
+    '+QUEUED',
+    ['*1', refusal],
+    ':0',
+  ])
+})
 
 it('--resp-cache creates a cache, which runs a MULTI of several keys as a batch and says that it evicts', async () => {
   const client = await clientOf(1, 5)

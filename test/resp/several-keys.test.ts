@@ -88,10 +88,13 @@ it('keeps the order of a pipeline on declared and undeclared keys', async () => 
 it('runs a script whose keys follow from a counter, from chance or from one another', async () => {
   const clients = await Promise.all(range(6).map((node) => clientOf(node)))
   const create = "local id = redis.call('incr', KEYS[1]) redis.call('set', 'link:' .. id, id + 1) return id"
-  const created = await Promise.all(clients.map((client) => client.pipeline(...range(10).map(() => ['EVAL', create, 1, 'id']))))
+  const created = await Promise.all(
+    clients.map((client) => client.pipeline(...range(10).map(() => ['EVAL', create, 1, 'id']))),
+  )
   expect(new Set(created.flat())).toEqual(new Set(range(60).map((at) => `:${at + 1}`)))
   const client = clients[0] as RawClient
-  const walk = "local at = 1 while redis.call('exists', 'link:' .. at) == 1 do at = redis.call('getdel', 'link:' .. at) end return at"
+  const walk =
+    "local at = 1 while redis.call('exists', 'link:' .. at) == 1 do at = redis.call('getdel', 'link:' .. at) end return at"
   expect(await client.pipeline(['EVAL', walk, 0], 'KEYS link:*')).toEqual(['$61', ['*0']])
   const random = "return redis.call('incr', 'random:' .. math.random(1e9) .. redis.call('spop', KEYS[1]))"
   await client.send('SADD', 'pool', ...range(500))
