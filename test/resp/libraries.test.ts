@@ -150,7 +150,16 @@ it('@keyv/redis and cache-manager store, find and delete many keys at once', WIT
 })
 
 it('redlock 5 locks several resources together or not at all', WITHIN, async () => {
-  const [first, second] = [0, 1].map((node) => new Redlock5([ioredisOf(node)], { retryCount: 0 }))
+  // The package does not export its type declarations.
+  interface Lock {
+    extend(ms: number): Promise<Lock>
+    release(): Promise<void>
+  }
+  const Locks = Redlock5 as new (
+    clients: Redis[],
+    options: object,
+  ) => { acquire(keys: string[], ms: number): Promise<Lock> }
+  const [first, second] = [new Locks([ioredisOf(0)], { retryCount: 0 }), new Locks([ioredisOf(1)], { retryCount: 0 })]
   const observer = ioredisOf(2)
   const lock = await (await first.acquire(['left', 'middle'], HOUR_MS)).extend(3 * HOUR_MS)
   await expect(second.acquire(['right', 'middle'], HOUR_MS)).rejects.toThrow('quorum')
