@@ -107,7 +107,8 @@ print(int(a.get('py-guarded')), a.exists('py-mutex'))`
 
   it('runs a pipeline on several keys', async ({ skip }) => {
     skip(python === undefined, NO_REDIS_PY)
-    const program = `print(a.pipeline().set('py-1', 1).incr('py-2').execute(), b.mget('py-1', 'py-2'))`
+    const program = `
+print(a.pipeline().set('py-1', 1).incr('py-2').execute(), b.mget('py-1', 'py-2'))`
     expect(await printed(program)).toEqual(["[True, 1] [b'1', b'1']"])
   })
 
