@@ -14,11 +14,13 @@ import { MAIN } from '../../scripts/harness/node-process.ts'
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
 /** This field is null if the planned nodes have room for all hints, which depends on the measured costs. It must exist. */
 const NULLABLE = /(?<=^quorate plan-capacity --items 1M .*\.hintSeconds): number$/
-/**
- * The changelog lists these changes since 0.2.0: a refused transaction answers an array, and a cache (database 1) runs the commands that
- * it refused. Step 18 reads what one of them writes.
- */
-const CHANGED = /^database (?:0, step 06[34]|1, step 0(?:1[2-8]|3[4-7]|4[1-57]|5[89]|6[02-4])):/
+/** The changes that the changelog lists, by the release whose recording they contradict. */
+const CHANGED: Readonly<Record<string, RegExp>> = {
+  // A refused transaction answers an array, and a cache (database 1) runs the commands that it refused. Step 18 reads what one of them writes.
+  '0.2.0': /^database (?:0, step 06[34]|1, step 0(?:1[2-8]|3[4-7]|4[1-57]|5[89]|6[02-4])):/,
+  // An atomic database runs the transaction and the script on two keys that it refused.
+  '0.3.0': /^database 0, step (?:064|117):/,
+}
 
 const today = new Facts()
 
@@ -33,7 +35,8 @@ function areasOf(version: string): readonly Area[] {
 }
 
 function missing(commit: string, area: Area): string[] {
-  const hasChanged = (fact: string): boolean => CHANGED.test(fact) && commit === releaseOf('0.2.0').commit
+  const hasChanged = (fact: string): boolean =>
+    Object.entries(CHANGED).some(([version, facts]) => facts.test(fact) && commit === releaseOf(version).commit)
   return recorded(commit, area).filter((fact) => !hasChanged(fact) && !today.has(area, fact.replace(NULLABLE, '')))
 }
 

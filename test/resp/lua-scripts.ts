@@ -89,6 +89,7 @@ local first, second = KEYS[1], KEYS[2] return { redis.call('type', first), redis
 for _, key in ipairs(KEYS) do redis.call('append', key, 'x') end return #KEYS
 redis.call('set', ARGV[1], 'kept') redis.call('hset', 'b', 'f', 1) error('after two writes')
 return { redis.pcall('rename', 'a', ARGV[1]), redis.pcall('renamenx', ARGV[1], 'b'), redis.call('msetnx', 'a', 1, ARGV[1], 2) }
+redis.call('del', 'a') for n = 1, 3 do redis.call('sadd', 'a', n) end redis.call('sunionstore', 'ab', 'a') redis.call('rename', 'a', 'b') redis.call('sadd', 'a', 4) redis.call('sadd', 'b', 5) return { redis.call('smembers', 'a'), redis.call('smembers', 'b'), redis.call('smembers', 'ab') }
 redis.call('set', 'a', ARGV[1]) return redis.pcall('get', redis.call('get', 'a'))
 local next = redis.call('get', ARGV[1]) if next == '41' or next == '1' then return redis.call('setnx', 'user:' .. next, 'a') end
 local all = {} for _, key in ipairs { 'a', 'b', 'ab', ARGV[1] } do all[#all + 1] = redis.call('get', key):len() end return all

@@ -75,7 +75,12 @@ function encodeLater<Value>(type: CollectionType<Value>, collection: Collection<
   return content
 }
 
-function encodeNow<Value>(type: CollectionType<Value>, values: ReadonlyMap<string, Value>, bytesMax: number): Content {
+/** Throws if the value would be too large. */
+export function encodeNow<Value>(
+  type: CollectionType<Value>,
+  values: ReadonlyMap<string, Value>,
+  bytesMax: number,
+): Content {
   // The encoding can be six times as long as the members, so it is not built if they cannot fit.
   let bytes = 0
   for (const [member, value] of values)

@@ -1,6 +1,6 @@
 // The commands that change several keys together. In an atomic database each is a transaction.
 
-import { encodeCollection, SET } from '../../core/atomic/collections.ts'
+import { SET } from '../../core/atomic/collections.ts'
 import { GET, STAT, type Step } from '../../core/atomic/steps.ts'
 import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
 import { needsAtomic } from '../databases.ts'
@@ -12,7 +12,7 @@ import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
 import { olderMembersOf, runAlone } from '../several-keys.ts'
 import { contentOf, keyOf, wordOf, wrongArity } from './arguments.ts'
-import { collectionIn, SETS_LEVEL } from './collections.ts'
+import { collectionIn, encodeNow, SETS_LEVEL } from './collections.ts'
 import type { Context, KeyCommand, Shared } from './command.ts'
 import { DELETE, keysOf, onKey, programPlan, writing } from './plans.ts'
 
@@ -77,10 +77,13 @@ function renaming(condition: 'always' | 'absent'): KeyCommand {
 function sunionstore(words: Words, drafts: Drafts): Reply {
   const target = drafts.of(keyOf(words[1]))
   const union = new Map<string, true>()
-  for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word)))))
+  const { valueBytesMax } = drafts.limits
+  for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word))))) {
     for (const member of collectionIn(SET, source.apply(GET)).members) union.set(member, true)
-  const content = encodeCollection(SET, union)
-  target.requireRoom(content.bytes.length)
+    // The encoding of this many members is too large already.
+    if (union.size * '"",'.length > valueBytesMax) break
+  }
+  const content = encodeNow(SET, union, valueBytesMax)
   target.apply(union.size === 0 ? DELETE : { ...GET, op: 'put', content })
   return union.size
 }
