@@ -31,6 +31,8 @@ import type {
   RemoveOptions,
   RequestOptions,
   SetOptions,
+  TransactionIncrementOptions,
+  TransactionSetOptions,
   UpdateOptions,
   ValueOptions,
   WaitOptions,
@@ -65,7 +67,18 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<boolean>
 }
 
-/** Calls for one key through one client take effect in the order in which they were made. */
+/** The keys of a bucket during one run of a transaction's function. Reads see the run's own writes. */
+export interface Transaction<T> {
+  get(key: string): Promise<T | undefined>
+  /** Returns the values in the order of the keys. */
+  getMany(keys: Iterable<string>): Promise<(T | undefined)[]>
+  set(key: string, value: T, options?: TransactionSetOptions): void
+  delete(key: string): void
+  /** Adds `by` (default 1) without reading the key, so a concurrent change of it does not make the function run again. */
+  increment(key: string, by?: number | bigint, options?: TransactionIncrementOptions): void
+}
+
+/** Except for transactions, calls for one key through one client take effect in the order in which they were made. */
 export interface Bucket<T> {
   readonly name: string
   /** Returns the value, merged if the key has siblings. */
@@ -104,6 +117,11 @@ export interface Bucket<T> {
     change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
     options?: UpdateOptions,
   ): Promise<T>
+  /**
+   * Runs `body` on several keys of an atomic bucket, and returns its result. Its writes take effect at one instant, or not at
+   * all if it throws. It runs again if a key that it read has changed, until the timeout, so it must have no other effects.
+   */
+  transaction<R>(body: (tx: Transaction<T>) => R | PromiseLike<R>, options?: WaitOptions): Promise<R>
   /** Stores the value if the key has none, in an atomic bucket. Returns true for exactly one caller. */
   create(key: string, value: T, options?: ValueOptions): Promise<boolean>
   /** Waits until this caller alone holds the key, in an atomic bucket. The lock renews itself and is not reentrant. */

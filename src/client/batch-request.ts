@@ -1,11 +1,12 @@
-// Carries out many operations as one `POST /v1/batch` in MessagePack.
+// Carries out many operations as one `POST /v1/batch` in MessagePack. A transaction has the same format.
 
 import { Packr } from 'msgpackr'
 import { unpack } from '../message-pack.ts'
 import { integerOf } from './data-types.ts'
 import type { Channel } from './endpoint.ts'
-import { decodeHeader, failureOfResponse } from './http.ts'
+import { decodeHeader, failureOfResponse, type HttpRequest, type HttpResponse } from './http.ts'
 import {
+  type Failure,
   failureOf,
   type Fields,
   isRecord,
@@ -40,13 +41,11 @@ export async function sendBatch(
     const results = others.length > 0 ? await sendBatch(endpoint, others, operationTimeoutMs, timeoutMs) : []
     return results === 'unsupported' ? results : operations.map((one) => results[others.indexOf(one)] ?? 'alone')
   }
-  const headers = {
-    'content-type': MESSAGE_PACK,
-    'quorate-timeout': String(nodeTimeoutMs(operationTimeoutMs)),
-    'quorate-deadline': String(endpoint.clock.after(timeoutMs)),
-  }
-  const body = packr.pack({ ops: operations.map((operation) => fieldsOf(operation, endpoint)) })
-  const response = await endpoint.send({ method: 'POST', path: '/v1/batch', headers, body }, timeoutMs)
+  const ops = operations.map((operation) => fieldsOf(operation, endpoint))
+  const response = await endpoint.send(
+    packedRequest(endpoint, '/v1/batch', ops, operationTimeoutMs, timeoutMs),
+    timeoutMs,
+  )
   const forAll = (result: Result | Alone): (Result | Alone)[] => operations.map(() => result)
   if (!response.ok) return forAll(response)
   if (response.status === 404 || response.status === 405) return 'unsupported'
@@ -55,14 +54,40 @@ export async function sendBatch(
     // A batch that is refused whole, for example by a proxy's size limit, must not fail operations that are valid.
     return forAll(failure.fault === 'request' && failure.outcome === 'not-applied' ? 'alone' : failure)
   }
+  const results = resultsIn(response, operations)
+  return 'ok' in results ? forAll(results) : results
+}
+
+export function packedRequest(
+  { clock }: Channel,
+  path: string,
+  ops: readonly Fields[],
+  operationTimeoutMs: number,
+  timeoutMs: number,
+): HttpRequest {
+  const headers = {
+    'content-type': MESSAGE_PACK,
+    'quorate-timeout': String(nodeTimeoutMs(operationTimeoutMs)),
+    'quorate-deadline': String(clock.after(timeoutMs)),
+  }
+  return { method: 'POST', path, headers, body: packr.pack({ ops }) }
+}
+
+/** Decodes a response with status 200. The replay of a transaction has no results. */
+export function resultsIn(
+  { body }: HttpResponse,
+  operations: readonly Operation[],
+  mayBeReplay = false,
+): (Result | Alone)[] | Failure {
   try {
-    const decoded: unknown = unpack(packr, response.body)
-    const results = isRecord(decoded) ? decoded['results'] : null
+    const decoded: unknown = unpack(packr, body)
+    const { results, replayed } = isRecord(decoded) ? decoded : {}
+    if (mayBeReplay && replayed === true) return []
     if (!Array.isArray(results) || results.length !== operations.length || !results.every(isRecord))
-      return forAll(malformed('it does not have a result for each operation'))
+      return malformed('it does not have a result for each operation')
     return results.map((result, index) => resultOf(result, operations[index]))
   } catch (error) {
-    return forAll(malformed('it is not MessagePack', error))
+    return malformed('it is not MessagePack', error)
   }
 }
 
@@ -73,7 +98,7 @@ function mayLoseMark({ bucket, key, content, isCopy }: Operation): boolean {
   return [bucket, key, ...(isCopy ? meta.map(decodeHeader) : meta)].some(isLongAndMarked)
 }
 
-function fieldsOf(operation: Operation, { clock }: Channel): Record<string, unknown> {
+export function fieldsOf(operation: Operation, { clock }: Channel): Record<string, unknown> {
   const { op, bucket, key, context, r, w, sloppy, content, ttlMs, expiresAtMs } = operation
   const fields: Record<string, unknown> = { op, bucket, key }
   if (context !== undefined) fields['context'] = context
@@ -116,7 +141,8 @@ function resultOf(fields: Fields, operation: Operation | undefined): Result | Al
     }
   const receipt = parseReceipt(text)
   if (receipt === null) return malformed('a result has no receipt')
-  const values = operation?.op === 'get' && status !== 404 ? siblingsIn(fields, operation.isCopy) : NO_VALUES
+  const values =
+    operation?.op === 'get' && (status === 200 || status === 300) ? siblingsIn(fields, operation.isCopy) : NO_VALUES
   if (values === null) return 'alone'
   return {
     ok: true,

@@ -2,7 +2,7 @@
 // the result.
 
 import { randomUUID } from 'node:crypto'
-import type { Bucket, Lock } from './api.ts'
+import type { Bucket, Lock, Transaction } from './api.ts'
 import {
   beforeWrite,
   checkFlag,
@@ -33,6 +33,7 @@ import type { Locks } from './locks.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
 import type { Session } from './session.ts'
 import { unquoted } from './single-request.ts'
+import { transact, type TransactionBucket } from './transaction.ts'
 import type {
   BucketOptions,
   CallOptions,
@@ -57,14 +58,18 @@ import type {
   SetOptions,
   UpdateOptions,
   ValueOptions,
+  WaitOptions,
   WatchOptions,
   WriteResult,
 } from './types.ts'
 import { update } from './update.ts'
 import { expiryOf, Values } from './values.ts'
 
-const CALL = ['r', 'w', 'sloppy', 'timeout', 'signal']
-const VALUE = ['ttl', 'expiresAt', 'meta', 'contentType', 'contentEncoding', ...CALL]
+const WAIT = ['timeout', 'signal']
+const CALL = ['r', 'w', 'sloppy', ...WAIT]
+const EXPIRY = ['ttl', 'expiresAt']
+const STORED = [...EXPIRY, 'meta', 'contentType', 'contentEncoding']
+const VALUE = [...STORED, ...CALL]
 const UPDATE = [...VALUE, 'keepTtl', 'keepMeta']
 const COMPUTE = [...VALUE, 'lease', 'onError']
 const GET = ['context', ...CALL]
@@ -232,6 +237,43 @@ export class BucketHandle<T> implements Bucket<T> {
       }),
     )
     return next as T
+  }
+
+  async transaction<R>(body: (tx: Transaction<T>) => R | PromiseLike<R>, options: WaitOptions = {}): Promise<R> {
+    beforeWrite(() => {
+      if (typeof body !== 'function') throw invalid(`transaction takes a function (got ${shown(body)})`)
+      checkOptions(options, WAIT)
+    })
+    const { timeout = this.#defaults.timeout, signal } = options
+    const describe = (): string => `transaction in bucket ${shown(this.name)}`
+    return this.#session.call(describe, true, { timeout, signal }, (call) =>
+      transact(this.#session, call, this.#inTransaction(call), body),
+    )
+  }
+
+  #inTransaction(call: Call): TransactionBucket<T> {
+    const session = this.#session
+    const bucket = this.name
+    const expiring = (key: string, options: ValueOptions, known: readonly string[]) => {
+      checkOptions(options, known)
+      return { bucket, key, ...expiryOf(options, this.#defaults.ttl) }
+    }
+    return {
+      name: bucket,
+      keysOf: (keys) => keysOf('getMany', keys),
+      read: (key) => {
+        const get: Operation = { op: 'get', bucket, key }
+        const job = { call, isWrite: false, shares: () => sharing(get), run: () => read(session, call, get) }
+        return session.queues.run(keyId(bucket, key), job)
+      },
+      decode: (key, stored) => this.#values.value(key, stored),
+      put: (key, value, options) => ({
+        op: 'put',
+        ...expiring(key, options, STORED),
+        content: this.#values.encode(key, value, options),
+      }),
+      increment: (key, by, options) => ({ op: 'increment', ...expiring(key, options, EXPIRY), by: amountOf(by) }),
+    }
   }
 
   async create(key: string, value: T, options: ValueOptions = {}): Promise<boolean> {

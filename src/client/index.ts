@@ -1,6 +1,6 @@
 // The entry point `quorate/client`.
 
-export type { Bucket, Client, Lock } from './api.ts'
+export type { Bucket, Client, Lock, Transaction } from './api.ts'
 export { connect, createClient } from './client.ts'
 export {
   AbortError,

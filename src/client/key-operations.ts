@@ -157,7 +157,7 @@ export async function write(session: Session, call: Call, operation: Operation):
 }
 
 /** Throws unless the bucket is atomic, or its first write makes it so. Cached settings are trusted only if they say that it is. */
-async function requireAtomic(session: Session, call: Call, bucket: string, verb: string): Promise<void> {
+export async function requireAtomic(session: Session, call: Call, bucket: string, verb: string): Promise<void> {
   const preparing = session.settings.prepare(bucket, call)
   if (preparing !== null) await preparing
   for (let asked = 1; session.settings.known(bucket)?.isAtomic !== true; asked++) {

@@ -69,6 +69,11 @@ export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | '
   readonly idempotencyKey?: string | undefined
 }
 
+export type TransactionSetOptions = Omit<ValueOptions, keyof CallOptions>
+
+/** The expiry applies only if the increment creates the key. */
+export type TransactionIncrementOptions = Pick<ValueOptions, 'ttl' | 'expiresAt'>
+
 export interface RemoveOptions extends ChangeOptions {
   /** Removes only what the read that returned this context saw. Default: what is stored now. */
   readonly context?: string | undefined

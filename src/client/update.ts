@@ -52,7 +52,7 @@ export async function update(
       if (!(isAtomic ? isConflict(error, 'precondition-failed') && !call.isInDoubt : isFull)) throw error
     }
     if (!isAtomic) await backOff(call, round, 0)
-    else await afterConflict(call, put, round, clock.now() - startedAt)
+    else await afterConflict(call, `update of ${shownKey(put.bucket, put.key)}`, round, clock.now() - startedAt)
   }
 }
 
@@ -75,15 +75,15 @@ async function writeUnlessAtomic(session: Session, call: Call, put: Operation, f
   return mode === 'lww' ? mode : 'siblings'
 }
 
-function conditionOn({ values, etag }: Success): Partial<Operation> {
+export function conditionOn({ values, etag }: Success): Partial<Operation> {
   return values.length === 0 || etag === null ? { ifNoneMatch: '*' } : { ifMatch: etag }
 }
 
 /** Gives up while no write is in flight if the time is too short for another try, so that the outcome is known. */
-async function afterConflict(call: Call, { bucket, key }: Operation, round: number, tryMs: number): Promise<void> {
+export async function afterConflict(call: Call, described: string, round: number, tryMs: number): Promise<void> {
   const waitMs = Math.random() * Math.min(BACKOFF_MS_MAX, tryMs * Math.min(2 ** round, BACKOFF_TRIES_MAX))
   if (clock.now() + waitMs + tryMs < call.deadline) return call.pause(waitMs)
-  const what = `update of ${shownKey(bucket, key)} timed out after ${call.timeoutMs} ms`
+  const what = `${described} timed out after ${call.timeoutMs} ms`
   const why = `another write came first in each of ${round + 1} tries; nothing was written`
   throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })
 }

@@ -49,6 +49,7 @@ import { memberRoutes } from './routes/members.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
 import { processRoutes } from './routes/process.ts'
+import { TRANSACTION_ROUTE, transactionRoute, TRANSACTIONS_PATH } from './routes/transactions.ts'
 import { watchRoute } from './routes/watch.ts'
 import type { ServerCertificate } from './tls-termination.ts'
 import { validatingFastify } from './validation.ts'
@@ -330,6 +331,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   await app.register((scope, _options, done) => {
+    transactionRoute(scope, { node, service, limits, bodies, decoder, responses, onSent: record })
+    done()
+  })
+  await app.register((scope, _options, done) => {
     takeJson(scope, CHANGES_BODY_BYTES_MAX)
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, request.routeOptions.url ?? '', status)
@@ -372,7 +377,8 @@ const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
 /** Only these routes are subject to admission control, so health checks, metrics and administration always work. */
 function isForService(request: FastifyRequest): boolean {
   const { url } = request
-  return (url.startsWith('/v1/kv/') || url.startsWith(CHANGES_PATH) || pathOf(url) === BATCH_ROUTE) && !request.is404
+  const isInBucket = url.startsWith('/v1/kv/') || url.startsWith(CHANGES_PATH) || url.startsWith(TRANSACTIONS_PATH)
+  return (isInBucket || pathOf(url) === BATCH_ROUTE) && !request.is404
 }
 
 function resumesStream(request: FastifyRequest): boolean {
@@ -382,7 +388,7 @@ function resumesStream(request: FastifyRequest): boolean {
 }
 
 function trafficKindOf(method: string, route: string): TrafficKind | null {
-  if (route === BATCH_ROUTE) return 'batches'
+  if (route === BATCH_ROUTE || route === TRANSACTION_ROUTE) return 'batches'
   if (!route.startsWith('/v1/kv/')) return null
   return method === 'GET' || method === 'HEAD' ? 'reads' : 'writes'
 }

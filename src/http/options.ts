@@ -27,8 +27,8 @@ import {
   word,
 } from './option-values.ts'
 
-/** `batch` stands for the headers and query of a batch, which are the defaults of its operations. */
-const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch'] as const
+/** `batch` and `transaction` stand for the headers and query of those requests, which their operations inherit. */
+const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch', 'transaction'] as const
 const WRITE = [...EXPIRING, 'delete'] as const
 const KEY = [...WRITE, 'get'] as const
 const LEASE = ['renew', 'release'] as const
@@ -128,7 +128,7 @@ export const OPTIONS = {
   relaxLimits: option(
     { parameter: 'relaxLimits' },
     BOOLEAN,
-    EXPIRING,
+    EXPIRING.filter((name) => name !== 'transaction'),
     'Lets a copy of a key exceed the limits on siblings, collections and counters, as concurrent writes can. A batch then also stores content types and metadata that do not fit in headers.',
   ),
   idempotencyKey: option(
@@ -200,7 +200,7 @@ export const OPTIONS = {
   meta: option(
     { header: 'quorate-meta-*', field: 'meta' },
     { ...TEXT, schema: Type.Record(text(), text()) },
-    ['put', 'batch'],
+    ['put', 'batch', 'transaction'],
     `Any number of names and values, which are stored and returned with the value. Without the headers’ prefix, they may total ${SERVICE_LIMITS.metaBytesMax} bytes.`,
   ),
   prefer: option(

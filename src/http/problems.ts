@@ -49,6 +49,7 @@ export const PROBLEMS = {
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
   'collection-too-large': { status: 413, title: 'The set or map would exceed a limit' },
   'batch-too-large': { status: 413, title: 'The batch exceeds a limit' },
+  'transaction-too-large': { status: 413, title: 'The transaction exceeds a limit' },
   'result-too-large': { status: 413, title: 'The result does not fit in the response of its batch' },
   'key-too-long': { status: 414, title: 'The bucket, key or prefix is too long' },
   'unsupported-media-type': { status: 415, title: 'The body must be application/json' },

@@ -85,7 +85,10 @@ export function readCommonOptions({ principal, raw, query }: OptionSource): Omit
 }
 
 /** Adds the time that a retry waited on this node to its age, since its key may have forgotten the write meanwhile. */
-export function ageRetry(request: { readonly key: string; retryAgeMs?: number | undefined }, waitedMs: number): void {
+export function ageRetry(
+  request: { readonly bucket: string; retryAgeMs?: number | undefined },
+  waitedMs: number,
+): void {
   if (request.retryAgeMs)
     request.retryAgeMs = Math.min(request.retryAgeMs + Math.ceil(waitedMs), TTL_SECONDS_MAX * 1000)
 }

@@ -309,6 +309,7 @@ export const ProblemJson = Type.Object(
     status: integer(),
     detail: text(),
     code: Type.Unsafe<string>({ type: 'string', enum: Object.keys(PROBLEMS) }),
+    index: optional(integer('In a transaction: the position of the operation that failed, counted from 0.')),
   },
   { $id: 'Problem', additionalProperties: true, description: 'RFC 9457 problem details.' },
 )

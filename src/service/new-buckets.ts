@@ -4,7 +4,7 @@
 // Invariant: a write that the new mode would refuse creates nothing, so the application can still choose another mode.
 
 import type { Method } from '../coordinator/calls.ts'
-import type { DeleteOptions } from '../coordinator/operations.ts'
+import { type DeleteOptions, isReading, type TransactOptions } from '../coordinator/operations.ts'
 import type { NewBucketMode, NodeApi } from '../node/api.ts'
 import { type Rejected, rejected } from './requests.ts'
 
@@ -12,7 +12,8 @@ export type NewBucketPolicy = 'siblings' | NewBucketMode | 'refuse'
 
 type NewBucketsNode = Pick<NodeApi, 'getBucket' | 'generationOf' | 'prepareFirstWrite'>
 
-type Write = Pick<DeleteOptions, 'bucket' | 'timeoutMs' | 'expectConflict' | 'precondition' | 'lease'>
+type Write = Pick<DeleteOptions, 'bucket' | 'timeoutMs' | 'expectConflict' | 'precondition' | 'lease'> &
+  Partial<Pick<TransactOptions, 'ops' | 'program'>>
 
 /** A mirror keeps its cursor here, with a token that may not create buckets. */
 const MIRROR_BUCKET = 'quorate-mirror'
@@ -25,6 +26,7 @@ const MODES: Partial<Record<Method, readonly NewBucketMode[]>> = {
   touch: BOTH,
   increment: ['atomic'],
   execute: ['atomic'],
+  transact: ['atomic'],
   update: [],
 }
 
@@ -52,7 +54,7 @@ export class NewBuckets {
     const { bucket, expectConflict: expected } = write
     const policy = this.#policy
     const modes = MODES[method]
-    if (modes === undefined) return null
+    if (modes === undefined || (write.program === undefined && write.ops?.every(isReading))) return null
     if (expected === 'siblings' || (policy === 'refuse' && expected === undefined)) return this.#wait(write, null)
     if (policy === 'refuse' || !modes.includes(policy)) return null
     if (write.lease !== undefined || write.precondition?.type === 'match') return null

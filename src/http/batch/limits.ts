@@ -3,6 +3,11 @@
 export const BATCH_OPERATIONS_MAX = 1000
 export const BATCH_BYTES_MAX: number = 8 * 1024 * 1024
 
+/** Limits the body of a transaction. It leaves room for `--value-bytes-max` of writes in base64. */
+export function transactionBytesMax(valueBytesMax: number): number {
+  return Math.max(BATCH_BYTES_MAX, 2 * valueBytesMax)
+}
+
 /** Limits the entity tags, which are parsed again for each operation even if they come from a header. */
 export const BATCH_TAGS_CHARS_MAX = 1024
 

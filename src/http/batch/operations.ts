@@ -121,7 +121,11 @@ function write<M extends 'put' | 'delete' | 'touch' | 'increment'>(
   return { name, isWrite: true, parse }
 }
 
-function readIncrement(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): RequestOf<'increment'> {
+export function readIncrement(
+  fields: Fields,
+  defaults: Defaults,
+  conditions: IncomingHttpHeaders,
+): RequestOf<'increment'> {
   return Object.assign(readWriteWithTtl(fields, defaults, conditions), { by: readAmount(fields['by'] ?? undefined) })
 }
 
@@ -159,10 +163,7 @@ export type Entry =
 
 /** Throws a `Refusal` if the batch as a whole is malformed. A malformed operation only becomes a refused entry. */
 export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] {
-  if (!isFields(body)) throw new Refusal('bad-body', 'the body must be an object such as {"ops": [{"op": "get", …}]}')
-  const { ops } = body
-  if (!Array.isArray(ops)) throw badField('ops', 'an array of operations', ops)
-  refuseUnknown(body, BATCH_FIELD_NAMES)
+  const ops = operationsOf(body)
   if (ops.length > BATCH_OPERATIONS_MAX) {
     const detail = `a batch has at most ${BATCH_OPERATIONS_MAX} operations (got ${ops.length}); split it`
     throw new Refusal('batch-too-large', detail)
@@ -171,6 +172,14 @@ export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] 
 }
 
 const BATCH_FIELD_NAMES: ReadonlySet<string> = new Set(['ops'])
+
+export function operationsOf(body: unknown): readonly unknown[] {
+  if (!isFields(body)) throw new Refusal('bad-body', 'the body must be an object such as {"ops": [{"op": "get", …}]}')
+  const { ops } = body
+  if (!Array.isArray(ops)) throw badField('ops', 'an array of operations', ops)
+  refuseUnknown(body, BATCH_FIELD_NAMES)
+  return ops
+}
 
 function parseEntry(fields: unknown, defaults: Defaults): Entry {
   let kind: OperationKind | null = null
@@ -190,11 +199,12 @@ function parseEntry(fields: unknown, defaults: Defaults): Entry {
 
 const NAME_CHARS_MAX = 80
 
-function refuseUnknown(fields: Fields, known: ReadonlySet<string>): void {
+/** The error suggests only the names in `offered`. */
+export function refuseUnknown(fields: Fields, known: ReadonlySet<string>, offered: ReadonlySet<string> = known): void {
   for (const name in fields) {
     if (known.has(name)) continue
-    const nearest = [...known].find((one) => isNearMiss(name, one))
-    const hint = nearest === undefined ? `the properties are: ${[...known].join(', ')}` : `did you mean ${nearest}?`
+    const nearest = [...offered].find((one) => isNearMiss(name, one))
+    const hint = nearest === undefined ? `the properties are: ${[...offered].join(', ')}` : `did you mean ${nearest}?`
     const properties = [name.slice(0, NAME_CHARS_MAX)]
     throw new Refusal('unknown-property', `unknown property ${quoted(name)}; ${hint}`, { fields: { properties } })
   }

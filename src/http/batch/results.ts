@@ -34,12 +34,16 @@ export interface Result {
   [field: string]: unknown
 }
 
-/** State shared by the operations of one batch. */
-export interface BatchScope {
+/** State shared by the results of one response. */
+export interface ResultScope {
   readonly node: NodeApi
+  readonly space: ResponseSpace
+}
+
+/** State shared by the operations of one batch. */
+export interface BatchScope extends ResultScope {
   readonly calls: PlainCalls
   readonly decoder: Decoder
-  readonly space: ResponseSpace
 }
 
 /** The request of an operation, with its preconditions as headers. */
@@ -60,12 +64,12 @@ export function problemResult({ code, detail, fields, headers }: Problem): Resul
   return result
 }
 
-export function failureResult(scope: BatchScope, asked: Asked, outcome: Failure | Rejected): Result {
+export function failureResult(scope: ResultScope, asked: Asked, outcome: Failure | Rejected): Result {
   if (outcome.type === 'rejected') return problemResult(refusalOfRejected(outcome))
   return withReceipt(problemResult(problemOfFailure(outcome, asked.conditions)), scope, asked, outcome)
 }
 
-export function withReceipt(result: Result, { node }: BatchScope, { request }: Asked, outcome: Receipted): Result {
+export function withReceipt(result: Result, { node }: ResultScope, { request }: Asked, outcome: Receipted): Result {
   result['receipt'] = formatReceipt(outcome.receipt)
   if (outcome.revision !== undefined) result['revision'] = outcome.revision
   if (outcome.explain !== undefined) result['explain'] = explainOf(node, request, outcome)
@@ -73,7 +77,7 @@ export function withReceipt(result: Result, { node }: BatchScope, { request }: A
 }
 
 export function getResult(
-  scope: BatchScope,
+  scope: ResultScope,
   asked: Asked,
   resolves: boolean,
   outcome: GetResult,
@@ -86,7 +90,7 @@ export function getResult(
   return withReceipt(result, scope, asked, outcome)
 }
 
-export function leaseReadResult(scope: BatchScope, asked: Asked, outcome: LeaseReadResult): Result {
+export function leaseReadResult(scope: ResultScope, asked: Asked, outcome: LeaseReadResult): Result {
   if (!('lease' in outcome)) return failureResult(scope, asked, outcome)
   const { lease } = outcome
   const result = getResult(scope, asked, false, outcome, lease)
@@ -96,7 +100,7 @@ export function leaseReadResult(scope: BatchScope, asked: Asked, outcome: LeaseR
   return result
 }
 
-function foundResult({ space }: BatchScope, asked: Asked, resolves: boolean, found: FoundResult): Result {
+function foundResult({ space }: ResultScope, asked: Asked, resolves: boolean, found: FoundResult): Result {
   const { request, conditions } = asked
   const { context, aliases } = found
   const etag = `"${found.etag}"`
@@ -129,7 +133,7 @@ function foundResult({ space }: BatchScope, asked: Asked, resolves: boolean, fou
   }
 }
 
-export function putResult(scope: BatchScope, asked: Asked, outcome: PutResult): Result {
+export function putResult(scope: ResultScope, asked: Asked, outcome: PutResult): Result {
   if (outcome.type !== 'stored') return failureResult(scope, asked, outcome)
   const { created, context, version, siblings, etag } = outcome
   const result: Result = { status: created ? 201 : 204, version: formatDot(version), siblingCount: siblings }
@@ -137,7 +141,7 @@ export function putResult(scope: BatchScope, asked: Asked, outcome: PutResult): 
   return withReceipt(result, scope, asked, outcome)
 }
 
-export function deleteResult(scope: BatchScope, asked: Asked, outcome: DeleteResult): Result {
+export function deleteResult(scope: ResultScope, asked: Asked, outcome: DeleteResult): Result {
   if (outcome.type !== 'deleted') return failureResult(scope, asked, outcome)
   const result: Result = { status: 204, superseded: outcome.receipt.superseded ?? 0 }
   if (outcome.context !== null) result['context'] = outcome.context
@@ -145,14 +149,14 @@ export function deleteResult(scope: BatchScope, asked: Asked, outcome: DeleteRes
   return withReceipt(result, scope, asked, outcome)
 }
 
-export function touchResult(scope: BatchScope, asked: Asked, outcome: TouchResult): Result {
+export function touchResult(scope: ResultScope, asked: Asked, outcome: TouchResult): Result {
   if (outcome.type !== 'touched') return getResult(scope, asked, false, outcome)
   const result: Result = { status: 204 }
   addWritten(result, outcome.context, outcome.etag, outcome.expiresAtMs)
   return withReceipt(result, scope, asked, outcome)
 }
 
-export function incrementResult(scope: BatchScope, asked: Asked, outcome: IncrementResult): Result {
+export function incrementResult(scope: ResultScope, asked: Asked, outcome: IncrementResult): Result {
   if (outcome.type !== 'incremented') return failureResult(scope, asked, outcome)
   const result: Result = { status: 200, value: jsonInteger(outcome.value) }
   addWritten(result, null, outcome.etag, outcome.expiresAtMs)
@@ -160,7 +164,7 @@ export function incrementResult(scope: BatchScope, asked: Asked, outcome: Increm
 }
 
 /** The update is already applied, so a value that does not fit is left out instead of failing the result. */
-export function updateResult(scope: BatchScope, asked: Asked, outcome: UpdateResult): Result {
+export function updateResult(scope: ResultScope, asked: Asked, outcome: UpdateResult): Result {
   if (outcome.type !== 'updated') return failureResult(scope, asked, outcome)
   const { body, created, context, etag, expiresAtMs } = outcome
   const result: Result = { status: 200, created }

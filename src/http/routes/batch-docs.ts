@@ -1,13 +1,15 @@
-// The OpenAPI entry of POST /v1/batch.
+// The OpenAPI entries of POST /v1/batch and POST /v1/transactions/{bucket}.
 
 import type { FastifySchema } from 'fastify'
 import { type TSchema, Type } from 'typebox'
 import { optional, text, flag, integer, listOf, only } from '../../schemas/parts.ts'
+import { TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from '../../service/limits.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUE_BYTES_MAX } from '../batch/limits.ts'
 import { OPERATIONS } from '../batch/operations.ts'
-import { COMMON_PROBLEMS, problemDocs } from '../docs.ts'
+import { BATCH_ONLY_FIELDS, TRANSACTION_OPERATIONS } from '../batch/transaction.ts'
+import { COMMON_PROBLEMS, headerDocs, problemDocs } from '../docs.ts'
 import { requestSchemas } from '../options.ts'
-import { OPERATION_FIELDS, SiblingJson, VERSION_FIELDS } from '../schemas.ts'
+import { BucketPath, OPERATION_FIELDS, SiblingJson, VERSION_FIELDS } from '../schemas.ts'
 
 const OperationJson = only({
   op: Type.Unsafe<string>({ type: 'string', enum: OPERATIONS.map(({ name }) => name) }),
@@ -47,6 +49,16 @@ const inBothFormats = (schema: TSchema): Record<string, { readonly schema: TSche
   'application/msgpack': { schema },
 })
 
+const BODY_PROBLEMS = [
+  ...COMMON_PROBLEMS.filter((code) => code !== 'value-too-large'),
+  'bad-query',
+  'bad-body',
+  'bad-quorum',
+  'unsupported-media-type',
+  'unsupported-encoding',
+  'unknown-property',
+] as const
+
 export const BATCH_SCHEMA: FastifySchema = {
   tags: ['keys'],
   summary: 'Runs many operations on keys',
@@ -61,16 +73,58 @@ export const BATCH_SCHEMA: FastifySchema = {
       description: 'One result for each operation, in order, each with its own status.',
       content: inBothFormats(Type.Object({ results: listOf(ResultJson) })),
     },
+    ...problemDocs(...BODY_PROBLEMS, 'batch-too-large', 'result-too-large'),
+  },
+}
+
+const TransactionOperationJson = only({
+  op: Type.Unsafe<string>({ type: 'string', enum: TRANSACTION_OPERATIONS }),
+  ...Object.fromEntries(Object.entries(OPERATION_FIELDS).filter(([name]) => !(name in BATCH_ONLY_FIELDS))),
+})
+
+const CommittedJson = Type.Object({
+  results: optional(listOf(ResultJson, 'One result for each operation, in order. A replay has none.')),
+  replayed: optional(flag('True if an earlier request with this Idempotency-Key had committed.')),
+})
+
+export const TRANSACTION_SCHEMA: FastifySchema = {
+  tags: ['keys'],
+  summary: 'Runs operations on several keys of an atomic bucket at one instant, or not at all',
+  operationId: 'transaction',
+  description: `The operations run in order, and each sees the earlier ones. A \`check\` only has a condition. If a condition or an operation fails, nothing is written, and the response is that operation’s problem with its position as \`index\`. A \`get\` of a missing key is a result with status 404, not a failure. At most ${TRANSACTION_KEYS_MAX} keys, ${TRANSACTION_OPS_MAX} operations and \`--value-bytes-max\` of writes. Idempotency-Key covers the whole transaction. One that writes needs the \`write\` scope. Fields and formats are those of a batch.`,
+  params: BucketPath,
+  ...requestSchemas('transaction'),
+  body: {
+    content: inBothFormats(only({ ops: Type.Array(TransactionOperationJson, { maxItems: TRANSACTION_OPS_MAX }) })),
+  },
+  response: {
+    200: {
+      description: 'The transaction has committed.',
+      headers: headerDocs('Quorate-Receipt', 'Quorate-Explain'),
+      content: inBothFormats(CommittedJson),
+    },
     ...problemDocs(
-      ...COMMON_PROBLEMS.filter((code) => code !== 'value-too-large'),
-      'bad-query',
-      'bad-body',
-      'bad-quorum',
-      'batch-too-large',
-      'result-too-large',
-      'unsupported-media-type',
-      'unsupported-encoding',
-      'unknown-property',
+      ...BODY_PROBLEMS,
+      'bad-key',
+      'bad-context',
+      'not-found',
+      'no-such-bucket',
+      'wrong-cluster',
+      'wrong-bucket-mode',
+      'upgrade-required',
+      'not-an-integer',
+      'integer-overflow',
+      'precondition-failed',
+      'transaction-too-large',
+      'value-too-large',
+      'key-too-long',
+      'idempotency-mismatch',
+      'meta-too-large',
+      'quorum-not-met',
+      'members-unreachable',
+      'deadline-passed',
+      'retry-too-old',
+      'storage-full',
     ),
   },
 }

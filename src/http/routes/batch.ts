@@ -57,15 +57,7 @@ const NOT_STARTED: Problem = {
 
 export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
   const { node, service, limits, bodies, decoder, responses, scheduler, problemOf, onResult, onSent } = deps
-  app.decorateRequest('reserveBody', null)
-  // The schema of the body only documents it: one malformed operation must not fail the others.
-  app.setValidatorCompiler<RequestSchema>((route) => (route.httpPart === 'body' ? () => true : compileValidator(route)))
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', (request, _payload, done) => {
-    readBody(request.raw, BATCH_BYTES_MAX, request.reserveBody, (refusal, body) => {
-      done(refusal?.code === 'value-too-large' ? batchTooLarge() : refusal, body)
-    })
-  })
+  takeBatchBody(app, bodies, BATCH_BYTES_MAX, batchTooLarge)
 
   const execute = async (
     request: FastifyRequest,
@@ -145,10 +137,6 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       schema: BATCH_SCHEMA,
       // The service authorizes each operation.
       config: { permission: 'authenticated' },
-      onRequest: (request, reply, done) => {
-        request.reserveBody = bodies.openFor(reply.raw)
-        done()
-      },
     },
     async (request, reply) => {
       const { headers } = request.raw
@@ -156,7 +144,10 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       const ofRequest = requestFormat(headers['content-type'])
       const arrivedAt = performance.now()
       const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0
-      const entries = await decoder.run(bytes, callerOf(request.raw), () => takeEntries(request, ofRequest, limits))
+      const entries = await decoder.run(bytes, callerOf(request.raw), () => {
+        const defaults = readDefaults(request, limits)
+        return parseBatch(takeDecoded(request, ofRequest), defaults)
+      })
       if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
       const format = responseFormat(headers.accept, ofRequest)
       let heapBytes = entries.length * BATCH_OPERATION_BYTES
@@ -176,19 +167,36 @@ function isValidWrite(entry: Entry | undefined): entry is ValidEntry {
   return entry !== undefined && entry.operation !== null && entry.kind.isWrite
 }
 
-/** Removes the body from the request, so that it can be freed while the operations run. */
-function takeEntries(
-  request: FastifyRequest<BatchRoute>,
-  format: Format,
-  limits: Defaults['limits'],
-): readonly Entry[] {
-  const body = Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY
-  request.body = null
-  const defaults = readDefaults(request, limits)
-  return parseBatch(body.length === 0 ? undefined : format.decode(body), defaults)
+/** Makes the routes of `app` read their bodies as bytes, within the budget. */
+export function takeBatchBody(
+  app: FastifyInstance,
+  bodies: BodyBudget,
+  bytesMax: number,
+  tooLarge: () => Refusal,
+): void {
+  app.decorateRequest('reserveBody', null)
+  app.addHook('onRequest', (request, reply, done) => {
+    request.reserveBody = bodies.openFor(reply.raw)
+    done()
+  })
+  // The schema of the body only documents it, because an error belongs to one operation.
+  app.setValidatorCompiler<RequestSchema>((route) => (route.httpPart === 'body' ? () => true : compileValidator(route)))
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('*', (request, _payload, done) => {
+    readBody(request.raw, bytesMax, request.reserveBody, (refusal, body) => {
+      done(refusal?.code === 'value-too-large' ? tooLarge() : refusal, body)
+    })
+  })
 }
 
-function readDefaults(request: FastifyRequest<BatchRoute>, limits: Defaults['limits']): Defaults {
+/** Removes the body from the request, so that it can be freed while the operations run. */
+export function takeDecoded(request: FastifyRequest, format: Format): unknown {
+  const body = Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY
+  request.body = null
+  return body.length === 0 ? undefined : format.decode(body)
+}
+
+export function readDefaults(request: FastifyRequest<BatchRoute>, limits: Defaults['limits']): Defaults {
   const { query } = request
   const { headers } = request.raw
   return {

@@ -1,0 +1,181 @@
+// The loop of `transaction`: run the caller's function on plain reads, keep its writes, and commit them on the condition
+// that all it read is unchanged. The reads happen at different instants, so a function that writes nothing, or throws,
+// has its reads checked too before the caller sees its outcome.
+//
+// A function that only reads many busy keys might never pass that check. So after a failed check, the next run gets those
+// keys from one read-only transaction. If it reads no others and writes nothing, it has seen one instant and is done.
+
+import type { Transaction } from './api.ts'
+import { beforeWrite, checkName, invalid, shown, shownKey } from './arguments.ts'
+import type { Call } from './call.ts'
+import { ConflictError, isConflict, QuorateError } from './errors.ts'
+import { requireAtomic } from './key-operations.ts'
+import { type Content, NO_META, type Operation, type StoredSibling, type Success } from './operations.ts'
+import type { Session } from './session.ts'
+import { clock } from './time.ts'
+import { sendTransaction } from './transaction-request.ts'
+import type { TransactionIncrementOptions, TransactionSetOptions } from './types.ts'
+import { afterConflict, conditionOn } from './update.ts'
+
+/** What a transaction needs of its bucket's handle. The functions that return an operation check their arguments. */
+export interface TransactionBucket<T> {
+  readonly name: string
+  keysOf(keys: Iterable<string>): string[]
+  read(key: string): Promise<Success>
+  decode(key: string, stored: readonly StoredSibling[]): T | undefined
+  put(key: string, value: T, options: TransactionSetOptions): Operation
+  increment(key: string, by: number | bigint, options: TransactionIncrementOptions): Operation
+}
+
+type Reads = ReadonlyMap<string, Success>
+
+export async function transact<T, R>(
+  session: Session,
+  call: Call,
+  bucket: TransactionBucket<T>,
+  body: (tx: Transaction<T>) => R | PromiseLike<R>,
+): Promise<R> {
+  const { name } = bucket
+  await requireAtomic(session, call, name, 'transaction')
+  let snapshotKeys: readonly string[] = []
+  for (let round = 0; ; round++) {
+    const startedAt = clock.now()
+    const snapshot = await readSnapshot(session, call, name, snapshotKeys)
+    call.throwIfStopped()
+    const run = new Run(bucket, call, snapshot)
+    const [outcome] = await Promise.allSettled([(async () => body(run.tx))()])
+    const { reads, writes: planned } = await run.end()
+    const writes = outcome.status === 'fulfilled' ? planned : []
+    const sawOneInstant = [...reads.keys()].every((key) => snapshot.has(key))
+    if ((writes.length === 0 && sawOneInstant) || (await commit(session, call, name, reads, writes))) {
+      if (outcome.status === 'rejected') throw outcome.reason
+      return outcome.value
+    }
+    snapshotKeys = writes.length === 0 ? [...reads.keys()] : []
+    if (writes.length > 0 || snapshot.size > 0)
+      await afterConflict(call, `transaction in bucket ${shown(name)}`, round, clock.now() - startedAt)
+  }
+}
+
+/** Returns false if a key has changed since it was read. */
+async function commit(
+  session: Session,
+  call: Call,
+  bucket: string,
+  reads: Reads,
+  writes: readonly Operation[],
+): Promise<boolean> {
+  const checks = [...reads].map(([key, found]): Operation => ({ op: 'get', bucket, key, ...conditionOn(found) }))
+  try {
+    await sendTransaction(session, call, bucket, checks, writes)
+    return true
+  } catch (error) {
+    if (isConflict(error, 'precondition-failed')) return false
+    // A bucket that only its first write will make atomic has no keys that could have changed.
+    const isUnwritten = isConflict(error, 'wrong-bucket-mode') && error.problem?.['configured'] === false
+    if (isUnwritten && writes.length === 0 && [...reads.values()].every(({ status }) => status === 404)) return true
+    throw error
+  }
+}
+
+/** Leaves out the keys whose values do not fit in one response. */
+async function readSnapshot(session: Session, call: Call, bucket: string, keys: readonly string[]): Promise<Reads> {
+  if (keys.length === 0) return new Map()
+  const gets = keys.map((key): Operation => ({ op: 'get', bucket, key }))
+  return sendTransaction(session, call, bucket, [], gets).catch((error: unknown) => {
+    if (error instanceof QuorateError && error.code === 'transaction-too-large') return new Map()
+    throw error
+  })
+}
+
+/** One run of the caller's function. */
+class Run<T> {
+  readonly #bucket: TransactionBucket<T>
+  readonly #call: Call
+  readonly #snapshot: Reads
+  readonly #reads = new Map<string, Promise<Success>>()
+  /** For each key: at most one put or delete, and then any increments. */
+  readonly #writes = new Map<string, Operation[]>()
+  #hasEnded = false
+
+  readonly tx: Transaction<T> = {
+    get: (key) => this.#get(key),
+    getMany: async (keys) => {
+      this.#checkOpen()
+      return Promise.all(this.#bucket.keysOf(keys).map((key) => this.#get(key)))
+    },
+    set: (key, value, options = {}) => this.#write(key, () => this.#bucket.put(key, value, options)),
+    delete: (key) => this.#write(key, () => ({ op: 'delete', bucket: this.#bucket.name, key })),
+    increment: (key, by = 1, options = {}) => this.#write(key, () => this.#bucket.increment(key, by, options)),
+  }
+
+  constructor(bucket: TransactionBucket<T>, call: Call, snapshot: Reads) {
+    this.#bucket = bucket
+    this.#call = call
+    this.#snapshot = snapshot
+  }
+
+  /** Waits for the reads that the function has left behind, because they share the call with the commit. */
+  async end(): Promise<{ readonly reads: Reads; readonly writes: readonly Operation[] }> {
+    this.#hasEnded = true
+    const settled = await Promise.allSettled([...this.#reads].map(async ([key, read]) => [key, await read] as const))
+    const reads = new Map(settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])))
+    return { reads, writes: [...this.#writes.values()].flat() }
+  }
+
+  #checkOpen(): void {
+    this.#call.throwIfStopped()
+    if (this.#hasEnded)
+      throw invalid(
+        'the transaction has ended; use tx only inside its function, and await its reads',
+        'transaction-ended',
+      )
+  }
+
+  #write(key: string, operationOf: () => Operation): void {
+    this.#checkOpen()
+    const operation = beforeWrite(() => {
+      checkName('key', key)
+      return operationOf()
+    })
+    const earlier = operation.op === 'increment' ? this.#writes.get(key) : undefined
+    if (earlier === undefined) this.#writes.set(key, [operation])
+    else earlier.push(operation)
+  }
+
+  async #get(key: string): Promise<T | undefined> {
+    this.#checkOpen()
+    checkName('key', key)
+    const writes = [...(this.#writes.get(key) ?? [])]
+    const isReplaced = writes[0] !== undefined && writes[0].op !== 'increment'
+    const stored = isReplaced ? [] : (await this.#read(key)).values
+    return this.#bucket.decode(key, writes.reduce(applied, stored))
+  }
+
+  #read(key: string): Promise<Success> {
+    const read = this.#reads.get(key) ?? Promise.resolve(this.#snapshot.get(key) ?? this.#bucket.read(key))
+    this.#reads.set(key, read)
+    return read
+  }
+}
+
+/** What a key will hold after one of the function's own writes. */
+function applied(
+  [before]: readonly StoredSibling[],
+  { op, bucket, key, content, by = '0' }: Operation,
+): StoredSibling[] {
+  if (op !== 'increment') return content === undefined ? [] : [unwritten(content)]
+  const digits = before === undefined ? '0' : Buffer.from(before.value).toString('latin1')
+  const refusal = (code: string, why: string): Error =>
+    new ConflictError(code, `increment of ${shownKey(bucket, key)} failed: ${why}`, { outcome: 'not-applied' })
+  if (!/^(?:0|-?[1-9]\d{0,18})$/.test(digits)) throw refusal('not-an-integer', 'its value is not a 64-bit integer')
+  const sum = BigInt(digits) + BigInt(by)
+  if (BigInt.asIntN(64, sum) !== sum) throw refusal('integer-overflow', 'the sum does not fit in 64 bits')
+  const value = Buffer.from(String(sum))
+  return [before === undefined ? unwritten({ bytes: value, contentType: 'text/plain' }) : { ...before, value }]
+}
+
+function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
+  const notYet = { version: '', timestamp: new Date(), expiresAt: null }
+  return { value: bytes, contentType, contentEncoding: contentEncoding ?? null, meta, ...notYet }
+}
