@@ -47,6 +47,12 @@ async function serve(example: string, env: object = {}): Promise<string> {
   return url() ?? ''
 }
 
+it('gives an address to one account, and overdraws no balance', async () => {
+  const env = { ...options.env, QUORATE_URL: cluster.urls[0] }
+  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:accounts'], { ...options, env })
+  expect(stdout).toMatch(/address, 1 succeeded\.\n.*100, 3 succeeded\.\nThe balances are 10 and 190\./)
+})
+
 it('keeps what was added to and removed from a cart on both sides of a partition', async () => {
   const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:cart'], options)
   expect(stdout.match(/\{.*\}/g)).toEqual([

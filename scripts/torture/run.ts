@@ -21,6 +21,7 @@ import { pause } from './scenarios/pause.ts'
 import { power, powerWithoutFsync } from './scenarios/power.ts'
 import { reachability } from './scenarios/reachability.ts'
 import { steps } from './scenarios/steps.ts'
+import { transactions } from './scenarios/transactions.ts'
 import { upgrade, upgradeNoSecret } from './scenarios/upgrade.ts'
 import { wipe } from './scenarios/wipe.ts'
 import { Verdict } from './verdict.ts'
@@ -46,6 +47,7 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
   ['checkpoints', { scenario: checkpoints, seconds: 0, cycles: 30, shortCycles: 4 }],
   ['wipe', { scenario: wipe, seconds: 30, cycles: 0 }],
   ['atomic', { scenario: atomic, seconds: 0, cycles: 30, shortCycles: 2 }],
+  ['transactions', { scenario: transactions, seconds: 0, cycles: 20 }],
   ['listing', { scenario: listing, seconds: 0, cycles: 0 }],
   ['hostile', { scenario: hostile, seconds: 0, cycles: 0 }],
   ['overload', { scenario: overload, seconds: 60, cycles: 0 }],

@@ -1,8 +1,9 @@
 // What the client sends in an atomic bucket when responses are lost, against a scripted node.
 
 import { once } from 'node:events'
+import { pack } from 'msgpackr'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type Bucket, createClient } from '../../src/client/index.ts'
+import { type Bucket, createClient, type Transaction, UnavailableError } from '../../src/client/index.ts'
 import { clock } from '../../src/client/time.ts'
 import { type Answer, problem, type StubNode, stubNode } from './stub-node.ts'
 
@@ -50,6 +51,31 @@ test('update starts over after a failed condition, even one that a retry reports
   expect(sent(node, 'if-match')).toEqual([undefined, '"v1"', '"v1"', undefined, '"v2"'])
   const keys = sent(node, 'idempotency-key')
   expect([keys[2] === keys[1], keys[4] === keys[1]]).toEqual([true, false])
+})
+
+test('a transaction repeats its commit after an unknown outcome, and its function only after a failed condition', async () => {
+  const replayed = { status: 200, body: pack({ replayed: true }) }
+  const [bucket, node] = await atomicBucket(done(200, 1, 10), UNKNOWN, UNMET, done(200, 2, 20), 'reset', replayed)
+  const seen: unknown[] = []
+  await bucket.transaction(async (tx) => tx.set('other', seen.push(await tx.get('k'))))
+  expect(seen).toEqual([10, 20])
+  const [, first, retry, , second, last] = sent(node, 'idempotency-key')
+  expect([typeof first, retry === first, second === first, last === second]).toEqual(['string', true, false, true])
+  const isRetry = sent(node, 'quorate-retry-age').map((age) => age !== undefined)
+  expect(isRetry).toEqual([false, false, true, false, false, true])
+})
+
+test('a transaction whose retry is too old ends with an unknown outcome', async () => {
+  const [bucket, node] = await atomicBucket(UNKNOWN, problem(503, 'retry-too-old', { outcome: 'unknown' }))
+  const body = vi.fn((tx: Transaction<number>) => tx.increment('k'))
+  await expect(bucket.transaction(body)).rejects.toMatchObject({ code: 'retry-too-old', outcome: 'unknown' })
+  expect([node.received.length, body.mock.calls.length]).toEqual([2, 1])
+})
+
+test('a transaction that never comes first gives up at its timeout', async () => {
+  const [bucket] = await atomicBucket(({ method }) => (method === 'GET' ? done(200, 1, 10) : UNMET))
+  const failed = bucket.transaction(async (tx) => tx.set('k', Number(await tx.get('k'))), { timeout: 500 })
+  await expect(failed).rejects.toThrow(UnavailableError)
 })
 
 test('a retry that is too old ends the call with an unknown outcome', async () => {

@@ -45,12 +45,16 @@ export function problem(
   return { status, headers, body: { code, detail: `detail of ${code}`, ...fields } }
 }
 
+function bodyOf({ body }: { readonly body?: unknown }): Buffer | string {
+  return Buffer.isBuffer(body) ? body : JSON.stringify(body)
+}
+
 /** The requests for keys get `answers` in order, and the last one from then on. */
 export async function stubNode(...answers: readonly (Answer | ((request: Received) => Answer))[]): Promise<StubNode> {
   const received: Received[] = []
   const answerTo = (request: Received): Answer => {
     if (request.path.startsWith('/v1/buckets/')) return { status: 200, body: node.settings }
-    if (!/^\/v1\/(?:kv|batch|changes)/.test(request.path))
+    if (!/^\/v1\/(?:kv|batch|changes|transactions)/.test(request.path))
       return { status: 200, body: { id: 'stub', members: node.members } }
     const answer = answers[Math.min(received.push(request), answers.length) - 1]!
     return typeof answer === 'function' ? answer(request) : answer
@@ -60,7 +64,7 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
     const respond = (body: Buffer): void => {
       const answer = answerTo({ method, path, headers, body, at: performance.now() })
       if (answer === 'reset') request.socket.destroy()
-      else if (answer !== 'hang') response.writeHead(answer.status, answer.headers).end(JSON.stringify(answer.body))
+      else if (answer !== 'hang') response.writeHead(answer.status, answer.headers).end(bodyOf(answer))
     }
     buffer(request).then(
       (body) => (node.delayMs > 0 ? setTimeout(respond, node.delayMs, body) : respond(body)),

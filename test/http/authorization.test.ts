@@ -84,7 +84,9 @@ test('the permissions follow from what a route touches', () => {
   for (const { method, path, permission, operation } of routes) {
     const isRead = method === 'GET' || method === 'HEAD' || path === '/v1/changes/{bucket}'
     if (path.includes('{bucket}') && isRead) expect(permission, path).toBe('read')
-    if (!isRead && path !== '/v1/batch') expect(permission, path).toBe(path.startsWith('/v1/kv/') ? 'write' : 'admin')
+    else if (path === '/v1/transactions/{bucket}') expect(permission).toBe('read')
+    else if (!isRead && path !== '/v1/batch')
+      expect(permission, path).toBe(path.startsWith('/v1/kv/') ? 'write' : 'admin')
     expect(operation.security, path).toEqual(permission === 'open' ? [] : [{ token: [] }])
     expect('401' in operation.responses, path).toBe(permission !== 'open')
   }

@@ -95,6 +95,7 @@ test('every route and request header is documented', async () => {
     '/v1/ring get',
     '/v1/ring/{bucket}/{key} get',
     '/v1/stats get',
+    '/v1/transactions/{bucket} post',
     '/v1/transfers get',
     '/v1/whoami get',
   ])

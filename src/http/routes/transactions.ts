@@ -73,7 +73,11 @@ export function transactionRoute(app: FastifyInstance, deps: TransactionRouteDep
   }
 
   /** The receipt and the explanation are those of the smallest key, where the transaction is decided. */
-  const diagnosticsOf = (bucket: string, entries: readonly TransactionEntry[], outcome: TransactResult | null): Record<string, string> => {
+  const diagnosticsOf = (
+    bucket: string,
+    entries: readonly TransactionEntry[],
+    outcome: TransactResult | null,
+  ): Record<string, string> => {
     if (outcome === null || !('receipt' in outcome)) return {}
     const [key = ''] = entries.map(({ request }) => request.key).sort()
     const explain = explainOf(node, { bucket, key }, outcome)

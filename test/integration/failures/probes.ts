@@ -104,6 +104,18 @@ const sends =
 const inBoth = (probeOf: (path: string) => Probe): Probe[] =>
   ['siblings', 'lww'].map((mode) => probeOf(`/v1/kv/${mode}`))
 
+const transacts =
+  (op: string): Probe =>
+  async (site) => {
+    // Of these keys, only `changed-…` has a value, and only these probes use it in this bucket.
+    const ops = [`changed-${site.node.name}`, `${op}-${site.node.name}`].map((key) => ({
+      op,
+      key,
+      ...(op === 'put' && { json: 1 }),
+    }))
+    await http(site, 'POST /v1/transactions/atomic', { ops })
+  }
+
 const withClient =
   (use: (client: Client, key: string, timeout: string) => Promise<unknown>): Probe =>
   async ({ node, patience }) => {
@@ -231,6 +243,8 @@ export const PROBES: Record<string, readonly Probe[]> = {
   ],
   'Atomic read or delete': [reads('/v1/kv/atomic/kept'), sends('DELETE /v1/kv/atomic/deleted-$key')],
   'Atomic write': [sends('PUT /v1/kv/atomic/$key', {}), sends('POST /v1/kv/atomic/sum-$key/increment', { by: 1 })],
+  'Transaction that only reads or deletes': [transacts('get'), transacts('delete')],
+  'Transaction that writes': [transacts('put')],
   'Change a counter, set or map': [
     sends('POST /v1/kv/counter/$key/increment', { by: 1 }),
     sends('POST /v1/kv/set/$key/update', { add: ['a'] }),

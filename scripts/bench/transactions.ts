@@ -1,0 +1,66 @@
+// Compares an uncontended transaction that writes two keys with one atomic write, over HTTP on three durable nodes. The
+// kinds take turns, so that a disturbance of the machine affects all of them.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { readArguments, wholeNumber } from '../command-line.ts'
+import { jsonBody, kvPath } from '../harness/http-client.ts'
+import { BUCKET } from '../harness/load/dialects.ts'
+import { repeat } from '../harness/load/loop.ts'
+import { cpuSeconds } from '../harness/proc.ts'
+import { median } from '../harness/statistics.ts'
+import { startCluster } from './parts/cluster.ts'
+import { machineLine, markdown, whole } from './parts/report.ts'
+import { inSession } from './parts/session.ts'
+
+const USAGE = 'npm run bench -- transactions [--rounds 7] [--requests 1000]'
+const options = { rounds: { type: 'string', default: '7' }, requests: { type: 'string', default: '1000' } } as const
+const { values: flags } = readArguments({ options }, USAGE)
+const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const requests = wholeNumber('requests', flags.requests, 1, USAGE)
+const WARM_UP_ROUNDS = 3
+const KEYS = 1000
+const VALUE = 'x'.repeat(100)
+/** A transaction releases its keys after its answer, and that work belongs to its turn. */
+const SETTLE_MS = 50
+
+await inSession(async (session) => {
+  const cluster = await startCluster(session, {})
+  await cluster.configure(BUCKET, { conflict: 'atomic' })
+  const nodeOf = (at: number) => cluster.node(at % cluster.nodes.length)
+  const write = (at: number) => cluster.call(nodeOf(at), 'PUT', kvPath(BUCKET, `single-${at % KEYS}`), { body: VALUE })
+  const transact = (at: number) => {
+    const ops = ['first', 'second'].map((name) => ({ op: 'put', key: `${name}-${at % KEYS}`, text: VALUE }))
+    return cluster.call(nodeOf(at), 'POST', `/v1/transactions/${BUCKET}`, jsonBody({ ops }))
+  }
+  const turn = async (
+    send: (at: number) => Promise<unknown>,
+    callers: number,
+  ): Promise<{ ms: number; cpu: number }> => {
+    const [before, times] = [cpuSeconds(cluster.pids), [] as number[]]
+    await repeat(requests, callers, async (at) => {
+      const from = performance.now()
+      await send(at)
+      times.push(performance.now() - from)
+    })
+    await delay(SETTLE_MS)
+    return { ms: median(times), cpu: (1e6 * (cpuSeconds(cluster.pids) - before)) / requests }
+  }
+  const rows: string[][] = []
+  for (const callers of [16, 1]) {
+    const pairs = []
+    for (let round = -WARM_UP_ROUNDS; round < rounds; round++) {
+      const pair = { write: await turn(write, callers), transaction: await turn(transact, callers) }
+      if (round >= 0) pairs.push(pair)
+    }
+    for (const [figure, name, format] of [
+      ['ms', 'p50 ms', (ms: number) => ms.toFixed(2)],
+      ['cpu', 'CPU µs', whole],
+    ] as const) {
+      const one = median(pairs.map((pair) => pair.write[figure]))
+      const two = median(pairs.map((pair) => pair.transaction[figure]))
+      rows.push([`${name}, ${callers} in flight`, format(one), format(two), (two / one).toFixed(1)])
+    }
+  }
+  const head = ['', 'Atomic write', 'Transaction on two keys', 'Ratio']
+  process.stdout.write(`${machineLine()}\n\n${markdown(head, rows)}\n`)
+})
