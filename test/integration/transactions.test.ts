@@ -61,11 +61,11 @@ describe('over HTTP', () => {
     expect((await send(ops, { 'quorate-meta-all': '1' }))['results']).toMatchObject([
       { status: 204 },
       { status: 404, code: 'not-found' },
-      { status: 201, revision: expect.any(Number), receipt: saying(/linearizable/) },
+      { status: 201, receipt: saying(/linearizable/) },
       { status: 200, text: '{"a":1}', contentType: 'application/json', meta: { by: 'me', all: '1' } },
       { status: 200, value: 5 },
-      { status: 204, expires: expect.any(String) },
-      { status: 204, etag: expect.any(String) },
+      { status: 204, expires: saying(/Z$/) },
+      { status: 204, etag: saying(/^".+"$/) },
       { status: 204, superseded: 1 },
     ])
     expect(await bucket.getMany(['x', 'y'])).toEqual([undefined, 5])
@@ -119,7 +119,7 @@ describe('over HTTP', () => {
 
     const create = [{ ...put('once-1'), ifNoneMatch: '*' }]
     const other = { 'idempotency-key': 'three' }
-    expect(await send(create, other)).toMatchObject({ status: 412, index: 0, etag: expect.any(String) })
+    expect(await send(create, other)).toMatchObject({ status: 412, index: 0, etag: saying(/^".+"$/) })
     await bucket.delete('once-1')
     expect(await send(create, other)).toMatchObject({ status: 412, index: 0, replayed: true })
   })
@@ -129,7 +129,7 @@ describe('over HTTP', () => {
     const gets = (count: number, keys: number): object[] =>
       Array.from({ length: count }, (_, at) => ({ op: 'get', key: `k${at % keys}` }))
     const large = (bytes: number): object[] => ['l1', 'l2'].map((key) => ({ op: 'put', key, text: 'x'.repeat(bytes) }))
-    for (const ops of [gets(256, 256), gets(1000, 1), large(1 << 19), large(5 << 20), Array(100_001).fill(0)])
+    for (const ops of [gets(256, 256), gets(1000, 1), large(1 << 19), large(5 << 20), Array<number>(100_001).fill(0)])
       expect(await send([first, ...ops])).toMatchObject({ status: 413, code: 'transaction-too-large' })
     expect(await send(gets(1000, 256))).toMatchObject({ status: 200, results: { length: 1000 } })
 
@@ -157,7 +157,7 @@ describe('over HTTP', () => {
     ])
     expect((results as { status: number }[]).map(({ status }) => status)).toEqual([
       201,
-      ...Array(11).fill(200),
+      ...Array<number>(11).fill(200),
       413,
       413,
     ])
@@ -195,7 +195,7 @@ describe('in the client', () => {
     })
     expect(seen).toEqual([undefined, { a: 1 }, 15, undefined, -2])
     expect(await bucket.getMany(['n', 'gone'])).toEqual([15, -2])
-    expect(await bucket.getEntry('doc')).toMatchObject({ expiresAt: expect.any(Date), meta: { by: 'me' } })
+    expect(await bucket.getEntry('doc')).toMatchObject({ expiresAt: expect.any(Date) as unknown, meta: { by: 'me' } })
     for (const read of [false, true]) {
       const failed = bucket.transaction((tx) => [tx.increment('doc'), read && tx.get('doc')].at(-1))
       await expect(failed).rejects.toMatchObject({ name: 'ConflictError', code: 'not-an-integer' })

@@ -1,6 +1,7 @@
 // The types of commands. A key command only plans: it turns its words into steps, and their results into a reply. So
 // one definition serves a single command, a transaction, and either kind of bucket.
 
+import type { Socket } from 'node:net'
 import type { Programs } from '../../atomic/serial-batch.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import type { NodeApi } from '../../node/api.ts'
@@ -18,16 +19,20 @@ import type { ScriptCache } from '../script-cache.ts'
 export interface Context {
   readonly node: Pick<NodeApi, 'nowMs'>
   readonly limits: Pick<RespLimits, 'valueBytesMax'>
+  /** Returns a number from 0 up to, but not including, 1. */
+  readonly random: () => number
 }
 
 /** State shared by all connections to a port. */
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
-    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket'
+    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket' | 'membersBelow'
   >
   readonly programs: Programs & { readonly scripts: ScriptCache }
   readonly counters: RedisCounters
+  /** The port's `Refusals`. */
+  readonly refusals: { note(name: string, reply: Reply): void }
   readonly service: KvService
   readonly databases: Databases
   readonly limits: RespLimits
@@ -40,6 +45,8 @@ export interface Shared extends Context {
 /** The state of a connection that commands can change. */
 export interface ClientState {
   readonly id: number
+  /** `openedAt` is on the clock of `performance.now`. */
+  readonly link: { readonly socket: Socket; readonly openedAt: number }
   target: Target
   database: number
   protocol: Protocol
@@ -62,11 +69,15 @@ export interface CommandPlan {
   readonly operations: readonly KeyOperation[]
   /** Gets the results of all steps, in order. */
   readonly reply: (results: readonly Result[]) => Reply
+  /** What the reply may take beyond the values that the steps read. */
+  readonly reservedBytes?: number
 }
 
 interface Described {
   /** The number of words including the command's name. As in Redis, −n means at least n. */
   readonly arity: number
+  /** The arity of each supported subcommand. */
+  readonly subcommands?: Readonly<Record<string, number>>
 }
 
 export interface KeyCommand extends Described {
@@ -74,6 +85,8 @@ export interface KeyCommand extends Described {
   readonly access: 'readonly' | 'write'
   /** For a command with several keys: the distance in words between them. The first argument is always a key. */
   readonly keyStep?: 1 | 2
+  /** The feature level that every member needs for this command. */
+  readonly level?: number
   readonly plan: (words: Words, context: Context) => CommandPlan
   /** For a command whose change depends on the value: runs it on a copy of the key, at a primary (`programs.ts`). */
   readonly change?: (words: Words, draft: Draft) => Reply

@@ -10,6 +10,7 @@ import { REDIS_VERSION, subcommandOf } from './server.ts'
 const PONG: Reply = { status: 'PONG' }
 const WRONG_PASS = new ReplyError('WRONGPASS invalid username-password pair or user is disabled.')
 const NAME_BYTES_MAX = 1024
+const CLIENT_SUBCOMMANDS = { id: 2, getname: 2, setname: 3, setinfo: 4, info: 2 }
 
 /** A token identifies its holder, so the user name does not matter. A failure leaves the connection as it was. */
 function logIn(user: Buffer | undefined, token: Buffer, client: ClientState, { service: { access } }: Shared): void {
@@ -78,8 +79,8 @@ function select(words: Words, client: ClientState, { databases, service }: Share
 }
 
 function clientCommand(words: Words, client: ClientState): Reply {
-  const { id, name, database, protocol } = client
-  switch (subcommandOf(words, { id: 2, getname: 2, setname: 3, setinfo: 4, info: 2 })) {
+  const { id, name } = client
+  switch (subcommandOf(words, CLIENT_SUBCOMMANDS)) {
     case 'id':
       return id
     case 'getname':
@@ -90,8 +91,22 @@ function clientCommand(words: Words, client: ClientState): Reply {
     case 'setinfo':
       return OK
     case 'info':
-      return { verbatim: `id=${id} name=${name?.toString() ?? ''} db=${database} resp=${protocol}\n` }
+      return { verbatim: describeClient(client) }
   }
+}
+
+/** Has every field of Redis 7.0, because libraries fail if one is missing. Those about Redis's own buffers are 0. */
+function describeClient({ id, link: { socket, openedAt }, name, database, protocol, ...client }: ClientState): string {
+  const address = (host = '', port = 0): string => `${host.includes(':') ? `[${host}]` : host}:${port}`
+  const fields = [
+    `id=${id} addr=${address(socket.remoteAddress, socket.remotePort)}`,
+    `laddr=${address(socket.localAddress, socket.localPort)} fd=-1 name=${name?.toString() ?? ''}`,
+    `age=${Math.floor((performance.now() - openedAt) / 1000)} idle=0 flags=N db=${database}`,
+    `sub=${client.subscriptions?.channels.size ?? 0} psub=${client.subscriptions?.patterns.size ?? 0} ssub=0 multi=-1`,
+    'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=client|info',
+    `user=${client.target.principal.name ?? 'default'} redir=-1 resp=${protocol}`,
+  ]
+  return `${fields.join(' ')}\n`
 }
 
 export function ping(words: Words): Reply {
@@ -110,5 +125,5 @@ export const CONNECTION_COMMANDS: Readonly<Record<string, LocalCommand>> = {
   ping: { kind: 'local', arity: -1, run: ping },
   echo: { kind: 'local', arity: 2, run: (words) => words[1] as Buffer },
   time: { kind: 'local', arity: 1, run: (_words, _client, { node }) => timeOf(node.nowMs()) },
-  client: { kind: 'local', arity: -2, run: clientCommand },
+  client: { kind: 'local', arity: -2, subcommands: CLIENT_SUBCOMMANDS, run: clientCommand },
 }
