@@ -10,6 +10,12 @@ const EXAMPLES: Readonly<Record<string, object>> = {
       { op: 'get', bucket: 'greetings', key: 'hello' },
     ],
   },
+  transaction: {
+    ops: [
+      { op: 'increment', key: 'alice', by: -30 },
+      { op: 'increment', key: 'bob', by: 30 },
+    ],
+  },
   readChanges: { cursor: 'now' },
   putBucket: { conflict: 'lww' },
   planMembers: { join: [{ name: 'node-9' }] },

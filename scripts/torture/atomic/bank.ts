@@ -63,7 +63,7 @@ export class Bank implements AsyncDisposable {
         this.answered++
       } catch (error) {
         if (error === NO_FUNDS) return this.#verdict.count('transfers without funds')
-        if (!(error instanceof UnavailableError)) throw error
+        if (!(error instanceof UnavailableError)) return this.#verdict.violate(`a transaction failed: ${String(error)}`)
         this.#verdict.count(`transactions that ended with ${error.code}, ${error.outcome}`)
       }
     })
@@ -122,7 +122,7 @@ export class Bank implements AsyncDisposable {
         }
         for await (const key of bucket.keys({ prefix: RECEIPT })) this.#shown.add(key)
       } catch (error) {
-        if (!(error instanceof UnavailableError)) throw error
+        if (!(error instanceof UnavailableError)) this.#verdict.violate(`the feed or a listing failed: ${String(error)}`)
       }
     })
   }
