@@ -19,6 +19,7 @@ import { afterMicrotasks } from '../link/outbox.ts'
 import type { Coordinator } from '../coordinator/calls.ts'
 import { sleep } from '../ports/clock.ts'
 import type {
+  BucketSize,
   ClusterStatus,
   HintStatus,
   HotKeyReport,
@@ -48,6 +49,7 @@ import type {
   WatchListener,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
+import { bucketSize } from './bucket-size.ts'
 import { guardedChange } from './change-guard.ts'
 import { EventLog } from './event-log.ts'
 import { FirstWrites } from './first-writes.ts'
@@ -326,6 +328,10 @@ export class QuorateNode implements NodeApi {
 
   estimateKeys(bucket: string): KeyEstimate {
     return estimateKeys(this.#joined(), bucket, this.nowMs())
+  }
+
+  async bucketSize(bucket: string): Promise<BucketSize> {
+    return bucketSize(this.#joined(), bucket, this.nowMs())
   }
 
   repairStatus(): RepairStatus {

@@ -229,6 +229,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
+  fc.record({ type: fc.constant('size' as const), bucket }),
   fc.record({ type: fc.constant('script' as const), action: fc.constantFrom('add', 'find', 'flush'), bytes: binary }),
   fc.record({ type: fc.constant('floor' as const), bucket: orNull(bucket), floor: orNull(whole) }),
   fc.record({ type: fc.constant('vitals' as const), withRefused: fc.constant(true) }, { requiredKeys: ['type'] }),
@@ -283,6 +284,7 @@ export const request: Arbitrary<Request> = fc.oneof(
     etags: orNull(fc.array(hash)),
   }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
+  fc.record({ type: fc.constant('attempt' as const), attempt: label }),
   fc.record({ type: fc.constant('level' as const), storage: label }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
@@ -373,6 +375,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('handoff' as const), bytesGranted: amount }),
   fc.record({ type: fc.constant('script' as const), source: orNull(binary) }),
   fc.record({ type: fc.constant('floor' as const), highest: whole, isKnown: fc.boolean(), isRebuilding: fc.boolean() }),
+  fc.record({ type: fc.constant('attempt' as const), isRunning: fc.boolean() }),
   fc.record({ type: fc.constant('level' as const), level: orNull(uint) }),
   fc.record({
     type: fc.constant('probe' as const),
@@ -381,6 +384,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     resyncing: fc.boolean(),
   }),
   fc.record({ type: fc.constant('intent' as const), others: fc.array(label, { maxLength: 3 }) }),
+  fc.record({ type: fc.constant('size' as const), keys: amount, bytes: amount, partitions: fc.nat() }),
   fc.record({
     type: fc.constant('rates' as const),
     keys: fc.array(fc.record({ bucket, key, readsPerSecond: fc.nat().map((n) => n / 4), writesPerSecond: fc.nat() })),
