@@ -113,7 +113,11 @@ const transacts =
       key,
       ...(op === 'put' && { json: 1 }),
     }))
-    await http(site, 'POST /v1/transactions/atomic', { ops })
+    await http(site, 'POST /v1/transactions/atomic', { ops }).catch(async (error: unknown) => {
+      if (error instanceof Outcome && error.cell === '507' && error.message.includes('not-applied'))
+        await expect(http(site, `GET /v1/kv/atomic/${op}-$key`)).rejects.toMatchObject({ cell: '404' })
+      throw error
+    })
   }
 
 const withClient =
