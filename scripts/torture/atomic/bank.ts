@@ -122,7 +122,8 @@ export class Bank implements AsyncDisposable {
         }
         for await (const key of bucket.keys({ prefix: RECEIPT })) this.#shown.add(key)
       } catch (error) {
-        if (!(error instanceof UnavailableError)) this.#verdict.violate(`the feed or a listing failed: ${String(error)}`)
+        if (!(error instanceof UnavailableError))
+          this.#verdict.violate(`the feed or a listing failed: ${String(error)}`)
       }
     })
   }
