@@ -134,8 +134,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/atomic/proposal.ts',
-        'isChange: isRemembering || cell !== first,',
-        'isChange: isRemembering || cell.revision !== afterExpiry(first, nowMs).revision,',
+        'isChange: isRemembering || cell !== first ||',
+        'isChange: isRemembering || cell.revision !== afterExpiry(first, nowMs).revision ||',
       ),
     ],
   },
@@ -150,8 +150,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'atomic/router.ts',
-        "command.token === null ? 'not-idempotent'",
-        "command.token === null && command.steps.every(({ op }) => op !== 'program') ? 'not-idempotent'",
+        "isRead ? 'none' : effectOf(command)",
+        "isRead ? 'none' : command.steps.some(({ op }) => op === 'program') ? 'idempotent' : effectOf(command)",
       ),
     ],
   },

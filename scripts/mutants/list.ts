@@ -4,6 +4,7 @@
 import { ATOMIC_MUTANTS } from './atomic.ts'
 import { BUCKET_MUTANTS } from './buckets.ts'
 import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
+import { TRANSACTION_MUTANTS } from './transactions.ts'
 import { VALUE_MUTANTS } from './values.ts'
 import { WATCH_MUTANTS } from './watch.ts'
 
@@ -641,6 +642,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...BUCKET_MUTANTS,
   ...ATOMIC_MUTANTS,
+  ...TRANSACTION_MUTANTS,
   ...VALUE_MUTANTS,
   ...WATCH_MUTANTS,
   {

@@ -5,14 +5,26 @@ import { atomicPlanOf } from '../../src/simulator/atomic/plan.ts'
 import { bucketPlanOf } from '../../src/simulator/buckets/plan.ts'
 import { dataTypePlanOf } from '../../src/simulator/data-types/plan.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
+import { transactionPlanOf } from '../../src/simulator/transactions/plan.ts'
 import type { Workload } from '../../src/simulator/workloads.ts'
 import { seedPool, type SeedTask } from '../seed-worker.ts'
 import { type Mutant, mutantEnvironment } from './mutant.ts'
 
 const SEED_MS_MAX = 300_000
-const PLANS = { ordinary: planOf, atomic: atomicPlanOf, 'data-types': dataTypePlanOf, buckets: bucketPlanOf }
+const PLANS = {
+  ordinary: planOf,
+  atomic: atomicPlanOf,
+  'data-types': dataTypePlanOf,
+  buckets: bucketPlanOf,
+  transactions: transactionPlanOf,
+}
 /** The guarantees that are checked by workloads of their own. */
-const WORKLOADS: Readonly<Record<string, Workload>> = { G19: 'atomic', G20: 'data-types', G24: 'buckets' }
+const WORKLOADS: Readonly<Record<string, Workload>> = {
+  G19: 'atomic',
+  G20: 'data-types',
+  G24: 'buckets',
+  G25: 'transactions',
+}
 
 export interface SearchOptions {
   /** The seeds to try, in this order. */

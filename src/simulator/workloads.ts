@@ -4,14 +4,16 @@ import { runAtomicSeed } from './atomic/run.ts'
 import { runBucketSeed } from './buckets/run.ts'
 import { runDataTypeSeed } from './data-types/run.ts'
 import { type RunOptions, runSeed, type SeedResult } from './run.ts'
+import { runTransactionSeed } from './transactions/run.ts'
 
-export type Workload = 'ordinary' | 'atomic' | 'data-types' | 'buckets'
+export type Workload = 'ordinary' | 'atomic' | 'data-types' | 'buckets' | 'transactions'
 
 export const WORKLOADS: Readonly<Record<Workload, (seed: number, options?: RunOptions) => Promise<SeedResult>>> = {
   ordinary: runSeed,
   atomic: runAtomicSeed,
   'data-types': runDataTypeSeed,
   buckets: runBucketSeed,
+  transactions: runTransactionSeed,
 }
 
 export function flagsOf(workload: Workload): readonly string[] {

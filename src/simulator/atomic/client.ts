@@ -2,6 +2,7 @@
 // and records each with its answer for the linearizability checker.
 
 import type {
+  Checked,
   Operations,
   DeleteOutcome,
   ExecuteOutcome,
@@ -15,6 +16,7 @@ import type {
 import { ask } from '../ask.ts'
 import { checkForwardedAvailability } from '../checkers/forwarded-availability.ts'
 import type { Answer, Call, Condition, Expiry } from '../checkers/linearizability.ts'
+import type { Interval } from '../checkers/serial-order.ts'
 import { Pipeline } from '../clients/pipelined.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -37,7 +39,7 @@ type Outcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | Incremen
 type Op = (typeof OPS)[number]
 type Options = RetryOptions & { readonly bucket: string; readonly key: string; readonly timeoutMs: number }
 
-interface Request<Sent> {
+export interface Request<Sent, Found extends object = Answer> {
   /** The label in the report. */
   readonly kind: string
   /** The label in the trace. */
@@ -45,9 +47,18 @@ interface Request<Sent> {
   /** If undefined, each attempt gets a random timeout. */
   readonly timeoutMs: number | undefined
   readonly isIdempotent: boolean
+  /** Whether a delayed attempt may still reach a node after the answer. It must then change nothing. */
+  readonly isDuplicated?: boolean
   send(coordinator: Operations, options: Options): Promise<Sent>
-  answerOf(outcome: Sent): Answer | 'unknown' | 'not-applied'
-  callOf(expiryOf: (ttlMs: number | null) => Expiry | null): Call
+  answerOf(outcome: Sent): Found | 'unknown' | 'not-applied'
+}
+
+export type ExpiryOf = (ttlMs: number | null) => Expiry | null
+
+/** A request that may have taken effect. If its outcome is unknown, `answer` is null and `end` is infinite. */
+export interface Attempted<Found> extends Interval {
+  readonly answer: Found | null
+  readonly expiryOf: ExpiryOf
 }
 
 const OPS = [
@@ -68,15 +79,19 @@ const TIMEOUTS_MS = [15, 100, 400, 400]
 const ATTEMPTS_MAX = 4
 /** How much later than its timeout a node may answer before the client gives up on it. */
 const LATE_MS = 50
+const DUPLICATE_MS = 60
 
 export class AtomicClient {
   readonly #world: World
   readonly #name: string
   readonly #random: SeededRandom
   readonly #pipeline: Pipeline
+  readonly #mayRetry: (start: number) => boolean
   #count = 0
 
-  constructor(world: World, name: string) {
+  /** `mayRetry` says whether the keys still remember a request that began at `start`. */
+  constructor(world: World, name: string, mayRetry: (start: number) => boolean = () => true) {
+    this.#mayRetry = mayRetry
     this.#world = world
     this.#name = name
     this.#pipeline = new Pipeline(world)
@@ -93,7 +108,7 @@ export class AtomicClient {
     const op = plain?.op ?? random.pick(OPS)
     const ttlMs = plain ? (plain.ttlMs ?? null) : random.pick(TTLS_MS)
     const amount = random.integer(1, 2 ** 31)
-    const { condition, precondition } = plain || op === 'get' ? ALWAYS : this.#conditionOn(key)
+    const { condition, precondition } = plain || op === 'get' ? ALWAYS : this.conditionOn(key)
     const mayRetry = key.remembers && op !== 'get' && !plain?.ignoresContext
     const own = { ttlMs, ...(precondition && { precondition }), ...(plain?.ignoresContext && { ignoresContext: true }) }
     const answer = await this.#run(key, hosts, {
@@ -166,14 +181,27 @@ export class AtomicClient {
   async #run<Sent extends Outcome | ExecuteOutcome>(
     key: AtomicKey,
     hosts: () => readonly Host[],
-    request: Request<Sent>,
+    request: Request<Sent> & { callOf(expiryOf: ExpiryOf): Call },
   ): Promise<Answer | null> {
+    const attempted = await this.attempt(key, hosts, request)
+    if (attempted === null) return null
+    const { start, end, answer, expiryOf } = attempted
+    key.operations.push({ call: request.callOf(expiryOf), start, end, answer })
+    return answer
+  }
+
+  /** Sends the request, and retries it if it is idempotent. Resolves with null if it was certainly not applied. */
+  async attempt<Sent extends { readonly type: string }, Found extends object>(
+    key: AtomicKey,
+    hosts: () => readonly Host[],
+    request: Request<Sent, Found>,
+  ): Promise<Attempted<Found> | null> {
     const { cluster, operations, trace } = this.#world
     const random = this.#random
     const { kind, detail } = request
     const idempotencyKey = request.isIdempotent ? `${this.#name}-${this.#count++}` : null
     const start = cluster.time.now
-    let answer: Answer | 'unknown' | 'not-applied' = 'not-applied'
+    let answer: Found | 'unknown' | 'not-applied' = 'not-applied'
     for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
       const host = hosts().length > 0 ? random.pick(hosts()) : null
       if (!host?.node) break
@@ -194,12 +222,18 @@ export class AtomicClient {
         `${this.#name} ${kind} ${key.name} ${detail} since ${start.toFixed(2)} through ${host.name}: ${JSON.stringify(found)}`,
       )
       if (found !== 'not-applied') answer = found
+      if (!this.#mayRetry(start)) break
+      if (request.isDuplicated && typeof found !== 'string' && random.chance(0.3))
+        cluster.time.after(random.exponential(DUPLICATE_MS), () => {
+          const late = { ...options, retryAgeMs: Math.ceil(cluster.time.now - start) }
+          if (this.#mayRetry(start))
+            void ask(this.#world, host, timeoutMs + LATE_MS, (front) => request.send(front.operations, late))
+        })
     }
     if (answer === 'not-applied') return null
     const [end, known] = answer === 'unknown' ? [Infinity, null] : [cluster.time.now, answer]
-    const call = request.callOf((ttlMs) => (ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs)))
-    key.operations.push({ call, start, end, answer: known })
-    return known
+    const expiryOf: ExpiryOf = (ttlMs) => (ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs))
+    return { start, end, answer: known, expiryOf }
   }
 
   /** Sends GETs and PUTs of several keys through one node at once, as a Redis client does. */
@@ -212,7 +246,7 @@ export class AtomicClient {
     await Promise.all(keys.map((key) => this.operate(key, () => through, plainOf())))
   }
 
-  #conditionOn({ seen }: AtomicKey): Conditional {
+  conditionOn({ seen }: AtomicKey): Conditional {
     const kind = this.#random.pick(['always', 'always', 'always', 'version', 'version', 'absent', 'exists'] as const)
     if (kind === 'absent') return { condition: kind, precondition: { type: 'none' } }
     if (kind === 'exists') return { condition: kind, precondition: { type: 'match', etags: '*' } }
@@ -239,7 +273,7 @@ export class AtomicClient {
   }
 }
 
-interface Conditional {
+export interface Conditional {
   readonly condition: Condition
   readonly precondition?: Precondition
 }
@@ -257,12 +291,14 @@ function send(
   return coordinator.put({ ...options, content: contentOf(amount) })
 }
 
-function answerOf(outcome: Outcome | ExecuteOutcome): Answer | 'unknown' | 'not-applied' {
+export function answerOf(outcome: Outcome | ExecuteOutcome | Checked): Answer | 'unknown' | 'not-applied' {
   switch (outcome.type) {
     case 'found': {
       const content = outcome.versions[0]?.content
       return { isMet: true, value: content ? valueOf(content) : NaN }
     }
+    case 'checked':
+      return { isMet: true, existed: outcome.etag !== null }
     case 'not-found':
       return { isMet: true, existed: false }
     case 'stored':

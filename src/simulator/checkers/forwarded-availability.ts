@@ -48,6 +48,7 @@ export function checkForwardedAvailability(
     !stability.isClearSince(ALL_CLOCKS, startedAt - RECONNECT_MS) && 'clocks disagreed',
     primaries.some((name) => !stability.isClearSince(spaceOf(name), since - SPACE_NOTICED_MS)) &&
       'a forwarded write may have met a full disk',
+    'isLocked' in outcome && 'a transaction held the key',
     timeoutMs < QUEUE_MS && 'a short timeout on a contended key',
   )
   if (isJudged)

@@ -1,9 +1,11 @@
 // Checks G19: decides whether the history of one key is linearizable. It searches for an order of the operations that
-// respects real time and in which a plain register gives every recorded answer (Wing and Gong, 1993, with Lowe's cache of
-// visited states). It shares no code with the nodes and works with any clock, so it also checks real processes.
+// respects real time and in which a plain register gives every recorded answer. It shares no code with the nodes and
+// works with any clock, so it also checks real processes.
 //
 // Values stand in for ETags, so a workload must not write the same value twice. A negative value stands for a hash. An
 // operation that was certainly not applied is left out of the history, so a read of its value is a violation.
+
+import { type Interval, whyNoOrder } from './serial-order.ts'
 
 export type Condition =
   | ('always' | 'exists' | 'absent')
@@ -59,7 +61,7 @@ export interface Operation {
   readonly answer: Answer | null
 }
 
-interface State {
+export interface State {
   readonly value: number | null
   readonly expiry: Expiry | null
   /** The highest revision that an answer has shown. */
@@ -68,52 +70,43 @@ interface State {
   readonly isChanged: boolean
 }
 
-const STATES_MAX = 500_000
+export const ABSENT: State = { value: null, expiry: null, revision: 0, isChanged: false }
 
 /** Returns null if the history is linearizable, and otherwise describes where the longest valid order ends. */
 export function whyNotLinearizable(history: readonly Operation[]): string | null {
-  const operations = history.filter(({ call, answer }) => answer !== null || call.op !== 'get')
-  // Answered operations come first, so that an unknown one is used only where it is needed.
-  operations.sort((a, b) => Number(a.answer === null) - Number(b.answer === null) || a.start - b.start)
-  const visited = new Set<string>()
-  let best = { left: Infinity, why: '' }
+  return whyNoOrder<Operation, State>(
+    history.filter(({ call, answer }) => answer !== null || call.op !== 'get'),
+    {
+      initial: ABSENT,
+      isAnswered: ({ answer }) => answer !== null,
+      nameOf,
+      statesAfter: (state, operation, answered) => {
+        const revision = operation.answer?.revision ?? 0
+        if (answered.some(({ answer }) => (answer?.revision ?? Infinity) < revision)) return []
+        const interval = operation.answer === null ? { start: operation.start, end: Infinity } : operation
+        return withExpiry(state, interval).flatMap((before) => statesAfter(before, operation))
+      },
+    },
+  )
+}
 
-  const search = (done: bigint, state: State): boolean => {
-    const pending = [...operations.entries()].filter(([i]) => ((done >> BigInt(i)) & 1n) === 0n)
-    const answered = pending.map(([, operation]) => operation).filter(({ answer }) => answer !== null)
-    if (answered.length === 0) return true
-    const name = `${done.toString(32)} ${state.value} ${state.expiry?.earliest} ${state.expiry?.latest} ${state.revision} ${state.isChanged}`
-    if (visited.has(name) || visited.size >= STATES_MAX) return false
-    visited.add(name)
-    const next = answered.reduce((first, operation) => (operation.end < first.end ? operation : first))
-    const revisionMax = Math.min(...answered.map(({ answer }) => answer?.revision ?? Infinity))
-    if (answered.length < best.left)
-      best = { left: answered.length, why: `no order explains ${JSON.stringify(next)} after ${JSON.stringify(state)}` }
-    for (const [i, operation] of pending) {
-      if (operation.start > next.end || (operation.answer?.revision ?? 0) > revisionMax) continue
-      for (const before of withExpiry(state, operation))
-        for (const after of statesAfter(before, operation)) if (search(done | (1n << BigInt(i)), after)) return true
-    }
-    return false
-  }
-
-  if (search(0n, { value: null, expiry: null, revision: 0, isChanged: false })) return null
-  return visited.size >= STATES_MAX ? `undecided after ${STATES_MAX} states; ${best.why}` : best.why
+export function nameOf({ value, expiry, revision, isChanged }: State): string {
+  return `${value} ${expiry?.earliest} ${expiry?.latest} ${revision} ${isChanged}`
 }
 
 /** The states in which the operation may find the key: the value may expire just before it. */
-function withExpiry(state: State, { start, end, answer }: Operation): readonly State[] {
+export function withExpiry(state: State, { start, end }: Interval): readonly State[] {
   if (state.value === null || state.expiry === null) return [state]
   const expired = { ...state, value: null, expiry: null, isChanged: true }
   if (start > state.expiry.latest) return [expired]
-  return answer === null || end >= state.expiry.earliest ? [state, expired] : [state]
+  return end >= state.expiry.earliest ? [state, expired] : [state]
 }
 
 /**
  * The states in which the operation may leave the key. If its outcome is unknown and it would change nothing, it is
  * left out of the order.
  */
-function statesAfter(state: State, { call, answer }: Operation): readonly State[] {
+export function statesAfter(state: State, { call, answer }: Pick<Operation, 'call' | 'answer'>): readonly State[] {
   const steps = call.op === 'execute' ? call.steps : [call]
   const states = run(state, steps, answer && (answer.results ?? [answer]))
   if (answer === null) return states.filter((after) => after !== state)

@@ -1,0 +1,145 @@
+// The deliberate bugs of transactions. Only `simulate --transactions` can catch them.
+
+import { type Edit, edit, fault, type Mutant } from './mutant.ts'
+
+const TRANSACTION = 'atomic/transaction.ts'
+const LOCKS = 'atomic/locks.ts'
+const LOCK = 'core/atomic/lock.ts'
+const PROPOSAL = 'core/atomic/proposal.ts'
+const SWEEPER = 'atomic/sweeper.ts'
+
+export const TRANSACTION_MUTANTS: readonly Mutant[] = [
+  mutant('anchor-locked-in-parallel', [
+    edit(TRANSACTION, 'at === 0 || locksInTurn || this.#contended.has(key))', 'isRetry && at >= 0)'),
+  ]),
+  mutant('lock-resent', [
+    edit(
+      TRANSACTION,
+      'const reply = await locks.send(this.#plan, this.#plan.name.bucket, sent)',
+      'let reply = await locks.send(this.#plan, this.#plan.name.bucket, sent)\n    if (reply.mayApply) reply = await locks.send(this.#plan, this.#plan.name.bucket, sent)',
+    ),
+  ]),
+  mutant('attempt-id-reused', [edit(TRANSACTION, 'attempt: Buffer.from(', 'attempt: this.id ??= Buffer.from(')]),
+  mutant('read-key-not-held', [
+    edit(
+      'atomic/transaction-body.ts',
+      '    mayWrite,\n',
+      '    mayWrite,\n    isOnlyRead: (key) => !program && ops.every((one) => one.key !== key || isReading(one)),\n',
+    ),
+    edit(
+      TRANSACTION,
+      '    attempt.cells.set(key, { revision, value })\n',
+      '    attempt.cells.set(key, { revision, value })\n    if (!isAnchor && this.#body.isOnlyRead(key)) await locks.release(this.#plan.name.bucket, lock, [key])\n',
+    ),
+  ]),
+  mutant('decides-without-its-lock', [
+    edit(
+      LOCK,
+      '  if (held?.attempt !== lock.attempt)',
+      "  if (action === 'decide' && held === null) held = { ...lock, writes: NO_WRITES }\n  if (held?.attempt !== lock.attempt)",
+    ),
+  ]),
+  mutant('read-only-not-decided', [
+    edit(
+      TRANSACTION,
+      '    const decided = { ...lock, writes }\n',
+      "    if (writes.size === 0 && token === null) return abandon(), { type: 'decided', verdict, reply: { verdict: 'done', answers: [] } }\n    const decided = { ...lock, writes }\n",
+    ),
+  ]),
+  mutant(
+    'expiry-not-written',
+    [
+      edit(
+        TRANSACTION,
+        'if (revision === before.revision) continue',
+        'if (revision === current.get(key).revision) continue',
+      ),
+    ],
+    fault('clock-step'),
+  ),
+  mutant('token-after-decision', [
+    edit(
+      TRANSACTION,
+      '{ steps: [STAT], token, ageMs: 0, locking })',
+      '{ steps: [STAT], token: null, ageMs: 0, locking })',
+    ),
+    edit(
+      TRANSACTION,
+      '      const hasRecord =',
+      '      if (token) await locks.send(this.#plan, name.bucket, { steps: [STAT], token, ageMs: 0, locking })\n      const hasRecord =',
+    ),
+    edit(PROPOSAL, "if (next.status === 'done') {", "if (next.status === 'done' || token !== null) {"),
+  ]),
+  mutant('failed-check-forgotten', [
+    edit(PROPOSAL, 'if (token && !isLookup)', 'if (token && !isLookup && number === 0n)'),
+  ]),
+  mutant('missing-lock-means-aborted', [
+    edit(
+      TRANSACTION,
+      'this.#isInDoubt = reply.mayApply &&',
+      "this.#isInDoubt = reply.verdict !== 'done' && reply.mayApply &&",
+    ),
+  ]),
+  mutant('released-after-unknown-decision', [edit(TRANSACTION, 'if (!this.#isInDoubt) abandon()', 'abandon()')]),
+  mutant('releases-any-lock', [
+    edit(LOCK, 'if (held?.attempt !== lock.attempt)', "if (action !== 'release' && held?.attempt !== lock.attempt)"),
+  ]),
+  mutant('anchor-released-early', [edit(LOCKS, ' && !areStored.includes(false))', ')')]),
+  mutant('abort-only-reads-anchor', [
+    edit(
+      LOCK,
+      '  const writes = new Map(lock.writes)\n',
+      "  if (action === 'resolve' && lock.patienceMs < 100) return { cell, lock: held, status: 'unmet' }\n  const writes = new Map(lock.writes)\n",
+    ),
+  ]),
+  mutant('released-if-anchor-is-silent', [edit(LOCKS, "    if (verdict !== 'done') return\n", '')]),
+  mutant('read-ignores-lock', [
+    edit(
+      PROPOSAL,
+      "if (hidesValue(lock)) return 'locked'",
+      "if (hidesValue(lock) && !isReadOnly(command)) return 'locked'",
+    ),
+  ]),
+  mutant('absent-key-read-ignores-lock', [
+    edit(
+      'atomic/atomic-coordinator.ts',
+      'if (lock !== null) return false',
+      'if (lock !== null && value !== null) return false',
+    ),
+  ]),
+  mutant('write-ignores-lock', [
+    edit(
+      PROPOSAL,
+      "if (hidesValue(lock)) return 'locked'",
+      "if (hidesValue(lock) && isReadOnly(command)) return 'locked'",
+    ),
+  ]),
+  mutant('sweeper-ignores-lock', [
+    edit(SWEEPER, 'if (lock !== null) return isOverdue', 'if (lock !== null && !this.#isEmpty(name)) return isOverdue'),
+    edit(SWEEPER, ' || register.lock !== null) return', ') return'),
+    edit(
+      SWEEPER,
+      '  offer(name: KeyName): void {',
+      '  #isEmpty(name) {\n    const { value, results } = decodeRegister(this.#deps.acceptor.held(name).register)\n    return value === null && results === null\n  }\n\n  offer(name: KeyName): void {',
+    ),
+  ]),
+  mutant('sweeper-never-resolves', [
+    edit(SWEEPER, 'isOverdue(lock, nowMs()) ? locks.resolve(name, lock) : undefined', 'undefined'),
+  ]),
+  mutant(
+    'follows-a-clear',
+    [
+      edit(
+        LOCKS,
+        '    const { key } = command.locking\n',
+        "    const { key } = command.locking\n    const next = bucket.includes('\\0') ? bucket.replace(/\\d+$/, (number) => +number + 1) : `${bucket}\\0gen:1`\n    if (this.#deps.clusterView().settingsOf(bucket).isDeleted) bucket = next\n",
+      ),
+    ],
+    ({ followers, pools }) => !followers && !pools,
+  ),
+  mutant('listing-ignores-lock', [edit('replica/list.ts', 'isInDoubt ? null :', 'isInDoubt ? false :')]),
+]
+
+function mutant(name: string, edits: readonly Edit[], needs: Mutant['needs'] = () => true): Mutant {
+  return { name: `transaction-${name}`, guarantee: 'G25', needs, edits }
+}

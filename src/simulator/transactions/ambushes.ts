@@ -1,0 +1,204 @@
+// Ambushes on the commands that lock, decide, release and resolve. A transaction passes from one to the next within a
+// millisecond, so ordinary faults rarely fall between them. Each ambush gives one command a fate that the network, a
+// clock or a crash can give it too.
+
+import type { Locks } from '../../atomic/locks.ts'
+import { takesLock } from '../../core/atomic/lock.ts'
+import { sleep } from '../../ports/clock.ts'
+import type { CommandReply } from '../../protocol/atomic-messages.ts'
+import type { Operator } from '../faults/operator.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { Host } from '../simulated-cluster.ts'
+import type { SimulatedProcess } from '../simulated-process.ts'
+import { ALL_CLOCKS, pauseOf } from '../stability.ts'
+import { wait } from '../virtual-clock.ts'
+import { tally, type World } from '../world.ts'
+
+type Send = Locks['send']
+type Route = Parameters<Send>[0]
+type Command = Parameters<Send>[2]
+
+/** One command on its way. `send` gives it `budgetMs`, or else the time that its sender has left. */
+interface Passing {
+  readonly host: Host
+  readonly process: SimulatedProcess
+  readonly locking: Command['locking']
+  send(budgetMs?: number): Promise<CommandReply>
+}
+
+const KINDS = [
+  'lost-command',
+  'lost-reply',
+  'slow-command',
+  'slow-command',
+  'late-command',
+  'late-command',
+  'resent-command',
+] as const
+/** The share of the ambushes that pause or kill the coordinator instead. */
+const STOP_RATE = 0.02
+/** A waiter whose clock is ahead, or that cannot reach the coordinator, has as little patience. */
+const PATIENCES_MS = [0, 0, 0, 5, 30, 100]
+const DELAY_MS = 40
+const LATE_BUDGET_MS = 30
+const CLOCK_STEP_MS = 1000
+
+const IN_DOUBT: CommandReply = {
+  type: 'command',
+  verdict: 'no-quorum',
+  mayApply: true,
+  results: [],
+  answers: [],
+  granted: 0,
+  durable: 0,
+}
+
+export class CommandAmbushes {
+  readonly #world: World
+  readonly #operator: Operator
+  readonly #random: SeededRandom
+  #rate: number
+  /** The commands that their senders have given up and that are still on their way. */
+  readonly #late = new Set<Passing>()
+  /** The processes whose clocks are ahead until they send their next command. */
+  readonly #ahead = new Set<SimulatedProcess>()
+  /** See `afterDecisionAt`. */
+  readonly #interludes = new Map<string, () => Promise<void>>()
+
+  constructor(world: World, operator: Operator, rate: number) {
+    this.#world = world
+    this.#operator = operator
+    this.#random = world.cluster.random.fork('command ambushes')
+    this.#rate = rate
+    for (const host of world.cluster.serving) this.#attach(host)
+    world.cluster.onServing.push((host) => this.#attach(host))
+  }
+
+  end(): void {
+    this.#rate = 0
+    this.#interludes.clear()
+  }
+
+  /** Holds back the reply to the next decision at this anchor while `interlude` runs, and then loses it. */
+  afterDecisionAt(anchor: string, interlude: () => Promise<void>): void {
+    this.#interludes.set(anchor, interlude)
+  }
+
+  #attach(host: Host): void {
+    const [locks, process] = [host.node?.components?.atomic.locks, host.process]
+    if (!locks || !process) return
+    const send = locks.send.bind(locks)
+    locks.send = (route, bucket, given) => {
+      const command = this.#rate > 0 && takesLock(given.locking) ? this.#impatient(given) : given
+      const within = (budgetMs: number): Route => ({ ...route, deadlineAt: process.clock.monotonic() + budgetMs })
+      const passing: Passing = {
+        host,
+        process,
+        locking: command.locking,
+        send: (budgetMs) => send(budgetMs === undefined ? route : within(budgetMs), bucket, command),
+      }
+      this.#correctClock(process)
+      const { action, key } = command.locking
+      const interlude = action === 'decide' && this.#interludes.get(key)
+      if (!interlude) return this.#rate > 0 ? this.#pass(passing) : passing.send()
+      this.#interludes.delete(key)
+      return passing.send().then(async () => {
+        await interlude()
+        await sleep(process.clock, 0)
+        return IN_DOUBT
+      })
+    }
+  }
+
+  #impatient({ locking, ...command }: Command): Command {
+    const lock = { ...locking.lock, patienceMs: this.#random.pick(PATIENCES_MS) }
+    return { ...command, locking: { ...locking, lock } }
+  }
+
+  async #pass(passing: Passing): Promise<CommandReply> {
+    const random = this.#random
+    const { process, locking } = passing
+    const delay = (): Promise<void> => sleep(process.clock, random.exponential(DELAY_MS))
+    const isAmbushed = random.chance(this.#rate)
+    if (isAmbushed && random.chance(STOP_RATE)) await this.#stop(passing)
+    const kind = isAmbushed ? random.pick(KINDS) : null
+    if (kind !== null) this.#note(kind, `${locking.action} ${locking.key}`)
+    if (kind === 'lost-command') return IN_DOUBT
+    if (kind === 'late-command') {
+      this.#late.add(passing)
+      process.after(random.exponential(5 * DELAY_MS), () => void this.#deliver(passing))
+      return IN_DOUBT
+    }
+    if (kind === 'slow-command') await delay()
+    if (locking.action === 'decide') await this.#deliverLate(passing)
+    const reply = await passing.send()
+    if (kind === 'lost-reply') return IN_DOUBT
+    // The router sends only these commands to a second proposer.
+    if (kind === 'resent-command' && !takesLock(locking)) {
+      await delay()
+      return { ...(await passing.send()), mayApply: true }
+    }
+    if (takesLock(locking) && reply.results[0]?.expiresAtMs) this.#stepClock(process)
+    return reply
+  }
+
+  /**
+   * Lets the late commands on a transaction's keys arrive just before its decision. Sometimes the decision is slow too,
+   * so that a waiter can abort the attempt first.
+   */
+  async #deliverLate({ process, locking }: Passing): Promise<void> {
+    const { anchor } = locking.lock
+    const late = [...this.#late].filter((one) => one.process === process && one.locking.lock.anchor === anchor)
+    if (late.length > 0 && this.#random.chance(0.5)) await sleep(process.clock, DELAY_MS)
+    for (const one of late) await this.#deliver(one)
+  }
+
+  async #deliver(passing: Passing): Promise<void> {
+    if (this.#late.delete(passing)) await passing.send(LATE_BUDGET_MS)
+  }
+
+  /** The coordinator computes by a clock that is ahead, so a value expires for it and for no other node. */
+  #stepClock(process: SimulatedProcess): void {
+    const { plan, cluster, stability } = this.#world
+    if (!plan.faults.includes('clock-step') || this.#ahead.has(process)) return
+    this.#note('early-expiry', process.name)
+    stability.disturb(ALL_CLOCKS)
+    this.#ahead.add(process)
+    process.clock.jump(CLOCK_STEP_MS)
+    cluster.time.after(0, () => this.#correctClock(process))
+  }
+
+  #correctClock(process: SimulatedProcess): void {
+    if (this.#ahead.delete(process)) process.clock.jump(-CLOCK_STEP_MS)
+  }
+
+  /** Pauses or kills the sender. It never resolves after a kill. */
+  async #stop({ host, process, locking }: Passing): Promise<void> {
+    const { cluster, plan, stability } = this.#world
+    const durationMs = this.#random.exponential(5 * DELAY_MS)
+    const isKill = !plan.memory && this.#random.chance(0.5)
+    await sleep(process.clock, 0)
+    if (this.#operator.keepsDown(host)) return
+    this.#note(
+      isKill ? 'coordinator-killed' : 'coordinator-paused',
+      `${host.name} before ${locking.action} ${locking.key}`,
+    )
+    if (isKill) {
+      cluster.crash(host, this.#random.pick(['reset', 'silent'] as const), true)
+      void this.#operator.backAfter(host, durationMs)
+    } else {
+      stability.begin(host.name)
+      process.pause(durationMs)
+      void wait(cluster.time, durationMs + 50).then(() => {
+        stability.disturb(pauseOf(host.name))
+        stability.end(host.name)
+      })
+    }
+    await sleep(process.clock, 0)
+  }
+
+  #note(kind: string, what: string): void {
+    tally(this.#world.faults, kind)
+    this.#world.trace(`fault ${kind} ${what}`)
+  }
+}

@@ -1,0 +1,188 @@
+// Runs one seed with transactions: clients mix them with single operations, commands and listings on groups of three keys,
+// while the ordinary faults come and go and ambushes hit their commands. Some seeds clear the bucket meanwhile. Afterwards
+// no lock may remain, transactions must succeed, and each group's history must be strictly serializable (G25).
+
+import { isLocked } from '../../core/atomic/register.ts'
+import { decodeRecord } from '../../core/causality/record.ts'
+import { ask } from '../ask.ts'
+import { Ambushes } from '../atomic/ambushes.ts'
+import { AtomicClient } from '../atomic/client.ts'
+import type { AtomicKey } from '../atomic/commands.ts'
+import { ATOMIC_BUCKET } from '../atomic/plan.ts'
+import type { Interval } from '../checkers/serial-order.ts'
+import { type Transaction, whyNotSerializable } from '../checkers/strict-serializability.ts'
+import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { wait } from '../virtual-clock.ts'
+import { tally, type World } from '../world.ts'
+import { CommandAmbushes } from './ambushes.ts'
+import { TransactionClient } from './client.ts'
+import { Group } from './group.ts'
+import { ambushRateOf, isCleared, transactionPlanOf } from './plan.ts'
+
+const CLIENTS = 8
+/** How many groups are in use at a time. */
+const GROUPS = 2
+const ACTIVE_MS = 2500
+const AMBUSH_PAUSE_MS = 1500
+/** Faults that have not ended by then are cleared. */
+const FAULTS_END_MS = 60_000
+const CLEAR_MS_MAX = 2000
+/** How long a lock may outlast the faults although nobody asks for its key. */
+const LOCK_MS_MAX = 5000
+const FINAL_TIMEOUT_MS = 1000
+
+export async function runTransactionSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
+  const workload = new Workload()
+  const result = await runSeed(seed, {
+    ...options,
+    plan: transactionPlanOf(seed),
+    work: (stage) => workload.work(stage),
+    afterwards: ({ world }) => workload.finish(world),
+  })
+  return { ...result, operationCount: workload.operationCount }
+}
+
+class Workload {
+  operationCount = 0
+  readonly #groups = Array.from({ length: GROUPS }, (_, number) => new Group(number))
+  readonly #current = [...this.#groups]
+  /** The clears that have or may have taken effect. `end` is infinite unless one is acknowledged. */
+  readonly #clears = new Set<Interval>()
+
+  async work({ world, faults }: Stage): Promise<void> {
+    const { time } = world.cluster
+    const until = time.now + ACTIVE_MS
+    const isOver = (): boolean => time.now >= until
+    const ambushes = new CommandAmbushes(world, faults.operator, ambushRateOf(world.plan.seed))
+    const ambushVotes = async (): Promise<void> => {
+      const client = this.#clientOf(world, 'ambusher')
+      const onVotes = new Ambushes(world, faults, client)
+      const pause = (): Promise<void> =>
+        wait(time, Math.min(until - time.now, client.random.exponential(AMBUSH_PAUSE_MS)))
+      for (await pause(); !isOver(); await pause()) await onVotes.run(client.random.pick(this.#groupAt(0).keys))
+    }
+    const all = Array.from({ length: CLIENTS }, (_, i) => this.#runClient(world, `client-${i}`, isOver))
+    if (isCleared(world.plan)) all.push(this.#clearTwice(world, ambushes))
+    await time.runToCompletion(Promise.all([...all, ambushVotes(), faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+    ambushes.end()
+  }
+
+  /** A clear removes the idempotency keys too, so no client retries across one. */
+  #clientOf(world: World, name: string): AtomicClient {
+    return new AtomicClient(world, name, (start) => this.#clears.values().every(({ end }) => end < start))
+  }
+
+  async #runClient(world: World, name: string, isOver: () => boolean): Promise<void> {
+    const { cluster, plan } = world
+    const singles = this.#clientOf(world, name)
+    const client = new TransactionClient(world, singles)
+    const { random } = singles
+    while (!isOver()) {
+      await wait(cluster.time, random.exponential(plan.meanThinkMs / 2))
+      this.operationCount++
+      const group = this.#groupAt(random.integer(0, GROUPS))
+      const key = random.pick(group.keys)
+      if (random.chance(0.55)) await client.transact(group)
+      else if (random.chance(0.1)) await client.list(group)
+      else if (random.chance(0.15)) await singles.commands(key, false)
+      else await singles.operate(key, () => cluster.serving)
+    }
+  }
+
+  #groupAt(place: number): Group {
+    const group = this.#current[place] as Group
+    if (!group.isFull) return group
+    const next = this.#newGroup()
+    this.#current[place] = next
+    return next
+  }
+
+  #newGroup(): Group {
+    const group = new Group(this.#groups.length)
+    this.#groups.push(group)
+    return group
+  }
+
+  /**
+   * The first clear comes while a coordinator waits for the reply to a decision whose write has been read. The
+   * transaction must not apply again in the next generation. The second clear comes at a random time.
+   */
+  async #clearTwice(world: World, ambushes: CommandAmbushes): Promise<void> {
+    const { cluster } = world
+    const client = this.#clientOf(world, 'clearer')
+    const pause = (): Promise<void> => wait(cluster.time, client.random.next() * (ACTIVE_MS / 2))
+    const clear = (): Promise<void> => this.#clear(world, client.random.shuffle(cluster.serving)[0])
+    const group = this.#newGroup()
+    const anchor = group.keys[0] as AtomicKey
+    ambushes.afterDecisionAt(anchor.name, async () => {
+      await client.operate(anchor, () => cluster.serving, { op: 'get', timeoutMs: 100 })
+      await clear()
+    })
+    await pause()
+    await new TransactionClient(world, client).onEveryKey(group, 'increment', FINAL_TIMEOUT_MS)
+    await pause()
+    await clear()
+  }
+
+  async #clear(world: World, host: Host | undefined): Promise<void> {
+    const { cluster, operations, trace } = world
+    const clear = { start: cluster.time.now, end: Infinity }
+    this.#clears.add(clear)
+    const outcome = await ask(world, host, CLEAR_MS_MAX, (_front, node) => node.clearBucket(ATOMIC_BUCKET))
+    const type = outcome?.type ?? 'broken'
+    tally(operations, `atomic clearBucket ${type}`)
+    trace(`clear since ${clear.start.toFixed(2)} through ${host?.name}: ${type}`)
+    if (type === 'deleted') clear.end = cluster.time.now
+    else if (type !== 'unconfirmed' && type !== 'broken') this.#clears.delete(clear)
+  }
+
+  async finish(world: World): Promise<void> {
+    const { cluster, violations, isWatched } = world
+    await checkNoLockRemains(world)
+    const useAgain = async (group: Group): Promise<void> => {
+      const client = new TransactionClient(world, this.#clientOf(world, `final-${group.prefix}`))
+      for (const op of ['get', 'increment'] as const) {
+        let isAnswered = false
+        for (let left = 3; left > 0 && !isAnswered; left--)
+          isAnswered = await client.onEveryKey(group, op, FINAL_TIMEOUT_MS)
+        if (!isAnswered) violations.add('G25', `a transaction on ${group.prefix}* fails after all faults have ended`)
+      }
+      await client.list(group)
+    }
+    await cluster.time.runToCompletion(Promise.all(this.#groups.map(useAgain)))
+    await checkNoLockRemains(world)
+    for (const { prefix, keys, history } of this.#groups) {
+      const clears = [...this.#clears].map((clear) => clearOf(keys, clear))
+      const why = isWatched ? whyNotSerializable([...history, ...clears]) : null
+      for (const _ of history) violations.judges('G25 strict serializability')
+      if (why !== null) violations.add('G25', `the history of ${prefix}* is not strictly serializable: ${why}`)
+    }
+  }
+}
+
+/** A clear changes the revision of an absent key too. */
+function clearOf(keys: readonly AtomicKey[], { start, end }: Interval): Transaction {
+  const parts = keys.map(
+    ({ name }) => ({ key: name, call: { op: 'put-and-delete' }, answer: { isMet: true } }) as const,
+  )
+  return { parts, start, end, outcome: end === Infinity ? 'unknown' : 'committed' }
+}
+
+async function checkNoLockRemains({ cluster, violations }: World): Promise<void> {
+  const { time } = cluster
+  const locked = (): string[] => cluster.hosts.flatMap(lockedOn)
+  for (const until = time.now + LOCK_MS_MAX; locked().length > 0 && time.now < until;) await time.runFor(100)
+  violations.judges('G25 locks at rest')
+  if (locked().length > 0) violations.add('G25', `locks remain at rest: ${locked().join(', ')}`)
+}
+
+function lockedOn({ name, node }: Host): string[] {
+  const memtable = node?.components?.storage.memtable
+  const entries = [...(memtable?.partitions() ?? [])].flatMap((partition) => [
+    ...(memtable?.scan(partition, null) ?? []),
+  ])
+  return entries
+    .filter(({ bytes }) => decodeRecord(bytes).versions.some(({ content }) => content && isLocked(content.bytes)))
+    .map(({ key }) => `${key} on ${name}`)
+}
