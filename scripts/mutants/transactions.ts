@@ -137,7 +137,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ],
     ({ followers, pools }) => !followers && !pools,
   ),
-  mutant('listing-ignores-lock', [edit('replica/list.ts', 'isInDoubt ? null :', 'isInDoubt ? false :')]),
+  mutant('listing-ignores-lock', [edit('replica/list.ts', 'isLockedVersion) ? null :', 'isLockedVersion) ? false :')]),
 ]
 
 function mutant(name: string, edits: readonly Edit[], needs: Mutant['needs'] = () => true): Mutant {

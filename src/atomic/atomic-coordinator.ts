@@ -161,10 +161,10 @@ export class AtomicCoordinator {
   }
 
   async transact(options: TransactOptions): Promise<TransactOutcome> {
-    const { membersBelow, random, claim } = this.#deps
+    const { random, claim } = this.#deps
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
-    const members = membersBelow(TRANSACTION_LEVEL)
+    const members = this.#membersBelow(TRANSACTION_LEVEL)
     if (members.length > 0)
       return { type: 'upgrade-required', feature: 'a transaction', members, ...emptyResult(plan, majorityOf(plan.n)) }
     const body = bodyOf(options, plan.settings, random)
@@ -197,7 +197,7 @@ export class AtomicCoordinator {
   ): void {
     const options: KeyOptions & RetryOptions = plan.options
     const isNew = plan.settings.eviction || steps.some(needsProgramLevel)
-    const members = isNew ? this.#olderMembers() : NOBODY
+    const members = isNew ? this.#membersBelow(PROGRAM_LEVEL) : NOBODY
     if (members.length > 0) {
       const nothing = emptyResult(plan, majorityOf(plan.n))
       return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)
@@ -251,12 +251,12 @@ export class AtomicCoordinator {
   }
 
   /**
-   * The members below `PROGRAM_LEVEL`. These buckets need level 1, so level 0 only means that the member's level is not
+   * The members below this level. These buckets need level 1, so level 0 only means that the member's level is not
    * known yet. Such a member gets no requests, and is left out.
    */
-  #olderMembers(): readonly string[] {
+  #membersBelow(level: number): readonly string[] {
     const { membersBelow } = this.#deps
-    return membersBelow(PROGRAM_LEVEL).filter((member) => !membersBelow(1).includes(member))
+    return membersBelow(level).filter((member) => !membersBelow(1).includes(member))
   }
 
   #one<Of extends Op>(op: Of, options: KeyOptions & RetryOptions): Promise<OutcomeOf<Of>> {

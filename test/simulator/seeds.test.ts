@@ -51,6 +51,14 @@ test('atomic seeds are linearizable', LIMIT, async () => {
     expect(kinds).toContain(`atomic ${kind}`)
 })
 
+test('seeds with transactions are strictly serializable', LIMIT, async () => {
+  const results = await passing('transactions', 8, 20)
+  const kinds = results.flatMap(({ operations, faults }) => Object.keys({ ...operations, ...faults }))
+  for (const kind of ['committed', 'aborted', 'unknown', 'program committed'])
+    expect(kinds).toContain(`atomic transaction ${kind}`)
+  for (const kind of ['atomic list page', 'atomic clearBucket deleted', 'late-command']) expect(kinds).toContain(kind)
+})
+
 test('the combined hash depends on every history, but not on the process or the checkers', LIMIT, async () => {
   const one = await run({ seed: 7, workload: 'ordinary', isUnwatched: true })
   const other = await run({ seed: 8, workload: 'ordinary' })

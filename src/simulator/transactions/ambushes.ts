@@ -24,17 +24,17 @@ interface Passing {
   readonly process: SimulatedProcess
   readonly locking: Command['locking']
   send(budgetMs?: number): Promise<CommandReply>
+  /** Resolves the command's lock, as a waiter does. */
+  resolve(): Promise<void>
 }
 
-const KINDS = [
-  'lost-command',
-  'lost-reply',
-  'slow-command',
-  'slow-command',
-  'late-command',
-  'late-command',
-  'resent-command',
-] as const
+/** Writes the other keys of the anchor's group, as another client may. */
+type Rival = (anchor: string) => Promise<unknown>
+
+const ON_ANY = ['lost-command', 'lost-reply', 'slow-command', 'late-command', 'late-command'] as const
+/** The router never sends a command that takes a lock to a second proposer. */
+const ON_LOCKS = [...ON_ANY, 'overtaken-command', 'overtaken-command', 'hasty-waiter', 'hasty-waiter'] as const
+const ON_OTHERS = [...ON_ANY, 'lost-command', 'resent-command', 'resent-command', 'resent-command'] as const
 /** The share of the ambushes that pause or kill the coordinator instead. */
 const STOP_RATE = 0.02
 /** A waiter whose clock is ahead, or that cannot reach the coordinator, has as little patience. */
@@ -57,6 +57,7 @@ export class CommandAmbushes {
   readonly #world: World
   readonly #operator: Operator
   readonly #random: SeededRandom
+  readonly #rival: Rival
   #rate: number
   /** The commands that their senders have given up and that are still on their way. */
   readonly #late = new Set<Passing>()
@@ -65,7 +66,8 @@ export class CommandAmbushes {
   /** See `afterDecisionAt`. */
   readonly #interludes = new Map<string, () => Promise<void>>()
 
-  constructor(world: World, operator: Operator, rate: number) {
+  constructor(world: World, operator: Operator, rate: number, rival: Rival) {
+    this.#rival = rival
     this.#world = world
     this.#operator = operator
     this.#random = world.cluster.random.fork('command ambushes')
@@ -91,14 +93,16 @@ export class CommandAmbushes {
     locks.send = (route, bucket, given) => {
       const command = this.#rate > 0 && takesLock(given.locking) ? this.#impatient(given) : given
       const within = (budgetMs: number): Route => ({ ...route, deadlineAt: process.clock.monotonic() + budgetMs })
+      const { action, key, lock } = command.locking
       const passing: Passing = {
         host,
         process,
         locking: command.locking,
         send: (budgetMs) => send(budgetMs === undefined ? route : within(budgetMs), bucket, command),
+        resolve: () =>
+          locks.resolve({ bucket, key, partition: route.ring.partitionIdOf(bucket, key, route.settings.n) }, lock),
       }
       this.#correctClock(process)
-      const { action, key } = command.locking
       const interlude = action === 'decide' && this.#interludes.get(key)
       if (!interlude) return this.#rate > 0 ? this.#pass(passing) : passing.send()
       this.#interludes.delete(key)
@@ -119,9 +123,9 @@ export class CommandAmbushes {
     const random = this.#random
     const { process, locking } = passing
     const delay = (): Promise<void> => sleep(process.clock, random.exponential(DELAY_MS))
-    const isAmbushed = random.chance(this.#rate)
+    const isAmbushed = random.chance(takesLock(locking) ? this.#rate : 1.5 * this.#rate)
     if (isAmbushed && random.chance(STOP_RATE)) await this.#stop(passing)
-    const kind = isAmbushed ? random.pick(KINDS) : null
+    const kind = isAmbushed ? random.pick(takesLock(locking) ? ON_LOCKS : ON_OTHERS) : null
     if (kind !== null) this.#note(kind, `${locking.action} ${locking.key}`)
     if (kind === 'lost-command') return IN_DOUBT
     if (kind === 'late-command') {
@@ -130,11 +134,12 @@ export class CommandAmbushes {
       return IN_DOUBT
     }
     if (kind === 'slow-command') await delay()
+    if (kind === 'overtaken-command') await this.#rival(locking.lock.anchor).then(() => sleep(process.clock, 0))
     if (locking.action === 'decide') await this.#deliverLate(passing)
     const reply = await passing.send()
     if (kind === 'lost-reply') return IN_DOUBT
-    // The router sends only these commands to a second proposer.
-    if (kind === 'resent-command' && !takesLock(locking)) {
+    if (kind === 'hasty-waiter' && reply.verdict === 'done') await passing.resolve()
+    if (kind === 'resent-command') {
       await delay()
       return { ...(await passing.send()), mayApply: true }
     }

@@ -55,8 +55,8 @@ export class TransactionClient {
     this.#client = client
   }
 
-  /** Runs a random transaction. */
-  async transact(group: Group): Promise<void> {
+  /** Runs a random transaction, and resolves with the greatest of its keys. */
+  async transact(group: Group): Promise<AtomicKey> {
     const { random } = this.#client
     const keys = random.shuffle(group.keys).slice(0, random.pick([1, 2, 2, 2, 3, 3]))
     if (random.chance(0.2)) keys.push(random.pick(keys))
@@ -70,7 +70,12 @@ export class TransactionClient {
         ...(hasCondition && this.#client.conditionOn(key)),
       }
     })
-    await this.#run(group, planned, random.pick(['program', 'operations', 'idempotent', 'idempotent'] as const))
+    await this.#run(
+      group,
+      planned,
+      random.pick(['program', 'operations', 'operations', 'idempotent', 'idempotent'] as const),
+    )
+    return group.keys.findLast((key) => keys.includes(key)) as AtomicKey
   }
 
   /** Runs one operation on every key of the group. Resolves with whether that was answered. */
@@ -190,7 +195,8 @@ function successOf({ op }: Planned): Answer {
 
 /** Also notes the ETags, for later conditions. */
 function verdictOf(outcome: TransactOutcome, planned: readonly Planned[]): Verdict | 'unknown' | 'not-applied' {
-  if (outcome.type === 'transaction-too-large') throw new Error(outcome.detail)
+  if (outcome.type === 'transaction-too-large' || outcome.type === 'upgrade-required')
+    throw new Error(`a transaction ended with ${outcome.type}`)
   if (outcome.type === 'aborted') {
     const failure = answerOf(outcome.failure) as Answer
     const last = outcome.isReplayed && !failure.isMet ? { isMet: false } : failure

@@ -20,10 +20,13 @@ import { TransactionClient } from './client.ts'
 import { Group } from './group.ts'
 import { ambushRateOf, isCleared, transactionPlanOf } from './plan.ts'
 
-const CLIENTS = 8
+const CLIENTS = 10
 /** How many groups are in use at a time. */
-const GROUPS = 2
-const ACTIVE_MS = 2500
+const GROUPS = 4
+const ACTIVE_MS = 3000
+/** The ordinary faults begin after this time, because few transactions get far enough for an ambush during them. */
+const CALM_MS = 1000
+const RIVAL_TIMEOUT_MS = 40
 const AMBUSH_PAUSE_MS = 1500
 /** Faults that have not ended by then are cleared. */
 const FAULTS_END_MS = 60_000
@@ -54,7 +57,13 @@ class Workload {
     const { time } = world.cluster
     const until = time.now + ACTIVE_MS
     const isOver = (): boolean => time.now >= until
-    const ambushes = new CommandAmbushes(world, faults.operator, ambushRateOf(world.plan.seed))
+    const rival = this.#clientOf(world, 'rival')
+    const ambushes = new CommandAmbushes(world, faults.operator, ambushRateOf(world.plan.seed), async (anchor) => {
+      const group = this.#groups.find(({ prefix }) => anchor.startsWith(prefix)) as Group
+      for (const key of group.keys.filter(({ name }) => name > anchor))
+        if (!(await rival.operate(key, () => world.cluster.serving, { op: 'increment', timeoutMs: RIVAL_TIMEOUT_MS })))
+          return
+    })
     const ambushVotes = async (): Promise<void> => {
       const client = this.#clientOf(world, 'ambusher')
       const onVotes = new Ambushes(world, faults, client)
@@ -62,9 +71,10 @@ class Workload {
         wait(time, Math.min(until - time.now, client.random.exponential(AMBUSH_PAUSE_MS)))
       for (await pause(); !isOver(); await pause()) await onVotes.run(client.random.pick(this.#groupAt(0).keys))
     }
+    const disturb = (): Promise<unknown> => Promise.all([ambushVotes(), faults.run(isOver)])
     const all = Array.from({ length: CLIENTS }, (_, i) => this.#runClient(world, `client-${i}`, isOver))
     if (isCleared(world.plan)) all.push(this.#clearTwice(world, ambushes))
-    await time.runToCompletion(Promise.all([...all, ambushVotes(), faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+    await time.runToCompletion(Promise.all([...all, wait(time, CALM_MS).then(disturb)]), ACTIVE_MS + FAULTS_END_MS)
     ambushes.end()
   }
 
@@ -83,9 +93,12 @@ class Workload {
       this.operationCount++
       const group = this.#groupAt(random.integer(0, GROUPS))
       const key = random.pick(group.keys)
-      if (random.chance(0.55)) await client.transact(group)
-      else if (random.chance(0.1)) await client.list(group)
-      else if (random.chance(0.15)) await singles.commands(key, false)
+      if (random.chance(0.65)) {
+        const last = await client.transact(group)
+        // These race with the release of the keys.
+        if (random.chance(0.15)) await client.list(group)
+        else if (random.chance(0.4)) await singles.operate(last, () => cluster.serving, { op: 'get', timeoutMs: 400 })
+      } else if (random.chance(0.2)) await singles.commands(key, false)
       else await singles.operate(key, () => cluster.serving)
     }
   }
