@@ -89,7 +89,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     edit(
       LOCK,
       '  const writes = new Map(lock.writes)\n',
-      "  if (action === 'resolve' && lock.patienceMs < 100) return { cell, lock: held, status: 'unmet' }\n  const writes = new Map(lock.writes)\n",
+      "  if (action === 'resolve') return { cell, lock: held, status: 'unmet' }\n  const writes = new Map(lock.writes)\n",
     ),
   ]),
   mutant('released-if-anchor-is-silent', [edit(LOCKS, "    if (verdict !== 'done') return\n", '')]),

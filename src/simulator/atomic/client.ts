@@ -47,6 +47,8 @@ export interface Request<Sent, Found extends object = Answer> {
   /** If undefined, each attempt gets a random timeout. */
   readonly timeoutMs: number | undefined
   readonly isIdempotent: boolean
+  /** A transaction may fail because of any of its keys, or of an ambush, so its availability is not judged. */
+  readonly isTransaction?: true
   /** Whether a delayed attempt may still reach a node after the answer. It must then change nothing. */
   readonly isDuplicated?: boolean
   send(coordinator: Operations, options: Options): Promise<Sent>
@@ -214,7 +216,7 @@ export class AtomicClient {
       const outcome = await ask(this.#world, host, timeoutMs + LATE_MS, (front) =>
         request.send(this.#pipeline.to(front.operations), options),
       )
-      checkForwardedAvailability(this.#world, host, options, sentAt, outcome)
+      if (!request.isTransaction) checkForwardedAvailability(this.#world, host, options, sentAt, outcome)
       const found = outcome === null ? 'unknown' : request.answerOf(outcome)
       const isNamed = typeof found !== 'string' || outcome?.type === 'upgrade-required'
       tally(operations, `atomic ${kind} ${isNamed ? outcome?.type : found}`)

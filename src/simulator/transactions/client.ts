@@ -1,7 +1,7 @@
 // A client of the workload of transactions. It sends lists of operations, programs that do the same, and listings, and
 // records them in their group's history.
 
-import type { KeyOperation, Operations, TransactionProgram, TransactOutcome } from '../../coordinator/operations.ts'
+import type { KeyOperation, TransactionProgram, TransactOutcome } from '../../coordinator/operations.ts'
 import { applyStep, type Cell, GET } from '../../core/atomic/steps.ts'
 import { ask } from '../ask.ts'
 import { answerOf, type AtomicClient, type ExpiryOf, type Request } from '../atomic/client.ts'
@@ -129,9 +129,10 @@ export class TransactionClient {
       detail: JSON.stringify(planned.map((one) => [one.key.name, stepOf(one, () => null), one.ttlMs])),
       timeoutMs,
       isIdempotent,
+      isTransaction: true,
       // A retry of a transaction that only reads runs again, so its copy would prove nothing.
       isDuplicated: isIdempotent && planned.some(({ op }) => op !== 'get' && op !== 'check'),
-      send: (coordinator: Operations, options) => coordinator.transact({ ...options, ...common, ...body }),
+      send: (coordinator, options) => coordinator.transact({ ...options, ...common, ...body }),
       answerOf: (outcome) => (outcome.type === 'committed' && computed) || verdictOf(outcome, planned),
     }
     const attempted = await this.#client.attempt(anchor, () => this.#world.cluster.serving, request)
