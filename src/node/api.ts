@@ -10,6 +10,7 @@ import type { Coordinator } from '../coordinator/calls.ts'
 import type { UpgradeRequired } from '../coordinator/operations.ts'
 import type { ScriptRequest } from '../protocol/messages.ts'
 import type {
+  BucketSize,
   ClusterStatus,
   HintStatus,
   HotKeyReport,
@@ -57,6 +58,17 @@ export interface ListedBucket extends BucketState {
 export type DeleteBucketOutcome = BucketDeletion | NotServing
 
 export type BucketOutcome = BucketChange | NotServing | UpgradeRequired
+
+/** The modes that `--new-buckets` can give a bucket in place of the default. */
+export type NewBucketMode = 'lww' | 'atomic'
+
+export type FirstWriteOutcome =
+  /** The bucket is configured, or has changed in another way, so the write should be checked again. */
+  | { readonly type: 'ready' }
+  /** The bucket has no keys and was not created. With `limit`, that is because the cluster has so many buckets. */
+  | { readonly type: 'no-such-bucket'; readonly limit?: number }
+  | { readonly type: 'timeout' }
+  | Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>
 
 /** Why an operation that needs other members could not be carried out. */
 type NotAgreed = Extract<BucketOutcome, { readonly type: 'members-unreachable' | 'not-serving' | 'upgrade-required' }>
@@ -129,6 +141,8 @@ export interface NodeApi {
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
   putBucket(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketOutcome>
+  /** Configures an unconfigured bucket: as `siblings` if it has keys, and otherwise with `mode`, unless that is null. */
+  prepareFirstWrite(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome>
   /** Deletes a bucket's keys and settings. */
   deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
   /** Like `deleteBucket`, but keeps the settings. */
@@ -161,6 +175,8 @@ export interface NodeApi {
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
   /** Estimates a bucket's keys in the whole cluster from the records on this node. */
   estimateKeys(bucket: string): KeyEstimate
+  /** Estimates a bucket's keys and size from the records on every reachable member. */
+  bucketSize(bucket: string): Promise<BucketSize>
   /** Asks every reachable member for its vital signs. */
   overview(): Promise<MembersOverview>
   repairStatus(): RepairStatus
@@ -168,6 +184,8 @@ export interface NodeApi {
   repairNow(): Promise<RepairOutcome>
   /** The other known members, and whether each is reachable. */
   peers(): readonly { readonly name: string; readonly reachable: boolean }[]
+  /** The members whose feature level is lower, in name order. */
+  readonly membersBelow: (level: number) => readonly string[]
   /** Gauges and counters for /v1/stats, as plain JSON grouped by area. */
   stats(): Record<string, unknown>
   /** Injects network faults. Null unless the node runs in dev mode. */

@@ -19,6 +19,7 @@ import { afterMicrotasks } from '../link/outbox.ts'
 import type { Coordinator } from '../coordinator/calls.ts'
 import { sleep } from '../ports/clock.ts'
 import type {
+  BucketSize,
   ClusterStatus,
   HintStatus,
   HotKeyReport,
@@ -36,18 +37,22 @@ import type {
   ChangesOutcome,
   DeleteBucketOutcome,
   DevLinks,
+  FirstWriteOutcome,
   KeyEstimate,
   ListedBucket,
   MembersOutcome,
   MembersOverview,
+  NewBucketMode,
   NodeApi,
   Readiness,
   RevisionFloorOutcome,
   WatchListener,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
+import { bucketSize } from './bucket-size.ts'
 import { guardedChange } from './change-guard.ts'
 import { EventLog } from './event-log.ts'
+import { FirstWrites } from './first-writes.ts'
 import { hotKeyReport } from './hot-key-report.ts'
 import { estimateKeys } from './key-estimate.ts'
 import { NodeLifecycle } from './lifecycle.ts'
@@ -75,6 +80,7 @@ export class QuorateNode implements NodeApi {
   readonly lifecycle: NodeLifecycle
   readonly #options: NodeOptions
   #eventLog: EventLog | null = null
+  #firstWrites: FirstWrites | null = null
   #traced: Coordinator | null = null
   #hotKeyPoll: Promise<HotKeyReport> | null = null
   #completenessPoll: Promise<string | null> | null = null
@@ -142,6 +148,9 @@ export class QuorateNode implements NodeApi {
     return (this.#completenessPoll ??= whyIncomplete(this.#opened()).finally(() => (this.#completenessPoll = null)))
   }
 
+  readonly membersBelow = (level: number): readonly string[] =>
+    this.lifecycle.components?.featureLevels.membersBelow(level) ?? []
+
   nowMs(): number {
     return this.#options.clock.now()
   }
@@ -182,6 +191,14 @@ export class QuorateNode implements NodeApi {
     const outcome = await buckets.change(bucket, changes, precondition)
     if (outcome.type === 'ok' && outcome.settings.conflict === 'atomic') await atomic.learnFloor(bucket)
     return outcome
+  }
+
+  async prepareFirstWrite(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome> {
+    const why = this.lifecycle.whyNotServing()
+    if (why !== null) return { type: 'not-serving', detail: why }
+    const { clock, timings } = this.#options
+    this.#firstWrites ??= new FirstWrites(this, this.#opened(), clock, timings.failureTimeoutMs)
+    return this.#firstWrites.prepare(bucket, mode, timeoutMs)
   }
 
   deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome> {
@@ -311,6 +328,10 @@ export class QuorateNode implements NodeApi {
 
   estimateKeys(bucket: string): KeyEstimate {
     return estimateKeys(this.#joined(), bucket, this.nowMs())
+  }
+
+  async bucketSize(bucket: string): Promise<BucketSize> {
+    return bucketSize(this.#joined(), bucket, this.nowMs())
   }
 
   repairStatus(): RepairStatus {

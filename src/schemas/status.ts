@@ -283,6 +283,12 @@ const vitalsJson = Type.Object({
   ),
 })
 
+const refusedCommandJson = Type.Object({
+  command: text('Its name in lower case, such as `lpush` or `client|tracking`, or `other`.'),
+  count: count('How often the member has refused it since it started.'),
+  reason: text('The latest error, without the arguments that it quoted.'),
+})
+
 export const OverviewJson = Type.Object({
   node: text('The node that answered.'),
   dev: flag('Whether that node serves the routes under /v1/dev.'),
@@ -292,6 +298,9 @@ export const OverviewJson = Type.Object({
     name: text(),
     vitals: orNull(vitalsJson, 'Null if the member did not answer, or is below feature level 1.'),
     progress: orNull(ProgressJson, 'As in /v1/transfers. Null if the member did not answer.'),
+    refused: Type.Optional(
+      listOf(refusedCommandJson, 'The 50 Redis commands that it refused last. Absent below feature level 3.'),
+    ),
   }),
   events: rows(
     {
@@ -317,10 +326,24 @@ export const HotKeysJson = Type.Object({
   unreported: texts('Members whose requests are not counted, because they did not answer or run an older version.'),
 })
 
+export const BucketSizeJson = Type.Object({
+  keys: orNull(integer(), 'The keys that have a value. Null if no member could report.'),
+  bytes: orNull(integer(), 'One replica of the records, in memory or on disk, with their metadata and tombstones.'),
+  unreported: texts(
+    'Members that are left out: they did not answer, are still receiving data or run an older version.',
+  ),
+})
+
 export const WhoamiJson = Type.Object({
   name: orNull(text(), 'The token’s name. Null if authentication is off.'),
   scopes: texts('The token’s scopes. `["admin"]` if authentication is off.'),
   authentication: flag('Whether this node requires tokens.'),
+})
+
+export const RedisJson = Type.Object({
+  databases: rows({ number: integer(), bucket: text() }, 'The bucket of each database.'),
+  cache: flag('Whether the first write to a database creates a cache instead of an atomic bucket.'),
+  valueBytesMax: count('The largest value that this node takes.'),
 })
 
 const MemberLinksJson = Type.Object({
@@ -336,10 +359,13 @@ export const LinksJson = Type.Object({
   unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
 })
 
+export type BucketSize = Shape<typeof BucketSizeJson>
 export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
 export type Removal = ClusterStatus['removals'][number]
 export type MemberPlan = Shape<typeof MemberPlanJson>
+export type RefusedCommand = Shape<typeof refusedCommandJson>
+export type RedisSettings = Shape<typeof RedisJson>
 export type Progress = Shape<typeof ProgressJson>
 export type TransfersStatus = Shape<typeof TransfersJson>
 export type RingStatus = Shape<typeof RingJson>

@@ -57,7 +57,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
 
   test('the overview shows the traffic and the hot keys of other members', async () => {
     const isShown = async (): Promise<boolean> => {
-      await (await fetch(`${cluster.urls[3]}/v1/kv/pages/%3Cb%3Ehome`)).text()
+      const read = async (): Promise<string> => (await fetch(`${cluster.urls[3]}/v1/kv/pages/%3Cb%3Ehome`)).text()
+      await Promise.all(Array.from({ length: 20 }, read))
       const requests = await page.getByRole('region', { name: 'Requests' }).innerText()
       return /Reads [1-9]/.test(requests) && page.getByRole('link', { name: '<b>home' }).isVisible()
     }
@@ -68,6 +69,14 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
       return /Redis [1-9]/.test(await page.getByRole('region', { name: 'Requests' }).innerText())
     }
     await until('the Redis commands are shown', isRedisShown, WAIT_MS)
+  })
+
+  test('the overview lists the Redis commands that other members have refused', async () => {
+    for (const node of [2, 3])
+      await once(connect(cluster.node(node).sparePort, '127.0.0.1').end('LPUSH k v\r\n').resume(), 'close')
+    const row = page.getByRole('table', { name: 'Refused Redis commands' }).getByRole('row', { name: 'lpush' })
+    const isShown = async (): Promise<boolean> => /unknown command.*node-2 and node-3\s+2$/s.test(await row.innerText())
+    await until('both refusals are shown', isShown, WAIT_MS)
   })
 
   test('the overview shows the values that the serving node has on disk', async () => {

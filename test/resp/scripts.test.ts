@@ -7,7 +7,7 @@ import { ScriptCache } from '../../src/resp/script-cache.ts'
 import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient, type Wire } from './raw-client.ts'
+import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
@@ -105,6 +105,74 @@ it('--resp-cache creates a cache, which runs a MULTI of several keys as a batch 
     .toMatch(/used_memory:[1-9].*maxmemory_policy:allkeys-lfu.*db5:keys=2,expires=1,avg_ttl=[1-9]/s)
   const metrics = await (await fetch(`${cluster.urls[1]}/metrics`)).text()
   expect(metrics).toMatch(/^quorate_redis_commands_total\{command="setex"\} 1$/m)
+})
+
+it.each([CACHE, ATOMIC])('a binary key works wherever a key does, in database %i', async (database) => {
+  const [client, other] = await Promise.all([clientOf(0, database), clientOf(1, database)])
+  const binary = (text: string): Buffer => Buffer.from(text, 'latin1')
+  const [key, name] = [binary('\xac\xed\0\x05'), '\uFDD0quorate:redis-binary:rO0ABQ']
+  const increment = "return redis.call('incr', KEYS[1] or ARGV[1])"
+  expect(
+    await client.pipeline(
+      ['EVAL', increment, 1, key],
+      ['EVAL', increment, 0, key],
+      ['EVAL', increment, 1, name],
+      ['WATCH', key],
+      'MULTI',
+      ['INCR', key],
+      'EXEC',
+      ['KEYS', binary('\xac?\0*')],
+    ),
+  ).toEqual([':1', ':2', ':3', '+OK', '+OK', '+QUEUED', ['*1', ':4'], ['*1', '$\xac\xed\0\x05']])
+  const url = `${cluster.urls[2]}/v1/kv/redis-${database}/${encodeURIComponent(name)}?r=all`
+  expect(await (await fetch(url)).text()).toBe('4')
+
+  const keys = Array.from({ length: 12 }, (_, at) => `user:${String.fromCharCode(122 + at)}`)
+  await client.pipeline(...[...keys, 'used:\xff'].map((one) => ['SET', binary(one), 1]))
+  await expect.poll(() => scanAll([client, other], 'MATCH', 'user:*', 'COUNT', 2)).toEqual(keys)
+  expect(await client.send('KEYS', 'user:?')).toHaveLength(1 + keys.length)
+  expect(await scanAll([client], 'MATCH', binary('*r:\x80'), 'TYPE', 'string')).toEqual(['user:\x80'])
+})
+
+it('a script that is refused is counted, and one that returns an error of its own is not', async () => {
+  const client = await clientOf(2)
+  const refused = async (): Promise<string[]> =>
+    (await (await fetch(`${cluster.urls[2]}/metrics`)).text()).match(/(?<=^quorate_redis_refused_total).*/gm) ?? []
+  const before = await refused()
+  await client.pipeline(['EVAL', "return redis.error_reply('ERR busy')", 0], 'EVALSHA 00 0', 'SET word a', 'INCR word')
+  expect(await refused()).toEqual(before)
+  await client.pipeline(['EVAL', "redis.pcall('xadd', KEYS[1])", 1, 'k'], ['EVAL_RO', 'return cmsgpack.pack(1)', 0])
+  expect(await refused()).toEqual([...before, '{command="xadd"} 1', '{command="eval_ro"} 1'])
+})
+
+describe('a value that is too large', () => {
+  const large = Buffer.alloc(2 ** 20 + 1)
+  const valueAfter = async (database: number, ...commands: (string | Word[])[]): Promise<Wire | undefined> => {
+    const client = await clientOf(0, database)
+    const replies = await client.pipeline('SET stale old', ...commands, 'GET stale')
+    expect(replies.flat()).toContainEqual(matching(/^-ERR .* bytes/))
+    return replies.at(-1)
+  }
+
+  it('evicts the old value from a cache, before any later command', async () => {
+    for (const options of [[], ['EX', 60], ['KEEPTTL', 'GET']])
+      expect(await valueAfter(CACHE, ['SET', 'stale', large, ...options])).toBe('$-1')
+    for (const name of ['SETEX', 'PSETEX']) expect(await valueAfter(CACHE, [name, 'stale', 60, large])).toBe('$-1')
+    expect(await valueAfter(CACHE, ['SET', 'stale', large], 'SET stale new')).toBe('$new')
+  })
+
+  it('does so too if it is larger than the cache', async () => {
+    await configure(cluster, 'redis-9', { preset: 'cache', maxBytes: 2000 })
+    for (const bytes of [3000, 30_000]) expect(await valueAfter(9, ['SET', 'stale', Buffer.alloc(bytes)])).toBe('$-1')
+  })
+
+  it('changes nothing with a condition or a bad option, in a transaction or script, or outside a cache', async () => {
+    for (const options of [['NX'], ['EX', 60, 'XX'], ['EX', 0], ['EX'], [...Array<string>(9).fill('GET'), 'NX']])
+      expect(await valueAfter(CACHE, ['SET', 'stale', large, ...options])).toBe('$old')
+    expect(await valueAfter(CACHE, 'MULTI', ['SET', 'stale', large], 'EXEC')).toBe('$old')
+    expect(await valueAfter(CACHE, ['EVAL', "redis.call('set', KEYS[1], ('a'):rep(2 ^ 21))", 1, 'stale'])).toBe('$old')
+    expect(await valueAfter(ATOMIC, ['SET', 'stale', large])).toBe('$old')
+  })
 })
 
 it('a misspelled flag in a shebang is refused', async () => {

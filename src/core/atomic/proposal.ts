@@ -4,7 +4,7 @@
 // A proposal that failed may still be adopted by a later round, so nothing may simply be applied again. A proposer finds
 // its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
 
-import { isSmallerHash } from './hash.ts'
+import { isSmallerCollection } from './collections.ts'
 import { type IdempotencyToken, NO_META } from '../causality/version.ts'
 import { applyLocking, hidesValue, type Locking, takesLock } from './lock.ts'
 import type { Ballot } from './paxos.ts'
@@ -22,6 +22,8 @@ export interface Command {
   readonly ageMs: number
   /** Makes it a command on the key's lock. Its one step reads the key afterwards. */
   readonly locking?: Locking | undefined
+  /** Set by the receiver of a batch. The command does not wait for a lock, which would delay the replies of the others. */
+  readonly sharesReply?: true
 }
 
 /** A first attempt that has waited longer than this is treated as a retry, since its client may have retried elsewhere. */
@@ -135,7 +137,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   return {
     register: { revision, value, writers: [...others, { run, ballot }], results: window.close(), lock },
     isChange: isRemembering || cell !== first || hasChangedLock,
-    addsData: needsSpace || (value !== null && value.content !== held && !isSmallerHash(value.content, held)),
+    addsData: needsSpace || (value !== null && value.content !== held && !isSmallerCollection(value.content, held)),
     results,
   }
 }
