@@ -115,7 +115,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ),
   ]),
   mutant('sweeper-ignores-lock', [
-    edit(SWEEPER, 'if (lock !== null) return isOverdue', 'if (lock !== null && !this.#isEmpty(name)) return isOverdue'),
+    edit(SWEEPER, 'if (lock !== null) return await', 'if (lock !== null && !this.#isEmpty(name)) return await'),
     edit(SWEEPER, ' || register.lock !== null) return', ') return'),
     edit(
       SWEEPER,
@@ -123,9 +123,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       '  #isEmpty(name) {\n    const { value, results } = decodeRegister(this.#deps.acceptor.held(name).register)\n    return value === null && results === null\n  }\n\n  offer(name: KeyName): void {',
     ),
   ]),
-  mutant('sweeper-never-resolves', [
-    edit(SWEEPER, 'isOverdue(lock, nowMs()) ? locks.resolve(name, lock) : undefined', 'undefined'),
-  ]),
+  mutant('sweeper-never-resolves', [edit(SWEEPER, 'await locks.resolveIfAbandoned(name, lock)', 'undefined')]),
   mutant(
     'follows-a-clear',
     [

@@ -38,7 +38,7 @@ const ON_OTHERS = [...ON_ANY, 'lost-command', 'resent-command', 'resent-command'
 /** The share of the ambushes that pause or kill the coordinator instead. */
 const STOP_RATE = 0.02
 /** A waiter whose clock is ahead, or that cannot reach the coordinator, has as little patience. */
-const PATIENCES_MS = [0, 0, 0, 5, 30, 100]
+const PATIENCES_MS = [0, 0, 0, 5, 30, Infinity]
 const DELAY_MS = 40
 const LATE_BUDGET_MS = 30
 const CLOCK_STEP_MS = 1000
@@ -115,7 +115,7 @@ export class CommandAmbushes {
   }
 
   #impatient({ locking, ...command }: Command): Command {
-    const lock = { ...locking.lock, patienceMs: this.#random.pick(PATIENCES_MS) }
+    const lock = { ...locking.lock, patienceMs: Math.min(locking.lock.patienceMs, this.#random.pick(PATIENCES_MS)) }
     return { ...command, locking: { ...locking, lock } }
   }
 
