@@ -35,11 +35,30 @@ const ON_ANY = ['lost-command', 'lost-reply', 'slow-command', 'late-command', 'l
 /** The router never sends a command that takes a lock to a second proposer. */
 const ON_LOCKS = [...ON_ANY, 'overtaken-command', 'overtaken-command', 'hasty-waiter', 'hasty-waiter'] as const
 const ON_OTHERS = [...ON_ANY, 'lost-command', 'resent-command', 'resent-command', 'resent-command'] as const
+type Kind = (typeof ON_LOCKS | typeof ON_OTHERS)[number]
+
+/** The operation that one transaction runs on three new keys, and the ambushes on the first commands for each key. */
+export interface Script {
+  readonly op: 'get' | 'put'
+  readonly locks?: readonly (Kind | null)[]
+  readonly releases?: readonly (Kind | null)[]
+}
+
+/** Combinations that random ambushes take many seeds to find. */
+export const SCRIPTS: readonly Script[] = [
+  { op: 'put', locks: ['slow-command', 'hasty-waiter'] },
+  { op: 'put', locks: ['late-command', 'hasty-waiter'] },
+  { op: 'get', locks: [null, null, 'overtaken-command'] },
+  { op: 'put', releases: [null, 'lost-command', 'slow-command'] },
+]
+
 /** The share of the ambushes that pause or kill the coordinator instead. */
 const STOP_RATE = 0.02
 /** A waiter whose clock is ahead, or that cannot reach the coordinator, has as little patience. */
 const PATIENCES_MS = [0, 0, 0, 5, 30, Infinity]
 const DELAY_MS = 40
+/** Lets the attempt's other locks arrive before the rival. */
+const RIVAL_DELAY_MS = 10
 const LATE_BUDGET_MS = 30
 const CLOCK_STEP_MS = 1000
 
@@ -63,6 +82,8 @@ export class CommandAmbushes {
   readonly #late = new Set<Passing>()
   /** The processes whose clocks are ahead until they send their next command. */
   readonly #ahead = new Set<SimulatedProcess>()
+  /** By `<action> <key>`. */
+  readonly #scripted = new Map<string, Kind>()
   /** See `afterDecisionAt`. */
   readonly #interludes = new Map<string, () => Promise<void>>()
 
@@ -78,7 +99,13 @@ export class CommandAmbushes {
 
   end(): void {
     this.#rate = 0
+    this.#scripted.clear()
     this.#interludes.clear()
+  }
+
+  follow({ locks = [], releases = [] }: Script, keys: readonly string[]): void {
+    for (const [at, kind] of locks.entries()) if (kind) this.#scripted.set(`lock ${keys[at]}`, kind)
+    for (const [at, kind] of releases.entries()) if (kind) this.#scripted.set(`release ${keys[at]}`, kind)
   }
 
   /** Holds back the reply to the next decision at this anchor while `interlude` runs, and then loses it. */
@@ -104,7 +131,7 @@ export class CommandAmbushes {
       }
       this.#correctClock(process)
       const interlude = action === 'decide' && this.#interludes.get(key)
-      if (!interlude) return this.#rate > 0 ? this.#pass(passing) : passing.send()
+      if (!interlude) return this.#pass(passing)
       this.#interludes.delete(key)
       return passing.send().then(async () => {
         await interlude()
@@ -125,8 +152,11 @@ export class CommandAmbushes {
     const delay = (): Promise<void> => sleep(process.clock, random.exponential(DELAY_MS))
     const isAmbushed = random.chance(takesLock(locking) ? this.#rate : 1.5 * this.#rate)
     if (isAmbushed && random.chance(STOP_RATE)) await this.#stop(passing)
-    const kind = isAmbushed ? random.pick(takesLock(locking) ? ON_LOCKS : ON_OTHERS) : null
-    if (kind !== null) this.#note(kind, `${locking.action} ${locking.key}`)
+    const name = `${takesLock(locking) ? 'lock' : locking.action} ${locking.key}`
+    const kind =
+      this.#scripted.get(name) ?? (isAmbushed ? random.pick(takesLock(locking) ? ON_LOCKS : ON_OTHERS) : null)
+    this.#scripted.delete(name)
+    if (kind !== null) this.#note(kind, name)
     if (kind === 'lost-command') return IN_DOUBT
     if (kind === 'late-command') {
       this.#late.add(passing)
@@ -134,7 +164,11 @@ export class CommandAmbushes {
       return IN_DOUBT
     }
     if (kind === 'slow-command') await delay()
-    if (kind === 'overtaken-command') await this.#rival(locking.lock.anchor).then(() => sleep(process.clock, 0))
+    if (kind === 'overtaken-command') {
+      await sleep(process.clock, RIVAL_DELAY_MS)
+      await this.#rival(locking.lock.anchor)
+      await sleep(process.clock, 0)
+    }
     if (locking.action === 'decide') await this.#deliverLate(passing)
     const reply = await passing.send()
     if (kind === 'lost-reply') return IN_DOUBT
@@ -143,7 +177,7 @@ export class CommandAmbushes {
       await delay()
       return { ...(await passing.send()), mayApply: true }
     }
-    if (takesLock(locking) && reply.results[0]?.expiresAtMs) this.#stepClock(process)
+    if (this.#rate > 0 && takesLock(locking) && reply.results[0]?.expiresAtMs) this.#stepClock(process)
     return reply
   }
 

@@ -10,7 +10,7 @@ export function transactionPlanOf(seed: number): SeedPlan {
   return withFollowers(withStrain(atomicPlanOf(seed)))
 }
 
-/** The share of the transactions' commands that meet an ambush. */
+/** The share of the transactions' commands that meet a random ambush. */
 export function ambushRateOf(seed: number): number {
   return new SeededRandom(`ambushed commands ${seed}`).pick([0, 0.05, 0.15, 0.15, 0.3])
 }

@@ -15,7 +15,7 @@ import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
-import { CommandAmbushes } from './ambushes.ts'
+import { CommandAmbushes, type Script, SCRIPTS } from './ambushes.ts'
 import { TransactionClient } from './client.ts'
 import { Group } from './group.ts'
 import { ambushRateOf, isCleared, transactionPlanOf } from './plan.ts'
@@ -33,7 +33,7 @@ const FAULTS_END_MS = 60_000
 const CLEAR_MS_MAX = 2000
 /** How long a lock may outlast the faults although nobody asks for its key. */
 const LOCK_MS_MAX = 5000
-const FINAL_TIMEOUT_MS = 1000
+const TIMEOUT_MS = 1000
 
 export async function runTransactionSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
   const workload = new Workload()
@@ -73,6 +73,7 @@ class Workload {
     }
     const disturb = (): Promise<unknown> => Promise.all([ambushVotes(), faults.run(isOver)])
     const all = Array.from({ length: CLIENTS }, (_, i) => this.#runClient(world, `client-${i}`, isOver))
+    all.push(...SCRIPTS.map((script) => this.#runScript(world, ambushes, script)))
     if (isCleared(world.plan)) all.push(this.#clearTwice(world, ambushes))
     await time.runToCompletion(Promise.all([...all, wait(time, CALM_MS).then(disturb)]), ACTIVE_MS + FAULTS_END_MS)
     ambushes.end()
@@ -101,6 +102,18 @@ class Workload {
       } else if (random.chance(0.2)) await singles.commands(key, false)
       else await singles.operate(key, () => cluster.serving)
     }
+  }
+
+  async #runScript(world: World, ambushes: CommandAmbushes, script: Script): Promise<void> {
+    const group = this.#newGroup()
+    const client = this.#clientOf(world, `scripted-${group.prefix}`)
+    ambushes.follow(
+      script,
+      group.keys.map(({ name }) => name),
+    )
+    await new TransactionClient(world, client).onEveryKey(group, script.op, TIMEOUT_MS)
+    for (const key of group.keys.toReversed())
+      await client.operate(key, () => world.cluster.serving, { op: 'get', timeoutMs: 400 })
   }
 
   #groupAt(place: number): Group {
@@ -133,7 +146,7 @@ class Workload {
       await clear()
     })
     await pause()
-    await new TransactionClient(world, client).onEveryKey(group, 'increment', FINAL_TIMEOUT_MS)
+    await new TransactionClient(world, client).onEveryKey(group, 'increment', TIMEOUT_MS)
     await pause()
     await clear()
   }
@@ -157,8 +170,7 @@ class Workload {
       const client = new TransactionClient(world, this.#clientOf(world, `final-${group.prefix}`))
       for (const op of ['get', 'increment'] as const) {
         let isAnswered = false
-        for (let left = 3; left > 0 && !isAnswered; left--)
-          isAnswered = await client.onEveryKey(group, op, FINAL_TIMEOUT_MS)
+        for (let left = 3; left > 0 && !isAnswered; left--) isAnswered = await client.onEveryKey(group, op, TIMEOUT_MS)
         if (!isAnswered) violations.add('G25', `a transaction on ${group.prefix}* fails after all faults have ended`)
       }
       await client.list(group)
