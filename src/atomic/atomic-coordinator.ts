@@ -50,7 +50,7 @@ import { Transaction, type TransactionDeps } from './transaction.ts'
 
 export interface AtomicCoordinatorDeps extends ReadingDeps, TransactionDeps {
   readonly notServing: () => string | null
-  readonly membersBelow: (level: number) => readonly string[]
+  readonly olderMembers: (level: number) => readonly string[]
   readonly pauses: Pauses
   readonly router: Router
   /** Configures a bucket whose mode is only reserved so far. It is called with the stored name before each write. */
@@ -164,7 +164,7 @@ export class AtomicCoordinator {
     const { random, claim } = this.#deps
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
-    const members = this.#membersBelow(TRANSACTION_LEVEL)
+    const members = this.#deps.olderMembers(TRANSACTION_LEVEL)
     if (members.length > 0)
       return { type: 'upgrade-required', feature: 'a transaction', members, ...emptyResult(plan, majorityOf(plan.n)) }
     const body = bodyOf(options, plan.settings, random)
@@ -197,7 +197,7 @@ export class AtomicCoordinator {
   ): void {
     const options: KeyOptions & RetryOptions = plan.options
     const isNew = plan.settings.eviction || steps.some(needsProgramLevel)
-    const members = isNew ? this.#membersBelow(PROGRAM_LEVEL) : NOBODY
+    const members = isNew ? this.#deps.olderMembers(PROGRAM_LEVEL) : NOBODY
     if (members.length > 0) {
       const nothing = emptyResult(plan, majorityOf(plan.n))
       return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)
@@ -248,15 +248,6 @@ export class AtomicCoordinator {
       outcome,
       ...diagnostics,
     }
-  }
-
-  /**
-   * The members below this level. These buckets need level 1, so level 0 only means that the member's level is not
-   * known yet. Such a member gets no requests, and is left out.
-   */
-  #membersBelow(level: number): readonly string[] {
-    const { membersBelow } = this.#deps
-    return membersBelow(level).filter((member) => !membersBelow(1).includes(member))
   }
 
   #one<Of extends Op>(op: Of, options: KeyOptions & RetryOptions): Promise<OutcomeOf<Of>> {

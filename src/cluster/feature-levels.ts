@@ -82,6 +82,13 @@ export class FeatureLevels {
   readonly membersBelow = (level: number): readonly string[] =>
     this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
 
+  /**
+   * The same for a feature of atomic buckets or caches. Those need level 1, so level 0 only means that the member's level is
+   * not known yet, as after it has lost its disk. Such a member gets no requests, and is left out.
+   */
+  readonly olderMembers = (level: number): readonly string[] =>
+    this.membersBelow(level).filter((name) => this.of(name) > 0)
+
   /** Records the level in the hello of an authenticated and admitted peer. */
   observe({ name, storage, featureLevel }: HelloFrame): void {
     this.#advertised.set(name, { storage, level: featureLevel ?? 0 })

@@ -71,6 +71,7 @@ export function buildAtomicPlane(
     takeover: { at: -Infinity },
     clusterView,
     levelOf,
+    olderMembers: featureLevels.olderMembers,
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
     run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),

@@ -149,7 +149,7 @@ export class QuorateNode implements NodeApi {
   }
 
   readonly membersBelow = (level: number): readonly string[] =>
-    this.lifecycle.components?.featureLevels.membersBelow(level) ?? []
+    this.lifecycle.components?.featureLevels.olderMembers(level) ?? []
 
   nowMs(): number {
     return this.#options.clock.now()

@@ -51,16 +51,13 @@ export function changing(arity: number, change: NonNullable<KeyCommand['change']
 
 export type MembersBelow = (level: number) => readonly string[]
 
-/**
- * The text of the refusal if a member is too old for the command. A database needs level 1, so level 0 only means that
- * the member's level is not known yet. Such a member gets no commands.
- */
+/** The text of the refusal if a member is too old for the command. */
 export function whyTooNew(
   { level }: Pick<KeyCommand, 'level'>,
   name: string,
   membersBelow: MembersBelow,
 ): string | null {
-  const older = level === undefined ? [] : membersBelow(level).filter((member) => !membersBelow(1).includes(member))
+  const older = level === undefined ? [] : membersBelow(level)
   if (older.length === 0) return null
   return `UPGRADE '${name}' needs a newer version of Quorate on every member; upgrade these first: ${older.join(', ')}`
 }
