@@ -28,11 +28,21 @@ export class VirtualTime {
   #order = 0
   #events = 0
   #running = false
+  #stamp = 0
   readonly #heap: Event[] = []
 
   /** True milliseconds since the simulation began. */
   get now(): number {
     return this.#now
+  }
+
+  /**
+   * Like `now`, but a nanosecond above the last stamp at least. A checker can then tell that a request was sent after an
+   * answer, although no time passed between them.
+   */
+  stamp(): number {
+    this.#stamp = Math.max(this.#now, this.#stamp + 1e-6)
+    return this.#stamp
   }
 
   /** Events run so far. */

@@ -5,6 +5,13 @@ import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 
 describe('virtual time', () => {
+  test('stamps rise within one instant, and follow the time', async () => {
+    const time = new VirtualTime()
+    expect(time.stamp()).toBeLessThan(time.stamp())
+    await time.runFor(5)
+    expect(time.stamp()).toBe(5)
+  })
+
   test('runs events in order of time, then of creation', async () => {
     const time = new VirtualTime()
     const order: string[] = []

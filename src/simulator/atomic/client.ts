@@ -202,7 +202,7 @@ export class AtomicClient {
     const random = this.#random
     const { kind, detail } = request
     const idempotencyKey = request.isIdempotent ? `${this.#name}-${this.#count++}` : null
-    const start = cluster.time.now
+    const [start, stampedStart] = [cluster.time.now, cluster.time.stamp()]
     let answer: Found | 'unknown' | 'not-applied' = 'not-applied'
     for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
       const host = hosts().length > 0 ? random.pick(hosts()) : null
@@ -233,9 +233,9 @@ export class AtomicClient {
         })
     }
     if (answer === 'not-applied') return null
-    const [end, known] = answer === 'unknown' ? [Infinity, null] : [cluster.time.now, answer]
+    const [end, known] = answer === 'unknown' ? [Infinity, null] : [cluster.time.stamp(), answer]
     const expiryOf: ExpiryOf = (ttlMs) => (ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs))
-    return { start, end, answer: known, expiryOf }
+    return { start: stampedStart, end, answer: known, expiryOf }
   }
 
   /** Sends GETs and PUTs of several keys through one node at once, as a Redis client does. */

@@ -91,7 +91,7 @@ export class TransactionClient {
   /** A listing is no snapshot, so each key counts as read by itself, at some time during the request. */
   async list({ prefix, keys, transactions }: Group): Promise<void> {
     const { cluster, operations, trace } = this.#world
-    const start = cluster.time.now
+    const start = cluster.time.stamp()
     const [host] = this.#client.random.shuffle(cluster.serving)
     const page = await ask(this.#world, host, 2 * TIMEOUT_MS, (front) =>
       front.operations.list({ bucket: ATOMIC_BUCKET, prefix, limit: 100, cursor: null, timeoutMs: TIMEOUT_MS }),
@@ -101,7 +101,7 @@ export class TransactionClient {
     trace(`list ${prefix} since ${start.toFixed(2)} through ${host?.name}: ${page.keys.join()}`)
     for (const { name: key } of keys) {
       const parts = [{ key, call: { op: 'get' }, answer: { isMet: true, existed: page.keys.includes(key) } }] as const
-      transactions.push({ parts, start, end: cluster.time.now, outcome: 'observed' })
+      transactions.push({ parts, start, end: cluster.time.stamp(), outcome: 'observed' })
     }
   }
 

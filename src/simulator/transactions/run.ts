@@ -153,13 +153,13 @@ class Workload {
 
   async #clear(world: World, host: Host | undefined): Promise<void> {
     const { cluster, operations, trace } = world
-    const clear = { start: cluster.time.now, end: Infinity }
+    const clear = { start: cluster.time.stamp(), end: Infinity }
     this.#clears.add(clear)
     const outcome = await ask(world, host, CLEAR_MS_MAX, (_front, node) => node.clearBucket(ATOMIC_BUCKET))
     const type = outcome?.type ?? 'broken'
     tally(operations, `atomic clearBucket ${type}`)
     trace(`clear since ${clear.start.toFixed(2)} through ${host?.name}: ${type}`)
-    if (type === 'deleted') clear.end = cluster.time.now
+    if (type === 'deleted') clear.end = cluster.time.stamp()
     else if (type !== 'unconfirmed' && type !== 'broken') this.#clears.delete(clear)
   }
 
