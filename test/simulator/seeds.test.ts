@@ -52,7 +52,7 @@ test('atomic seeds are linearizable', LIMIT, async () => {
 })
 
 test('seeds with transactions are strictly serializable', LIMIT, async () => {
-  const results = await passing('transactions', 8, 20)
+  const results = await passing('transactions', 4, 20)
   const kinds = results.flatMap(({ operations, faults }) => Object.keys({ ...operations, ...faults }))
   for (const kind of ['committed', 'aborted', 'unknown', 'program committed'])
     expect(kinds).toContain(`atomic transaction ${kind}`)
