@@ -167,7 +167,11 @@ export async function requireAtomic(session: Session, call: Call, bucket: string
     if (json['conflict'] === 'atomic' || becomesAtomic)
       return session.settings.learn(bucket, { ...json, conflict: 'atomic' })
     if (asked === 2 && (await isAtomicAnywhere(session, call, bucket))) return
-    if (asked === 2) throw notAtomic(verb, bucket, `has conflict=${String(json['conflict'])}`, 'not-applied')
+    const state =
+      'quorate-new-buckets' in headers
+        ? 'is not configured, or was deleted'
+        : `has conflict=${String(json['conflict'])}`
+    if (asked === 2) throw notAtomic(verb, bucket, state, 'not-applied')
     await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
   }
 }

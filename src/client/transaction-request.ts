@@ -2,6 +2,7 @@
 // the same idempotency key until a node tells what became of it.
 
 import { randomUUID } from 'node:crypto'
+import { shown } from './arguments.ts'
 import { fieldsOf, packedRequest, resultsIn } from './batch-request.ts'
 import type { Call } from './call.ts'
 import { failureOfResponse } from './http.ts'
@@ -54,7 +55,7 @@ export async function sendTransaction(
         call.isWriting = isWrite
         const response = await endpoint.send({ ...request, headers }, timeoutMs)
         if (!response.ok) return response
-        if (response.status !== 200) return explained(failureOfResponse(response))
+        if (response.status !== 200) return explained(failureOfResponse(response), all)
         const results = resultsIn(response, all, isWrite)
         if ('ok' in results) return results
         const pairs = results.flatMap((one, at) =>
@@ -73,6 +74,13 @@ export async function sendTransaction(
   return found
 }
 
-function explained(failure: Failure): Failure {
-  return failure.code === 'unknown-route' ? { ...failure, ...NO_SUCH_ROUTE } : failure
+/** The caller never sees the list of operations, so the message names a key instead of a position. */
+function explained(failure: Failure, operations: readonly Operation[]): Failure {
+  if (failure.code === 'unknown-route') return { ...failure, ...NO_SUCH_ROUTE }
+  const failed = operations[Number(failure.problem?.['index'])]
+  if (failed === undefined) return failure
+  return {
+    ...failure,
+    message: failure.message.replace(/^operation \d+/, () => `${failed.op} of ${shown(failed.key)}`),
+  }
 }

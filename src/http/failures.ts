@@ -61,14 +61,14 @@ export function refusalOfRejected({ reason, detail, nowMs, firstWrite }: Rejecte
   )
 }
 
-function problemOfFirstWrite({ bucket, outcome }: FirstWriteRefusal): Problem {
+function problemOfFirstWrite({ bucket, suitable, outcome }: FirstWriteRefusal): Problem {
   const create = (mode: string): string => `create it with: ${bucketCommand(bucket, `conflict=${mode}`)}`
   if (outcome.type === 'no-such-bucket') {
     const why =
       outcome.limit === undefined
         ? 'this node runs with --new-buckets refuse'
         : `a write creates none once the cluster has ${outcome.limit} buckets`
-    const detail = `the bucket ${quoted(bucket)} does not exist, and ${why}; choose a mode such as lww, atomic or siblings, and ${create('lww')}`
+    const detail = `the bucket ${quoted(bucket)} does not exist, and ${why}; choose its mode, for example ${suitable}, and ${create(suitable)}`
     return { code: 'no-such-bucket', detail }
   }
   if (outcome.type === 'other-mode') {

@@ -4,7 +4,7 @@
 // Invariant: a write that the new mode would refuse creates nothing, so the application can still choose another mode.
 
 import type { Method } from '../coordinator/calls.ts'
-import type { DeleteOptions, TransactOptions } from '../coordinator/operations.ts'
+import type { DeleteOptions, TransactOptions, UpdateOptions } from '../coordinator/operations.ts'
 import { isReading } from '../core/atomic/steps.ts'
 import type { NewBucketMode, NodeApi } from '../node/api.ts'
 import { type Rejected, rejected } from './requests.ts'
@@ -14,7 +14,7 @@ export type NewBucketPolicy = 'siblings' | NewBucketMode | 'refuse'
 type NewBucketsNode = Pick<NodeApi, 'getBucket' | 'generationOf' | 'prepareFirstWrite' | 'devLinks'>
 
 type Write = Pick<DeleteOptions, 'bucket' | 'timeoutMs' | 'expectConflict' | 'precondition' | 'lease'> &
-  Partial<Pick<TransactOptions, 'ops' | 'program'>>
+  Partial<Pick<TransactOptions, 'ops' | 'program'> & Pick<UpdateOptions, 'set'>>
 
 /** A mirror keeps its cursor here, with a token that may not create buckets. */
 const MIRROR_BUCKET = 'quorate-mirror'
@@ -59,20 +59,26 @@ export class NewBuckets {
     const policy = this.#policy
     const modes = MODES[method]
     if (modes === undefined || (write.program === undefined && write.ops?.every(isReading))) return null
-    if (expected === 'siblings' || (policy === 'refuse' && expected === undefined)) return this.#wait(write, null)
+    const suitable = modes[0] ?? (write.set === undefined ? 'set' : 'map')
+    if (expected === 'siblings' || (policy === 'refuse' && expected === undefined))
+      return this.#wait(write, null, suitable)
     if (policy === 'refuse' || !modes.includes(policy)) return null
     if (write.lease !== undefined || write.precondition?.type === 'match') return null
     // An expectation must reveal a deletion, because the deleted bucket may have had other settings, such as eviction.
     const isExpected = expected === undefined || (expected === policy && this.#node.generationOf(bucket) === 0)
-    return isExpected ? this.#wait(write, policy) : null
+    return isExpected ? this.#wait(write, policy, policy) : null
   }
 
-  async #wait({ bucket, timeoutMs }: Write, mode: NewBucketMode | null): Promise<Rejected | null> {
+  async #wait({ bucket, timeoutMs }: Write, mode: NewBucketMode | null, suitable: string): Promise<Rejected | null> {
     const outcome = await this.#node.prepareFirstWrite(bucket, mode, timeoutMs)
     if (outcome.type === 'ready') return null
     const policy = this.#policy
     const isOtherMode = outcome.type === 'no-such-bucket' && mode === null && policy !== 'refuse'
-    const firstWrite = { bucket, outcome: isOtherMode ? ({ type: 'other-mode', mode: policy } as const) : outcome }
+    const firstWrite = {
+      bucket,
+      suitable,
+      outcome: isOtherMode ? ({ type: 'other-mode', mode: policy } as const) : outcome,
+    }
     return { ...rejected('new-bucket', 'the bucket does not exist, so nothing was written'), firstWrite }
   }
 }

@@ -235,6 +235,8 @@ export type RejectReason =
 /** Why a write to an unconfigured bucket is refused under `--new-buckets`. */
 export interface FirstWriteRefusal {
   readonly bucket: string
+  /** A mode that takes this write. */
+  readonly suitable: string
   readonly outcome:
     | Exclude<FirstWriteOutcome, { readonly type: 'ready' }>
     /** The write expects `siblings`, but would create the bucket with this mode. */

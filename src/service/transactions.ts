@@ -25,7 +25,7 @@ import {
 } from './requests.ts'
 
 interface Deps {
-  readonly node: Pick<NodeApi, 'clusterId' | 'readiness'>
+  readonly node: Pick<NodeApi, 'clusterId' | 'readiness' | 'nowMs'>
   readonly limits: ServiceLimits
   readonly access: AccessControl
 }
@@ -55,9 +55,15 @@ export function transactOptions(
     checkSize('writes', bytes, valueBytesMax, 'bytes') ??
     request.keys?.map(checkKey).find((rejection) => rejection !== null)
   if (refusal) return refusal
+  const isRetry = request.idempotencyKey !== undefined && (request.retryAgeMs ?? 0) > 0
   const ops: KeyOperation[] = []
   for (const [index, one] of requested.entries()) {
-    const single = { ...one, principal, bucket, arrivedBeforeDrain }
+    const single = {
+      ...(isRetry ? withValidExpiry(one, deps.node.nowMs()) : one),
+      principal,
+      bucket,
+      arrivedBeforeDrain,
+    }
     const options = optionsOf(single)
     if ('type' in options) return { ...(options as Rejected), index }
     ops.push({ ...options, op: one.op, precondition: one.precondition })
@@ -82,6 +88,12 @@ export function transactResult(
   }
   if (outcome.type === 'committed') return { ...outcome, results: outcome.results?.map(resultAt) ?? null }
   return outcome.type === 'aborted' ? { ...outcome, failure: resultAt(outcome.failure, outcome.index) } : outcome
+}
+
+/** An expiry may pass before a retry arrives. Refusing the retry for that would hide that the first attempt has committed. */
+function withValidExpiry(operation: TransactionOperation, nowMs: number): TransactionOperation {
+  const hasPassed = 'expiresAtMs' in operation && (operation.expiresAtMs ?? Infinity) <= nowMs
+  return hasPassed ? { ...operation, expiresAtMs: undefined, ttlMs: 1 } : operation
 }
 
 function checkSize(verb: string, count: number, max: number, unit: string): TransactionTooLarge | null {

@@ -88,19 +88,26 @@ describe('over HTTP', () => {
   })
 
   test('under refuse, every write names the command that creates the bucket', async () => {
-    const refusal = { status: 404, code: 'no-such-bucket', detail: saying(/: quorate bucket typo conflict=lww$/) }
-    for (const [method, path, body] of [
-      ['PUT', '', {}],
-      ['DELETE', ''],
-      ['POST', '/touch?ttl=5'],
-      ['POST', '/increment'],
-      ['POST', '/update', { add: ['a'] }],
+    const refusal = (mode: string): object => ({
+      status: 404,
+      code: 'no-such-bucket',
+      detail: saying(new RegExp(`: quorate bucket typo conflict=${mode}$`)),
+    })
+    for (const [mode, method, path, body] of [
+      ['lww', 'PUT', '/kv/typo/k', {}],
+      ['lww', 'DELETE', '/kv/typo/k'],
+      ['lww', 'POST', '/kv/typo/k/touch?ttl=5'],
+      ['atomic', 'POST', '/kv/typo/k/increment'],
+      ['atomic', 'POST', '/transactions/typo', { ops: [{ op: 'delete', key: 'k' }] }],
+      ['set', 'POST', '/kv/typo/k/update', { add: ['a'] }],
+      ['map', 'POST', '/kv/typo/k/update', { set: { a: 1 } }],
     ] as const)
-      expect(await ask(refuse, method, `/kv/typo/k${path}`, body)).toMatchObject(refusal)
+      expect(await ask(refuse, method, path, body)).toMatchObject(refusal(mode))
     const ops = ['put', 'put', 'get'].map((op, at) => ({ op, bucket: 'typo', key: `k${at}`, text: 'v' }))
-    const results = [refusal, refusal, { code: 'not-found' }]
+    const results = [refusal('lww'), refusal('lww'), { code: 'not-found' }]
     expect(await ask(refuse, 'POST', '/batch', { ops })).toMatchObject({ results })
     await expect(refuse.app.bucket('typo').touch('k', 5)).rejects.toMatchObject({ code: 'no-such-bucket' })
+    await expect(refuse.app.bucket('typo').create('k', 1)).rejects.toThrow(/'typo' is not configured/)
     expect(await modeOf(refuse, 'typo')).toBeUndefined()
     expect(await cli(refuse, adminToken, 'bucket', 'typo', 'conflict=lww')).toMatchObject({ status: 0 })
     expect(await ask(refuse, 'PUT', '/kv/typo/k', {})).toMatchObject({ status: 201 })

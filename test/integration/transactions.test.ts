@@ -124,6 +124,17 @@ describe('over HTTP', () => {
     expect(await send(create, other)).toMatchObject({ status: 412, index: 0, replayed: true })
   })
 
+  test('a retry gets its verdict even if an expiry in it has passed meanwhile', async () => {
+    const ops = (expiresAt: number): object[] => [{ ...put('brief'), expiresAt }, put('lasting')]
+    const [past, retry] = [ops(Date.now() - 1000), { 'quorate-retry-age': '10' }]
+    // Expiries are not part of what an idempotency key stands for.
+    expect(await send(ops(Date.now() + 3_600_000), { 'idempotency-key': 'sent' })).toMatchObject({ status: 200 })
+    expect(await send(past, { 'idempotency-key': 'sent', ...retry })).toEqual({ status: 200, replayed: true })
+    expect(await send(past, { 'idempotency-key': 'lost' })).toMatchObject({ status: 400, index: 0 })
+    expect(await send(past, { 'idempotency-key': 'lost', ...retry })).toHaveProperty('results')
+    await expect.poll(() => bucket.getMany(['brief', 'lasting'])).toEqual([undefined, 1])
+  })
+
   test('limits, scopes, deadlines and other modes refuse the whole transaction', async () => {
     const first = put('refused')
     const gets = (count: number, keys: number): object[] =>
@@ -199,6 +210,7 @@ describe('in the client', () => {
     for (const read of [false, true]) {
       const failed = bucket.transaction((tx) => [tx.increment('doc'), read && tx.get('doc')].at(-1))
       await expect(failed).rejects.toMatchObject({ name: 'ConflictError', code: 'not-an-integer' })
+      await expect(failed).rejects.toThrow(/increment of 'doc'/)
     }
   })
 
