@@ -149,11 +149,8 @@ export class Session {
         return { reply: OK }
       case 'watch':
         if (transaction !== null) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
-        return {
-          job: exclusiveJob((execution) => (this.#watch ??= new Watch()).add(words, execution)),
-          bytes: 0,
-          wordCount: words.length,
-        }
+        this.#watch ??= new Watch()
+        return { job: exclusiveJob(this.#watch.taskOf(words)), bytes: 0, wordCount: words.length }
       case 'unwatch':
         if (transaction !== null) return { reply: transaction.add(UNWATCH, words, 0) }
         this.#watch = null

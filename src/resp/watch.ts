@@ -5,6 +5,7 @@ import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { keyOf } from './commands/arguments.ts'
 import type { Execution } from './commands/command.ts'
 import { needsAtomic } from './databases.ts'
+import type { Task } from './execution.ts'
 import { errorOf, isFailure, TOO_MANY_KEYS, tryAgain, UnknownOutcome } from './failures.ts'
 import type { Words } from './parser.ts'
 import { OK, type Reply, ReplyError } from './reply.ts'
@@ -22,12 +23,22 @@ let pins = 0
 export class Watch {
   bucket: string | null = null
   readonly revisions = new Map<string, number>()
-  /** Whether a revision could not be read. EXEC then fails as if the key had changed. */
-  isIncomplete = false
   /** Clients may ignore an error from WATCH, so EXEC repeats it. */
   refusal: ReplyError | null = null
+  /** The WATCH commands that have not succeeded. An overloaded node may refuse one without running its task. */
+  #unfinished = 0
 
-  async add([, ...words]: Words, execution: Execution): Promise<Reply> {
+  /** Whether a revision could not be read. EXEC then fails as if the key had changed. */
+  get isIncomplete(): boolean {
+    return this.#unfinished > 0
+  }
+
+  taskOf(words: Words): Task {
+    this.#unfinished++
+    return (execution) => this.#add(words, execution)
+  }
+
+  async #add([, ...words]: Words, execution: Execution): Promise<Reply> {
     const { bucket } = execution.target
     try {
       if ((this.bucket ??= bucket) !== bucket) throw OTHER_DATABASE
@@ -37,9 +48,9 @@ export class Watch {
       if (count > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
       const revisions = await Promise.all(keys.map((key) => revisionOf(key, execution)))
       for (const [at, key] of keys.entries()) this.revisions.set(key, revisions[at] as number)
+      this.#unfinished--
       return OK
     } catch (error) {
-      this.isIncomplete = true
       if (error instanceof ReplyError && !isFailure(error)) this.refusal ??= error
       throw error instanceof UnknownOutcome ? tryAgain(error.why) : error
     }

@@ -150,6 +150,20 @@ it('says whether a failed write may have taken effect', async () => {
   expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*has stopped/)
 })
 
+it('runs no transaction whose WATCH was refused under overload', async () => {
+  const { node, admission, connect } = await serve()
+  await node.putBucket('redis-1', { conflict: 'atomic' })
+  using client = await connect()
+  await client.send('SELECT', 1)
+  vi.spyOn(admission, 'pauses').mockImplementationOnce((reader) => {
+    reader.waited = 'too-long'
+    setImmediate(() => reader.resume())
+    return true
+  })
+  expect(await client.send('WATCH', 'a')).toMatch(/^-TRYAGAIN .*not carried out/)
+  expect(await client.pipeline('MULTI', 'SET a 1', 'EXEC')).toEqual(['+OK', '+QUEUED', ['*-1']])
+})
+
 it.each([
   ['runs them in their turn', 1, /^\+OK$/],
   ['refuses them after too long a wait', MODEST_CALLERS + 20, /^-TRYAGAIN .*not carried out/],
