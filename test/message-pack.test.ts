@@ -45,7 +45,7 @@ test('peer frames, batches, Redis commands and the client keep the mark', () => 
   expect(decodeFrame(encodeFrame(goodbye))).toEqual(goodbye)
   for (const batch of [{ key: marked }, JSON.parse(`{"__proto__":"${marked}"}`) as object])
     expect(requestFormat('application/msgpack').decode(packr.pack(batch))).toEqual(batch)
-  const program = { key: marked, words: [], mayWrite: true }
+  const program = { key: marked, words: [], mayWrite: true, mayAddKeys: false }
   expect(decodeProgram(programStep(program).content?.bytes ?? Buffer.of())).toEqual(program)
   expect(decodeReply(packReply(marked))).toBe(marked)
   expect(codecOf('msgpack').decode(packr.pack(marked))).toBe(marked)

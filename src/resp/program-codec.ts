@@ -16,22 +16,29 @@ export interface Program {
   readonly mayWrite: boolean
   /** Whether a script may go on to other keys. If it lacks any, its reply is `{ wanted }`, and it changes nothing. */
   readonly mayAddKeys: boolean
+  /**
+   * From 0 to 1. A script that runs again with more keys must draw the same random numbers, or it would choose other keys,
+   * and a branch that uses a new key would be taken too rarely.
+   */
+  readonly seed?: number | undefined
 }
+
+type Packed = [key: string, words: Words, mayWrite: boolean, mayAddKeys?: boolean, seed?: number | null]
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true })
 
-export function programStep({ key, words, mayWrite, mayAddKeys }: Program): Step {
+export function programStep({ key, words, mayWrite, mayAddKeys, seed }: Program): Step {
   return {
     ...GET,
     op: 'program',
-    content: { contentType: '', meta: NO_META, bytes: packr.pack([key, words, mayWrite, mayAddKeys]) },
+    content: { contentType: '', meta: NO_META, bytes: packr.pack([key, words, mayWrite, mayAddKeys, seed ?? null]) },
   }
 }
 
 export function decodeProgram(bytes: Uint8Array): Program {
   // A member of feature level 2 sends three elements.
-  const [key, words, mayWrite, mayAddKeys = false] = unpack(packr, bytes) as [string, Words, boolean, boolean?]
-  return { key, words, mayWrite, mayAddKeys }
+  const [key, words, mayWrite, mayAddKeys = false, seed] = unpack(packr, bytes) as Packed
+  return { key, words, mayWrite, mayAddKeys, seed: seed ?? undefined }
 }
 
 export function packReply(reply: Reply): Uint8Array {

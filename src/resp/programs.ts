@@ -79,7 +79,7 @@ export class RedisPrograms implements Programs {
       work((bytes, cell, nowMs, replyBytesMax) => {
         const program = decodeProgram(bytes)
         const key = program.key as string
-        const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, this.random, stop)
+        const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, stop)
         if (program.mayAddKeys && drafts.lacksKey) return { cell, reply: packReply({ wanted: drafts.keys }) }
         const packed = packReply(reply)
         return packed.length <= replyBytesMax
@@ -92,7 +92,7 @@ export class RedisPrograms implements Programs {
   /** Fetches the programs' scripts. No program starts after `endsAt`, which is on the clock of `performance.now`. */
   async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
     await Promise.all(programs.flatMap((program) => this.#prepare(program) ?? []))
-    const seeds = programs.map(() => this.random())
+    const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
     return async (before, nowMs) => {
       const [cells, keys, replies] = [new Map(before), new Set<string>(), [] as Reply[]]
       // A task may be repeated, so it only records its changes, and the next one applies them.
@@ -109,14 +109,14 @@ export class RedisPrograms implements Programs {
         const weight = advance(at)
         if (performance.now() >= endsAt) type = 'late'
         if (type !== 'done' || keys.size > TRANSACTION_KEYS_MAX) return
-        const { drafts, reply } = this.#run(program, cells, nowMs, randomFrom(seeds[at] as number), stop)
+        const { drafts, reply } = this.#run(program, cells, nowMs, stop)
         const isTooLarge = drafts.changes.size > 0 && packReply(reply).length > SCRIPT_REPLY_BYTES_MAX
         if (isTooLarge) drafts.discardChanges()
         replies[at] = isTooLarge ? TOO_LARGE : reply
         for (const key of drafts.keys) keys.add(key)
         outcomes.set(at, { changes: drafts.changes, weight: weight + weightOf(replies[at]) })
       }
-      await Promise.all(programs.map((program, at) => this.#enqueue((stop) => runOne(program, at, stop))))
+      await Promise.all(seeded.map((program, at) => this.#enqueue((stop) => runOne(program, at, stop))))
       advance(programs.length)
       if (![...keys].every((key) => before.has(key))) type = 'lacks-key'
       return { type, replies, changes: cells, keys: [...keys] }
@@ -184,9 +184,9 @@ export class RedisPrograms implements Programs {
     program: Program,
     cells: Cells,
     nowMs: number,
-    random: () => number,
     stop: ReplyError | null,
   ): { readonly drafts: Drafts; readonly reply: Reply } {
+    const random = program.seed === undefined ? this.random : randomFrom(program.seed)
     const drafts = new Drafts(cells, nowMs, this.#valueBytesMax, random)
     // A script may have run for too long only because it lacked a key, so its keys still count.
     for (const key of (stop && this.#drafts?.keys) ?? []) drafts.of(key)

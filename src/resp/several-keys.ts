@@ -23,11 +23,19 @@ export interface Work {
   readonly isWrite: boolean
   /** The revision that each watched key must still have. */
   readonly watched?: ReadonlyMap<string, number> | undefined
+  /** That of a single command's earlier runs (`Program`). */
+  readonly seed?: number
 }
 
 /** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
 const COMMIT_MS = 1000
-const lastTurns = new Map<string, Promise<void>>()
+/**
+ * A key's name may follow from the time. So while runs lack a key without revealing more keys, one in this many repeats
+ * the time of the run before it.
+ */
+const MISSES_PER_REPEATED_TIME = 3
+/** For each node of this process. */
+const turns = new WeakMap<Shared, Map<string, Promise<void>>>()
 const NO_CELLS: Cells = new Map()
 const READS_TOO_LARGE = new ReplyError(
   "TOOLARGE the values of the transaction's keys are too large; nothing was written",
@@ -54,28 +62,34 @@ export async function runTransaction(
   used: readonly string[] = [],
 ): Promise<readonly Reply[] | null> {
   const { shared, target } = execution
-  const { commands, isWrite, watched = new Map<string, number>() } = work
+  const { commands, isWrite, seed, watched = new Map<string, number>() } = work
   const mode = await shared.databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
   const endsAt = performance.now() + OPERATION_TIMEOUT_MS
-  const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true }))
+  const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true, seed }))
   const sequence = await shared.programs.sequenceOf(programs, endsAt)
-  const run = async (cells: Cells, nowMs: number = shared.node.nowMs()): Promise<Run | null> =>
-    [...watched].every(([key, revision]) => cells.get(key)?.revision === revision) ? sequence(cells, nowMs) : null
+  let [misses, nowMs] = [0, 0]
+  const run = async (cells: Cells, clockMs: number = shared.node.nowMs()): Promise<Run | null> => {
+    if ((misses + 1) % MISSES_PER_REPEATED_TIME !== 0) nowMs = clockMs
+    return [...watched].every(([key, revision]) => cells.get(key)?.revision === revision)
+      ? sequence(cells, nowMs)
+      : null
+  }
   let cells = NO_CELLS
   /** Whether the keys are read without locks. Such a run counts only if it finds a database without a bucket empty. */
   let explores = mode === 'absent'
   let endTurn: (() => void) | undefined
   using _turn = { [Symbol.dispose]: () => endTurn?.() }
-  for (let runs = 1; runs <= TRANSACTION_RUNS_MAX && performance.now() < endsAt; runs++) {
-    if (isWrite && used.length > 0) endTurn ??= await takeTurn(`${target.bucket}/${used[0]}`)
+  for (let runs = 1; runs <= TRANSACTION_RUNS_MAX; runs++) {
+    if (isWrite && used.length > 0) endTurn ??= await takeTurn(`${target.bucket}/${used[0]}`, shared)
+    if (performance.now() >= endsAt) break
     if (target.caller.presence === 'gone') throw tryAgain('the connection is closed')
     const keys = [...new Set([...watched.keys(), ...used, ...work.keys])].slice(0, TRANSACTION_KEYS_MAX)
     let ran = null as Run | null
     if (explores || keys.length === 0) ran = await run((cells = await read(keys, cells, execution)))
     else if (!isWrite) ran = await run((cells = await snapshot(keys, execution, endsAt)))
     else
-      await commit(keys, execution, endsAt, async (locked, nowMs) => {
-        ran = await run((cells = locked), nowMs)
+      await commit(keys, execution, endsAt, async (locked, clockMs) => {
+        ran = await run((cells = locked), clockMs)
         return ran?.type === 'done' ? ran.changes : NO_CELLS
       })
     if (ran === null) return null
@@ -87,6 +101,7 @@ export async function runTransaction(
     if (needed.findIndex((key) => !cells.has(key)) >= TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
     // A script that reveals its keys one by one is followed with plain reads, which are far cheaper than locks.
     explores = ran.type === 'lacks-key' && (isEmpty || (runs > 1 && ran.keys.length > used.length))
+    misses = ran.type === 'lacks-key' && ran.keys.length <= used.length ? misses + 1 : 0
     used = ran.keys
   }
   throw performance.now() < endsAt ? UNSETTLED : tryAgain('the transaction ran out of time; nothing was written')
@@ -105,7 +120,9 @@ export async function runAlone(
  * If a key's name follows from a counter, each commit voids the runs of all scripts that compete for it. So those that
  * start with the same key take turns on each node. Resolves with the function that ends the turn.
  */
-async function takeTurn(name: string): Promise<() => void> {
+async function takeTurn(name: string, shared: Shared): Promise<() => void> {
+  const lastTurns = turns.get(shared) ?? new Map<string, Promise<void>>()
+  turns.set(shared, lastTurns)
   const [before, { promise, resolve }] = [lastTurns.get(name), Promise.withResolvers<void>()]
   lastTurns.set(name, promise)
   await before
@@ -116,7 +133,7 @@ async function takeTurn(name: string): Promise<() => void> {
 }
 
 function requestOf({ target }: Execution, endsAt: number): TransactRequest {
-  const timeoutMs = Math.min(OPERATION_TIMEOUT_MS, Math.ceil(endsAt - performance.now()) + COMMIT_MS)
+  const timeoutMs = Math.max(0, Math.ceil(endsAt - performance.now())) + COMMIT_MS
   return { ...target, timeoutMs, arrivedBeforeDrain: true }
 }
 

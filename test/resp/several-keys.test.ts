@@ -101,6 +101,24 @@ it('runs a script whose keys follow from a counter, from chance or from one anot
   expect(await client.pipeline(['EVAL', random, 1, 'pool'], 'SCARD pool')).toEqual([':1', ':499'])
 })
 
+it.each([
+  ['one key', 0, "redis.call('incr', 'sampled')"],
+  ['a second key', 0, "redis.call('mset', 'sampled', 1, 'sampled too', 1)"],
+  ['a key in a cache', CACHE, "redis.call('incr', 'sampled')"],
+])('keeps the chance with which a script uses %s', async (_name, database, body) => {
+  const client = await clientOf(0, database)
+  const script = `if math.random() < 0.8 then return 0 end ${body} return 1`
+  const replies = await client.pipeline(...range(300).map(() => ['EVAL', script, 0]))
+  // The mean is 60, with a standard deviation of 7. It would be at most 12 if each run drew anew.
+  expect(replies.filter((reply) => reply === ':1').length).toBeGreaterThan(26)
+})
+
+it('runs a script whose key follows from the time', async () => {
+  const script =
+    "local time = redis.call('time') redis.call('incr', KEYS[1]) return redis.call('incr', time[1] .. time[2])"
+  expect(await (await clientOf(0)).pipeline(['EVAL', script, 1, 'timed'], 'GET timed')).toEqual([':1', '$1'])
+})
+
 it('runs a script that never ends if a key is missing, since the key exists', async () => {
   const client = await clientOf(0)
   const script = "local n = redis.call('get', 'there') while not n do end return n"

@@ -45,6 +45,7 @@ export interface Shared extends Context {
   /** The node's `RedisPrograms`. */
   readonly programs: {
     readonly scripts: ScriptCache
+    readonly random: () => number
     sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence>
   }
   readonly counters: RedisCounters

@@ -36,10 +36,10 @@ export function onKey(
 }
 
 /** A plan that runs the command at a primary replica of `key` (`programs.ts`). */
-export function programPlan(key: string, words: Words, mayAddKeys: boolean = false): CommandPlan {
+export function programPlan(key: string, words: Words, mayAddKeys: boolean = false, seed?: number): CommandPlan {
   const atomicFeature = wordOf(words[0]).toUpperCase()
   return {
-    operations: [{ key, steps: [programStep({ key, words, mayWrite: true, mayAddKeys })], atomicFeature }],
+    operations: [{ key, steps: [programStep({ key, words, mayWrite: true, mayAddKeys, seed })], atomicFeature }],
     reply: ([result]) => decodeReply(result?.content?.bytes),
   }
 }

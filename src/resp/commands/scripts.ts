@@ -70,19 +70,21 @@ export async function runScript({ access }: ScriptCommand, words: Words, executi
   const mayWrite = shared.service.access.allows(target.principal, 'write', target.bucket)
   const [isWrite, mayAddKeys] = [access === 'write' && mayWrite, hasTransactions(target.bucket, shared)]
   const keys = mayAddKeys || (isWrite && declaredKeyOf(words)) ? declaredKeysOf(words) : []
-  const here = (cells: Cells): Promise<Reply> => runHere({ key: null, words, mayWrite, mayAddKeys }, cells, shared)
+  const seed = shared.programs.random()
+  const here = (cells: Cells): Promise<Reply> =>
+    runHere({ key: null, words, mayWrite, mayAddKeys, seed }, cells, shared)
   let reply = keys.length > 0 ? { wanted: keys } : await here(NO_CELLS)
   const [key, second] = wantedBy(reply) ?? []
   if (key !== undefined && second === undefined) {
-    const plan = isWrite ? programPlan(key, words, mayAddKeys) : null
+    const plan = isWrite ? programPlan(key, words, mayAddKeys, seed) : null
     const results = await runOperations(plan?.operations ?? [{ key, steps: [GET] }], execution)
     reply = plan ? plan.reply(results) : await here(new Map([[key, cellOf(results[0] as Result)]]))
   }
   const used = wantedBy(reply)
   if (used === null) return reply
-  // Which key a script uses can depend on the time or on chance.
+  // Which key a script uses can depend on the time.
   if (!mayAddKeys) throw new ReplyError('CROSSSLOT a script can use only one key here; nothing was written')
-  return runAlone({ words, keys, isWrite }, execution, used)
+  return runAlone({ words, keys, isWrite, seed }, execution, used)
 }
 
 function wantedBy(reply: Reply): readonly string[] | null {

@@ -89,7 +89,7 @@ export class ScriptRunner {
   }
 
   #evaluate(program: Program, drafts: Drafts): Reply {
-    const { key, words, mayWrite } = program
+    const { words, mayWrite } = program
     const name = wordOf(words[0])
     const keyCount = name === 'script' ? null : keyCountOf(words)
     const source = name.startsWith('evalsha') ? this.#scripts.get(wordOf(words[1])) : words[keyCount === null ? 2 : 1]
@@ -100,8 +100,7 @@ export class ScriptRunner {
     const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
     const run: Run = (this.#run = { program, drafts, readOnly, refusal: null })
     const texts = words.slice(3).map((word) => word.toString('latin1'))
-    // A script that runs again with more keys must choose the same ones.
-    const seed = key === null ? Math.floor(drafts.random() * 2 ** 31) : null
+    const seed = program.seed === undefined ? null : Math.floor(drafts.random() * 2 ** 31)
     const inputs = keyCount === null ? [] : [texts.slice(0, keyCount), texts.slice(keyCount), seed]
     let result = this.#vm.call(sha, null, ...inputs) as LuaTable
     if (result.has('uncompiled'))
