@@ -13,17 +13,18 @@ import { hashOfFields } from '../core/hash64.ts'
 import type { ScriptRequest } from '../node/api.ts'
 import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { wordOf } from './commands/arguments.ts'
-import type { Run, Sequence } from './commands/command.ts'
+import type { KeyCommand, Run, Sequence } from './commands/command.ts'
 import { type MembersBelow, runOnDrafts } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Drafts } from './draft.ts'
 import { REPLY_BYTES_MAX, SCRIPT_MS_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
 import { decodeProgram, packReply, type Program } from './program-codec.ts'
-import { type Reply, ReplyError, weightOf } from './reply.ts'
+import { type Reply, ReplyError, ValueTooLarge, weightOf } from './reply.ts'
 import { type AskMembers, ScriptCache } from './script-cache.ts'
 
 const SLICE_MS = 10
+const SHARED_REPLY_BYTES_MAX = SCRIPT_REPLY_BYTES_MAX / 8
 /** A program that timed out with less than half of its time limit spent on the CPU is retried this many times. */
 const RETRIES_MAX = 2
 const TOO_SLOW = new ReplyError(`ERR the script was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
@@ -93,31 +94,40 @@ export class RedisPrograms implements Programs {
   async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
     await Promise.all(programs.flatMap((program) => this.#prepare(program) ?? []))
     const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
+    const writes = programs.map(repeatableWriteOf)
     return async (before, nowMs) => {
       const [cells, keys, replies] = [new Map(before), new Set<string>(), [] as Reply[]]
       // A task may be repeated, so it only records its changes, and the next one applies them.
-      const outcomes = new Map<number, { readonly changes: Cells; readonly weight: number }>()
+      let last = { next: 0, changes: new Map() as Cells, weight: 0 }
       let type = 'done' as Run['type']
-      const advance = (at: number): number => {
-        const { changes = [], weight = 0 } = outcomes.get(at - 1) ?? {}
-        outcomes.delete(at - 2)
-        for (const [key, cell] of changes) cells.set(key, cell)
-        if (weight > REPLY_BYTES_MAX) type = 'too-large'
-        return weight
+      const advance = (): void => {
+        for (const [key, cell] of last.changes) cells.set(key, cell)
+        if (last.weight > REPLY_BYTES_MAX) type = 'too-large'
       }
-      const runOne = (program: Program, at: number, stop: ReplyError | null): void => {
-        const weight = advance(at)
+      // Neighboring writes before `end` share their drafts, so that a collection is not encoded again for each.
+      const runFrom = (at: number, stop: ReplyError | null, end: number = programs.length): void => {
+        if (at < last.next) return
+        advance()
         if (performance.now() >= endsAt) type = 'late'
         if (type !== 'done' || keys.size > TRANSACTION_KEYS_MAX) return
-        const { drafts, reply } = this.#run(program, cells, nowMs, stop)
+        const { drafts, reply } = this.#run(seeded[at] as Program, cells, nowMs, stop)
         const isTooLarge = drafts.changes.size > 0 && packReply(reply).length > SCRIPT_REPLY_BYTES_MAX
         if (isTooLarge) drafts.discardChanges()
         replies[at] = isTooLarge ? TOO_LARGE : reply
+        let [next, weight] = [at + 1, last.weight + weightOf(replies[at])]
+        const sharesUntil = writes[at] && !stop && !isTooLarge ? performance.now() + SLICE_MS : -Infinity
+        for (; next < end && writes[next] && performance.now() < sharesUntil; next++) {
+          const shared = runOnDrafts(drafts, writes[next] as KeyCommand, (programs[next] as Program).words)
+          // Shared drafts cannot undo one command, so a command that reaches a limit needs its own.
+          if (shared instanceof ValueTooLarge || weightOf(shared) > SHARED_REPLY_BYTES_MAX)
+            return runFrom(at, stop, next)
+          weight += weightOf((replies[next] = shared))
+        }
         for (const key of drafts.keys) keys.add(key)
-        outcomes.set(at, { changes: drafts.changes, weight: weight + weightOf(replies[at]) })
+        last = { next, changes: drafts.changes, weight }
       }
-      await Promise.all(seeded.map((program, at) => this.#enqueue((stop) => runOne(program, at, stop))))
-      advance(programs.length)
+      await Promise.all(programs.map((_, at) => this.#enqueue((stop) => runFrom(at, stop))))
+      advance()
       if (![...keys].every((key) => before.has(key))) type = 'lacks-key'
       return { type, replies, changes: cells, keys: [...keys] }
     }
@@ -202,6 +212,13 @@ export class RedisPrograms implements Programs {
     this.#hasRunScript = true
     return this.#watched(() => (this.#runner ? this.#runner.run(program, drafts) : NO_LUA))
   }
+}
+
+/** The program's command, if that is a write on keys which needs no random numbers of its own. */
+function repeatableWriteOf({ words }: Program): KeyCommand | null {
+  const name = wordOf(words[0])
+  const command = COMMANDS.get(name)
+  return command?.kind === 'key' && command.access === 'write' && name !== 'spop' ? command : null
 }
 
 /** Returns the same numbers for the same seed, which is from 0 to 1. */
