@@ -205,6 +205,8 @@ export interface SeedPlan {
   readonly lossesMax: number
   /** The largest offset of a wall clock from true time, in either direction. */
   readonly clockOffsetMsMax: number
+  /** Replaces the bound on the replies that a node awaits from one peer (G14). */
+  readonly inFlightMax?: number
   readonly hintBytesMax: number
   readonly bytesMax: number
   readonly siblingsMax: number

@@ -44,7 +44,7 @@ export function checkBounds(world: World): void {
     for (const link of components.links.status()) {
       if (link.pendingBytes > PENDING_BYTES_MAX)
         violations.add('G14', `${name} has ${link.pendingBytes} bytes waiting for ${link.member}`)
-      if (link.inFlight > IN_FLIGHT_MAX)
+      if (link.inFlight > (plan.inFlightMax ?? IN_FLIGHT_MAX))
         violations.add('G14', `${name} awaits ${link.inFlight} replies from ${link.member}`)
     }
     for (const partition of partitions) {

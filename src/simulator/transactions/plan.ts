@@ -6,8 +6,11 @@ import type { SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { withStrain } from '../strain-plan.ts'
 
+/** A transaction takes up to seven rounds, and each leaves a request open at a peer that has died silently. */
+const IN_FLIGHT_MAX = 1000
+
 export function transactionPlanOf(seed: number): SeedPlan {
-  return withFollowers(withStrain(atomicPlanOf(seed)))
+  return { ...withFollowers(withStrain(atomicPlanOf(seed))), inFlightMax: IN_FLIGHT_MAX }
 }
 
 /** The share of the transactions' commands that meet a random ambush. */
