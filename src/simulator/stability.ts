@@ -83,6 +83,8 @@ export class Stability {
 
 /** The name under which a step of any wall clock is recorded. */
 export const ALL_CLOCKS = 'all clocks'
+/** A write stays in the generation in which it arrived, so it fails if its bucket is cleared meanwhile. */
+export const CLEARING = 'clearing'
 
 /** The name under which it is recorded that a copy of the host runs. */
 export function cloneOf(host: string): string {

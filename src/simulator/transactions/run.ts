@@ -13,6 +13,7 @@ import type { Interval } from '../checkers/serial-order.ts'
 import { type Transaction, whyNotSerializable } from '../checkers/strict-serializability.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { CLEARING } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import { CommandAmbushes, type Script, SCRIPTS } from './ambushes.ts'
@@ -152,10 +153,12 @@ class Workload {
   }
 
   async #clear(world: World, host: Host | undefined): Promise<void> {
-    const { cluster, operations, trace } = world
+    const { cluster, operations, stability, trace } = world
     const clear = { start: cluster.time.stamp(), end: Infinity }
     this.#clears.add(clear)
+    stability.begin(CLEARING)
     const outcome = await ask(world, host, CLEAR_MS_MAX, (_front, node) => node.clearBucket(ATOMIC_BUCKET))
+    stability.end(CLEARING)
     const type = outcome?.type ?? 'broken'
     tally(operations, `atomic clearBucket ${type}`)
     trace(`clear since ${clear.start.toFixed(2)} through ${host?.name}: ${type}`)
