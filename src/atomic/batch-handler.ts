@@ -15,6 +15,8 @@ import type { Acceptor } from './acceptor.ts'
 
 type BatchReply = ReplyOf['atomic-batch']
 
+const SHARES_REPLY = { sharesReply: true } as const
+
 export function registerAtomicBatchHandler(requests: PeerRequests, acceptor: Acceptor): void {
   requests.registerDirect('atomic-batch', (from, { requests: all }, budgetMs, time) => {
     if (all.length > BATCH_KEYS_MAX) throw new MalformedBytes('a batch is too long')
@@ -25,8 +27,9 @@ export function registerAtomicBatchHandler(requests: PeerRequests, acceptor: Acc
     const context = { budgetMs, time }
     const started = all.map((request): Promise<Reply> => {
       try {
-        const own = request.type === 'command' ? ({ ...request, sharesReply: true } as const) : request
-        return Promise.resolve(requests.handle(from, own, context))
+        // The request was decoded for this call alone, so it need not be copied.
+        if (request.type === 'command') Object.assign(request, SHARES_REPLY)
+        return Promise.resolve(requests.handle(from, request, context))
       } catch (error) {
         // Throwing would leave the promises of the earlier requests without a handler.
         return Promise.reject(error)
