@@ -10,6 +10,7 @@ import {
   isReading,
   STATUSES,
   type Status,
+  type Step,
   type StepResult,
 } from '../core/atomic/steps.ts'
 import type { IdempotencyToken } from '../core/causality/version.ts'
@@ -44,6 +45,15 @@ export function bodyOf(options: TransactOptions, settings: BucketSettings, rando
     valueBytesMax,
     token,
     ageMs: token === null ? 0 : (options.retryAgeMs ?? 0),
+    failsOn(cells) {
+      // Only leading checks are tried, and only conditions that an expiry cannot make true.
+      for (const [at, { op, key }] of ops.entries()) {
+        const [cell, step] = [cells.get(key), steps[at] as Step]
+        if (op !== 'check' || cell === undefined) return false
+        if (step.condition !== 'absent' && applyStep(cell, step, 0).result.status === 'unmet') return true
+      }
+      return false
+    },
     async compute(before, nowMs) {
       if (program) return { cells: await program(before, nowMs), verdict: COMMITTED }
       const cells = new Map(before)

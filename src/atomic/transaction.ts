@@ -29,6 +29,8 @@ export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'> {
   readonly mayAddData: boolean
   /** The limit on each value, and on all new values together. */
   readonly valueBytesMax: number
+  /** Whether `compute` fails whatever the keys that are missing from `cells` hold. It then needs none of them. */
+  failsOn(cells: Cells): boolean
   /** Runs once for each attempt. `cells` are the keys' next states, and `verdict` is what a retry will get. */
   compute(
     cells: Cells,
@@ -164,7 +166,7 @@ export class Transaction {
     return { type: 'failed', reply: reply.verdict === 'done' ? { ...reply, verdict: 'locked', results: [] } : reply }
   }
 
-  /** Returns null once the attempt has every key. */
+  /** Returns null once the attempt has every key that it needs. */
   async #lockAll(attempt: Attempt): Promise<TransactionEnd | null> {
     const { keys, valueBytesMax } = this.#body
     const isRetry = this.#attempts++ > 0
@@ -173,7 +175,8 @@ export class Transaction {
     const awaited = keys.filter((key, at) => at === 0 || locksInTurn || this.#contended.has(key))
     for (const key of awaited) {
       const end = await this.#lock(attempt, key, 'lock')
-      if (end !== null) return end
+      // A transaction that is bound to fail would only make others wait for the keys that it has.
+      if (end !== null || this.#body.failsOn(attempt.cells)) return end
     }
     const rest = keys.filter((key) => !attempt.cells.has(key))
     const size = Math.ceil(GROUP_BYTES_MAX / valueBytesMax)

@@ -65,7 +65,9 @@ async function commit(
   reads: Reads,
   writes: readonly Operation[],
 ): Promise<boolean> {
-  const checks = [...reads].map(([key, found]): Operation => ({ op: 'get', bucket, key, ...conditionOn(found) }))
+  // The node locks keys in this order, and stops as soon as one of the leading checks fails.
+  const sorted = [...reads].sort(([a], [b]) => (a < b ? -1 : 1))
+  const checks = sorted.map(([key, found]): Operation => ({ op: 'get', bucket, key, ...conditionOn(found) }))
   try {
     await sendTransaction(session, call, bucket, checks, writes)
     return true

@@ -287,6 +287,18 @@ test('a long queue for a hot key serves everyone in turn', async () => {
   expect(hosts.map(({ node }) => node!.components!.atomic.locks.resolved)).toEqual([0, 0, 0, 0, 0])
 })
 
+test('a transaction whose first check fails does not wait for its other keys', async () => {
+  const scenario = await beginAtomic()
+  const { cluster, r0, r1 } = scenario
+  await hold(scenario, r1, 'b')
+  const stale: KeyOperation = { op: 'check', key: 'a', precondition: { type: 'match', etags: '*' } }
+  const startedAt = cluster.time.now
+  expect(await run(scenario, r0, [stale, put('b', '1')])).toMatchObject({ type: 'aborted', index: 0 })
+  expect(cluster.time.now - startedAt).toBeLessThan(500)
+  // A later check says nothing about the operations before it.
+  expect(await run(scenario, r0, [{ op: 'touch', key: 'b', ttlMs: 5 }, stale])).toMatchObject({ index: 0 })
+})
+
 test('a coordinator that restarts at once does not keep its keys waiting', async () => {
   const scenario = await beginAtomic()
   const { cluster, r1, f } = scenario
