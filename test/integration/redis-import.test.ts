@@ -187,7 +187,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
     const withoutNode = ['import', `redis://${host}`, '--dry-run', '--url', `127.0.0.1:${unused}`]
     expect(await runCli(withoutNode, { env: { REDISCLI_AUTH: 's3cret' } })).toEqual({
       status: 0,
-      stdout: saying(/^2 keys.*lacks: acl\|setuser \(1 call\)/s),
+      stdout: saying(/^2 keys.*lacks: acl\|setuser \(1 call\), config\|set \(1 call\)/s),
       stderr: saying('default limits are assumed'),
     })
     for (const [status, message, ...words] of [

@@ -137,7 +137,8 @@ async function dryRun(
     progress.stop()
   }
   const { json, lines } = input.summary()
-  const lacking = [...(input.lacking ?? [])].sort(([, a], [, b]) => b - a)
+  // Redis lists its commands in an order that changes with each start.
+  const lacking = [...(input.lacking ?? [])].sort(([one, a], [other, b]) => b - a || (one < other ? -1 : 1))
   const types = Object.entries(input.types).map(([type, count]) => `, ${count} of type ${type}`)
   const commands = lacking.map(([name, calls]) => `${name} (${counted(calls, 'call')})`).join(', ') || 'none'
   const name = target?.bucket.name ?? bucket ?? null
