@@ -14,6 +14,13 @@ x-node: &node
   restart: unless-stopped
   # Longer than a node takes to drain.
   stop_grace_period: 30s
+  # The image's own check passes before the cluster has formed, as Swarm needs, so `up --wait` would return too early.
+  healthcheck:
+    test:
+      - CMD
+      - node
+      - -e
+      - fetch('http://127.0.0.1:' + (process.env.QUORATE_PORT ?? 7480) + '/readyz').then(({ ok }) => process.exit(Number(!ok)))
   networks:
     quorate:
       aliases: [quorate, tasks.quorate]

@@ -1,8 +1,11 @@
 // The Swarm and Compose files: a docker client accepts them, and a node accepts the settings in them. The first check
 // needs no engine, and is skipped with the reason where there is no client.
 
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
@@ -14,6 +17,7 @@ const DEPLOY = fileURLToPath(new URL('../../scripts/deploy/', import.meta.url))
 interface Service {
   readonly environment: Readonly<Record<string, string | number | null>>
   readonly secrets?: readonly string[]
+  readonly healthcheck?: { readonly test: readonly string[] }
   readonly deploy: { readonly resources: { readonly limits: { readonly memory: string } } }
 }
 
@@ -93,6 +97,20 @@ test('with Compose three nodes with different names form a cluster', () => {
   expect(nodes.map(({ name }) => name)).toEqual(['node-0', 'node-1', 'node-2'])
   for (const { expect: initialMembers, join } of nodes)
     expect([initialMembers, join]).toEqual([3, ['tasks.quorate:7481']])
+})
+
+test.each([
+  [503, 1],
+  [200, 0],
+])('with Compose, the health check of a live node whose /readyz answers %i exits with %i', async (status, code) => {
+  await using server = createServer(({ url }, answer) => answer.writeHead(url === '/readyz' ? status : 200).end())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const env = { QUORATE_PORT: String((server.address() as AddressInfo).port) }
+  for (const { healthcheck } of servicesOf('compose.yml')) {
+    const [form, command, ...args] = healthcheck?.test ?? []
+    expect([form, command]).toEqual(['CMD', 'node'])
+    expect(await once(spawn(process.execPath, args, { env }), 'exit')).toEqual([code, null])
+  }
 })
 
 test('a node refuses writes before the kernel kills it', () => {
