@@ -11,6 +11,7 @@ import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { connect as connectTls } from 'node:tls'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { freeBasePort } from '../../scripts/harness/ports.ts'
 import { until } from '../../scripts/harness/waiting.ts'
 import { formatAuthFile, hashToken } from '../../src/cli/auth-file.ts'
@@ -96,7 +97,12 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     for (const [name, content] of Object.entries({ 'ca.pem': ca, 'cert.pem': pair.cert, 'key.pem': pair.key, auth }))
       writeFileSync(join(folder, name), content, { mode: 0o600 })
     const flags = [`--auth-file=${folder}/auth`, `--tls-cert=${folder}/cert.pem`, `--tls-key=${folder}/key.pem`]
-    const limits = ['--value-bytes-max=16MiB', '--sibling-bytes-max=16MiB', '--partitions=16']
+    const limits = [
+      '--value-bytes-max=16MiB',
+      '--sibling-bytes-max=16MiB',
+      '--partitions=16',
+      ...SLOW_FAILURE_DETECTION,
+    ]
     const args = ({ sparePort }: { sparePort: number }): string[] => [...flags, ...limits, `--resp-port=${sparePort}`]
     cluster = await startCluster({ memory: true, token: TOKEN, ca, args })
     proxy = await startProxy(cluster.nodes)

@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { connect } from '../../src/client/index.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { probe } from '../resp/tools.ts'
@@ -23,7 +24,8 @@ else: assert False
 
 test('the Python of the guide prints what the page says', { timeout: 120_000 }, async ({ skip }) => {
   if (probe('python3', '--version') === null) skip('python3 is not installed')
-  await using cluster = await startCluster({ nodes: 2, args: ['--partitions', '8', '--new-buckets', 'refuse'] })
+  const args = ['--partitions', '8', '--new-buckets', 'refuse', ...SLOW_FAILURE_DETECTION]
+  await using cluster = await startCluster({ nodes: 2, args })
   const env = { ...process.env, QUORATE_URL: cluster.urls[0] }
   const { stdout } = await promisify(execFile)('python3', ['-c', CODE + BEYOND_THE_PAGE], { env })
   expect(stdout.trimEnd().split('\n')).toEqual([...CODE.matchAll(/^print\(.* # (.*)$/gm)].map(([, shown]) => shown))

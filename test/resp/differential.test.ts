@@ -148,7 +148,9 @@ class Generator {
     }
     if (!this.#isCache) atomic.push(onKeys, onKeys, onKeys)
     const words = this.pick(this.#isAtomic ? [...everywhere, ...atomic] : everywhere)()
-    return this.#random.next() < 0.04 ? words.slice(0, Math.max(1, words.length - 1)) : words
+    // Without their count, these two would pick a member at random.
+    const isCut = this.#random.next() < 0.04 && words[0] !== 'SPOP' && words[0] !== 'SRANDMEMBER'
+    return isCut ? words.slice(0, Math.max(1, words.length - 1)) : words
   }
 
   #otherCommand(): Word[] {
