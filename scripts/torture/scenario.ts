@@ -27,12 +27,16 @@ export interface ScenarioOptions {
 
 export type Scenario = (options: ScenarioOptions) => Promise<void>
 
-/** Starts a cluster, by default of five nodes. The short form has few partitions, because each is synced on its own. */
+/**
+ * Starts a cluster, by default of five nodes. Each partition is synced on its own, and on a saturated machine with a
+ * pause. So the short form has few partitions, and so do scenarios with dozens of membership changes.
+ */
 export async function startNodes(
   { short, printStatus }: ScenarioOptions,
-  options: ClusterOptions = {},
+  { partitions, ...options }: ClusterOptions & { readonly partitions?: number } = {},
 ): Promise<Cluster> {
-  const args = ['--log-level', 'warn', ...(short ? ['--partitions', '32'] : []), ...(options.args ?? [])]
+  const count = short ? 32 : partitions
+  const args = ['--log-level', 'warn', ...(count ? ['--partitions', String(count)] : []), ...(options.args ?? [])]
   const cluster = await Cluster.start({ ...options, args })
   printStatus(`the cluster is ready; data and logs in ${cluster.folder}`)
   return cluster
