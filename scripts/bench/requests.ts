@@ -62,7 +62,9 @@ const { commit, version: release } = flags.against ? { commit: flags.against, ve
 const unavailable = commit === 'none' ? null : whyUnavailable(commit)
 if (unavailable !== null) refuse(unavailable, USAGE)
 const hasFootprint = names.includes('footprint') || names.includes('all')
-const chosen = STAGES.flatMap((stage) => selected(stage, names))
+const stages = STAGES.filter(({ isPublished }) => isPublished || !flags.write)
+const chosen = stages.flatMap((stage) => selected(stage, names))
+if (chosen.length === 0 && !hasFootprint) refuse('the manual has none of these rows, so leave out --write', USAGE)
 const rivals = [...new Set(chosen.flatMap(({ scenario }) => scenario.rival ?? []))]
 for (const rival of rivals.filter((one) => !RIVALS[one].version)) {
   const missing = `${rival} is not on the PATH (Debian: ${rival}-server)`
@@ -82,7 +84,7 @@ await inSession(async (session) => {
   process.stdout.write(`${machine}\n`)
   if (flags.write && names.includes('all')) publishBlock('machine', machine)
   // A stage that fails does not take the others' results with it.
-  for (const stage of STAGES) {
+  for (const stage of stages) {
     const rows = selected(stage, names)
     if (rows.length > 0) await session.scoped((scope) => resultsOf(scope, stage, rows, trees)).then(report, fail)
   }

@@ -8,7 +8,7 @@ export type Rival = 'etcd' | 'redis'
 
 export interface Scenario {
   readonly name: string
-  /** The table of docs/reference/performance.md that has its rows. */
+  /** The table that has its rows, in the output and in docs/reference/performance.md. */
   readonly table?: string
   readonly operations: readonly Operation[]
   readonly via: 'resp' | 'http' | 'client'
@@ -40,6 +40,8 @@ export interface Stage {
   /** No round starts that would end later than this after the stage's start. */
   readonly secondsMax: number
   readonly hasBaseline: boolean
+  /** Whether the manual has its results. */
+  readonly isPublished: boolean
   readonly scenarios: readonly Scenario[]
 }
 
@@ -55,7 +57,7 @@ const RATES = { get: [500, 1000, 2000, 4000, 8000], put: [250, 500, 1000, 2000, 
 
 export const STAGES: readonly Stage[] = [
   {
-    ...{ nodes: 3, secondsMax: 300, hasBaseline: true },
+    ...{ nodes: 3, secondsMax: 300, hasBaseline: true, isPublished: true },
     // The planner subtracts some of these rows from others, so the machine must be as fast for all of them.
     scenarios: [
       ...EVERYDAY,
@@ -69,12 +71,12 @@ export const STAGES: readonly Stage[] = [
     ],
   },
   {
-    ...{ nodes: 5, secondsMax: 200, hasBaseline: true },
+    ...{ nodes: 5, secondsMax: 200, hasBaseline: true, isPublished: false },
     scenarios: EVERYDAY.map((one) => ({ ...one, name: `five-${one.name}`, table: `five-${one.table}` })),
   },
   {
     // The background work of a release's nodes would show in the others' latency.
-    ...{ nodes: 3, secondsMax: 105, hasBaseline: false },
+    ...{ nodes: 3, secondsMax: 105, hasBaseline: false, isPublished: true },
     scenarios: [{ ...RESP, name: 'latency', table: 'latency', callers: [64], rates: RATES, turnSeconds: 0.6 }],
   },
 ]
