@@ -39,19 +39,19 @@ export interface CostModel {
 
 /** The CPU microseconds of one operation, summed over three nodes, by benchmark row. */
 export const MEASURED_ROWS = {
-  'http-get-64': 133,
-  'http-put-64': 403,
-  'pipelined-lww-get': 17.2,
-  'pipelined-lww-put': 67.6,
-  'large-get': 211,
-  'large-put': 1014,
-  'hot-get': 202,
-  'hot-cached-get': 101,
+  'http-get-64': 159,
+  'http-put-64': 390,
+  'pipelined-lww-get': 17.8,
+  'pipelined-lww-put': 71.1,
+  'large-get': 186,
+  'large-put': 1403,
+  'hot-get': 287,
+  'hot-cached-get': 130,
 }
 /** The bytes of one operation between the client and its node, and between the nodes. */
 export const MEASURED_TRAFFIC = {
-  'http-get-64': { clientBytes: 792, peerBytes: 46 },
-  'http-put-64': { clientBytes: 717, peerBytes: 345 },
+  'http-get-64': { clientBytes: 792, peerBytes: 42.3 },
+  'http-put-64': { clientBytes: 712, peerBytes: 343 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
@@ -85,7 +85,7 @@ export const MEASURED: CostModel = {
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 4.8e-6, perByte: 13e-9 },
   rebuild: { each: 13e-6, perByte: 16e-9 },
-  processBytes: 171e6,
+  processBytes: 175e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {
