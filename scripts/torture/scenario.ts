@@ -28,8 +28,8 @@ export interface ScenarioOptions {
 export type Scenario = (options: ScenarioOptions) => Promise<void>
 
 /**
- * Starts a cluster, by default of five nodes. Each partition is synced on its own, and on a saturated machine with a
- * pause. So the short form has few partitions, and so do scenarios with dozens of membership changes.
+ * Starts a cluster, by default of five nodes. On a saturated machine a node pauses after it syncs each partition, so
+ * the short form and scenarios with dozens of membership changes have few partitions.
  */
 export async function startNodes(
   { short, printStatus }: ScenarioOptions,
