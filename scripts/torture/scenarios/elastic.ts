@@ -1,11 +1,12 @@
-// Grows and shrinks a cluster under a steady load of 40 % of the capacity of six nodes. Three nodes become six, one
-// dies and is replaced, all restart in turn, and three leave. No request may fail, no write may be lost, no strict read
-// may be stale, and latencies must stay within the limits in `elastic/latencies.ts`.
+// Grows and shrinks a cluster under a steady load. Three nodes become six, one dies and is replaced, all restart in
+// turn, and three leave. No request may fail, no write may be lost, no strict read may be stale, and latencies must stay
+// within the limits in `elastic/latencies.ts`.
 //
 // All nodes share one machine, so they start at low CPU priority; otherwise the results would measure competition for
 // the CPU. Latencies are compared with a baseline taken while no change is in progress. The six-node baseline is taken
 // twice, because the machine's speed varies.
 
+import { availableParallelism } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { isUnnoticed, LONGEST_MS_MAX, SPAN_P99_MS_MAX, type Stretch } from '../elastic/latencies.ts'
@@ -15,7 +16,14 @@ import { awaitJoin, giveUp } from '../membership-actions.ts'
 import { type ScenarioOptions, startNodes } from '../scenario.ts'
 import type { Verdict } from '../verdict.ts'
 
-const LOAD_SHARE = 0.4
+/** One for each node, and one for the load generator. */
+const CORES_MIN = 7
+/**
+ * A change makes every node busy at once, with placement, recompiling and transfers. On shared cores the load must leave
+ * room for that work of all nodes, and the p99 is the time that they wait for a core, so it is not judged.
+ */
+const SHARES_CORES = availableParallelism() < CORES_MIN
+const LOAD_SHARE = SHARES_CORES ? 0.15 : 0.4
 const CONCURRENCY = 32
 const SHORT_RATE = 60
 /** A fixed rate may exceed what a shared machine can serve, and an unbounded queue would then time requests out. */
@@ -93,11 +101,12 @@ export async function elastic(options: ScenarioOptions): Promise<void> {
 
   // Latencies are only meaningful on a machine of its own, at a rate derived from that machine's capacity.
   if (short) return
+  const { maxMs } = load.latencies.between(0, performance.now())
+  verdict.hold(maxMs <= LONGEST_MS_MAX, `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`)
+  if (SHARES_CORES) return verdict.skip('the p99 limits', `they need ${CORES_MIN} cores`)
   compare(verdict, joining, withThree.p99Ms)
   for (const phase of [replacing, restarting, leaving])
     compare(verdict, phase, (withSix.p99Ms + withSixAgain.p99Ms) / 2)
-  const { maxMs } = load.latencies.between(0, performance.now())
-  verdict.hold(maxMs <= LONGEST_MS_MAX, `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`)
 }
 
 /** Measures the highest open-loop request rate that six nodes sustain without queueing. */
