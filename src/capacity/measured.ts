@@ -72,7 +72,7 @@ const { 'http-get-64': read, 'http-put-64': write } = MEASURED_TRAFFIC
 /** Measured on an AMD EPYC with 2 cores and Node 24. */
 export const MEASURED: CostModel = {
   memory: { each: 32, perByte: 1.1 },
-  diskFactor: 1.85,
+  diskFactor: 1.8,
   diskWriteFactor: 3.3,
   writeCpu: cpuOf('http-put-64', 'large-put', 'pipelined-lww-put', MEASURED_COPIES.write),
   readCpu: cpuOf('http-get-64', 'large-get', 'pipelined-lww-get', MEASURED_COPIES.read),
@@ -83,8 +83,8 @@ export const MEASURED: CostModel = {
     read: Math.round(read.peerBytes / (1 + READ_ALL_RATE)),
   },
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
-  restart: { each: 4.8e-6, perByte: 13e-9 },
-  rebuild: { each: 13e-6, perByte: 16e-9 },
+  restart: { each: 13e-6, perByte: 8e-9 },
+  rebuild: { each: 30e-6, perByte: 25e-9 },
   processBytes: 175e6,
 }
 
