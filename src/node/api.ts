@@ -103,6 +103,13 @@ export type Readiness =
   /** `finishes` is true if the node is shutting down but still serves requests that had begun to arrive. */
   | { readonly ready: false; readonly reason: string; readonly finishes?: boolean }
 
+/** The further checks of `/readyz`, which `readiness.ts` implements. */
+export interface ReadinessChecks {
+  readonly quorum: boolean
+  readonly joined: boolean
+  readonly complete: boolean
+}
+
 export interface NodeApi {
   readonly name: string
   readonly version: string
@@ -129,8 +136,8 @@ export interface NodeApi {
    * readable reason.
    */
   readiness(): Readiness
-  /** Why the node is not ready, or fails one of these further checks (`readiness.ts`). Null if it passes. */
-  whyNotReady(checks: { readonly quorum: boolean; readonly complete: boolean }): Promise<string | null>
+  /** Why the node is not ready, or fails one of these further checks. Null if it passes. */
+  whyNotReady(checks: ReadinessChecks): Promise<string | null>
   listBuckets(): readonly ListedBucket[]
   /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
   listAllBuckets(salvage?: boolean): Promise<AllBuckets>

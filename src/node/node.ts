@@ -45,6 +45,7 @@ import type {
   NewBucketMode,
   NodeApi,
   Readiness,
+  ReadinessChecks,
   RevisionFloorOutcome,
   WatchListener,
 } from './api.ts'
@@ -59,7 +60,7 @@ import { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
-import { whyIncomplete, whyNoQuorum } from './readiness.ts'
+import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, keyPlacement, ringStatus } from './status.ts'
@@ -79,6 +80,7 @@ export class QuorateNode implements NodeApi {
   readonly sealer: Sealer
   readonly lifecycle: NodeLifecycle
   readonly #options: NodeOptions
+  readonly #firstQuorum: FirstQuorum
   #eventLog: EventLog | null = null
   #firstWrites: FirstWrites | null = null
   #traced: Coordinator | null = null
@@ -91,6 +93,7 @@ export class QuorateNode implements NodeApi {
     this.name = options.name
     this.version = options.version
     this.lifecycle = new NodeLifecycle(options)
+    this.#firstQuorum = new FirstQuorum(this.lifecycle)
     this.sealer = createSealer(() => this.clusterId ?? '', options.secrets)
     this.lifecycle.onServing((components) => {
       const { clock, eventCheckMs } = options
@@ -139,9 +142,11 @@ export class QuorateNode implements NodeApi {
     return this.lifecycle.readiness()
   }
 
-  async whyNotReady({ quorum, complete }: Parameters<NodeApi['whyNotReady']>[0]): Promise<string | null> {
+  async whyNotReady({ quorum, joined, complete }: ReadinessChecks): Promise<string | null> {
     const readiness = this.readiness()
     if (!readiness.ready) return readiness.reason
+    const whyNotJoined = this.#firstQuorum.whyNotYet(this.#opened())
+    if (joined && whyNotJoined !== null) return whyNotJoined
     const reason = quorum ? whyNoQuorum(this.#opened()) : null
     if (reason !== null || !complete) return reason
     // The probe needs no token, so concurrent callers share one poll.

@@ -4,6 +4,7 @@
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import type { Components } from './components.ts'
+import type { NodeLifecycle } from './lifecycle.ts'
 import { poll } from './poll.ts'
 
 const PROBE_MS = 500
@@ -21,6 +22,38 @@ export function whyNoQuorum({ clusterView, membership, links }: Components): str
   }
   if (2 * lost <= ring.partitions) return null
   return `this node reaches no majority of replicas for ${lost} of ${ring.partitions} partitions`
+}
+
+/**
+ * Remembers whether this process has had a quorum while it was ready. A node that restarts and reaches no peer serves
+ * alone, so a rollout that trusted plain readiness would go on and stop the majority. A check for a quorum at all times
+ * would stop the rollout too, but it can later fail on every node at once, while they could still serve with fallbacks.
+ */
+export class FirstQuorum {
+  #wasReached = false
+
+  /** The node must not have started yet. */
+  constructor(lifecycle: NodeLifecycle) {
+    lifecycle.onServing((components) => {
+      // A quorum counts even if it is lost again before the first probe.
+      const observe = (): void => {
+        if (lifecycle.isReady()) this.whyNotYet(components)
+      }
+      components.links.onChange((_member, isReachable) => {
+        if (isReachable) observe()
+      })
+      observe()
+    })
+  }
+
+  /** Call only while the node is ready. */
+  whyNotYet(components: Components): string | null {
+    if (this.#wasReached) return null
+    const reason = whyNoQuorum(components)
+    if (reason !== null) return `${reason}, and has had no quorum since it started`
+    this.#wasReached = true
+    return null
+  }
 }
 
 /**

@@ -326,13 +326,14 @@ test('health, readiness and metrics', async () => {
   expect(await ask('GET', '/healthz')).toMatchObject({ status: 200, body: { status: 'alive', recovered: true } })
   expect((await ask('GET', '/readyz')).status).toBe(200)
   const whyNotReady = vi.spyOn(node, 'whyNotReady')
-  for (const query of ['quorum=true', 'quorum=false&complete=true'])
+  for (const query of ['quorum=true', 'quorum=false&complete=true', 'joined=true'])
     expect((await ask('GET', `/readyz?${query}`)).status).toBe(200)
   expect(whyNotReady.mock.calls.flat()).toEqual([
-    { quorum: true, complete: false },
-    { quorum: false, complete: true },
+    { quorum: true, joined: false, complete: false },
+    { quorum: false, joined: false, complete: true },
+    { quorum: false, joined: true, complete: false },
   ])
-  for (const query of ['quorum=maybe', 'complet=true'])
+  for (const query of ['quorum=maybe', 'complet=true', 'joined=maybe', 'joine=true'])
     expect(await ask('GET', `/readyz?${query}`)).toMatchObject({ status: 400, body: { code: 'bad-query' } })
   await node.lifecycle.stop()
   expect((await ask('GET', '/healthz')).status).toBe(200)

@@ -18,6 +18,7 @@ import { FreeJson } from '../schemas.ts'
 
 const ReadyQuery = Type.Object({
   quorum: optional(text('`true` also fails while this node reaches no majority of replicas for most partitions.')),
+  joined: optional(text('`true` also fails until this process has passed the check of `quorum` once.')),
   complete: optional(text('`true` also fails while this node rebuilds or resyncs.')),
 })
 
@@ -76,6 +77,7 @@ export function processRoutes(
     handler: async ({ query }, reply) => {
       const reason = await node.whyNotReady({
         quorum: readFlag('quorum', query.quorum, 'bad-query'),
+        joined: readFlag('joined', query.joined, 'bad-query'),
         complete: readFlag('complete', query.complete, 'bad-query'),
       })
       if (reason === null) return { status: 'ready', node: node.name }

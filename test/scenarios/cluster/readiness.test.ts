@@ -2,14 +2,15 @@
 
 import { expect, test, vi } from 'vitest'
 import { QuorateError } from '../../../src/errors.ts'
+import type { ReadinessChecks } from '../../../src/node/api.ts'
 import { AntiEntropy } from '../../../src/repair/anti-entropy.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 
 const MEMORY = { nodes: 3, bucket: { durability: 'memory' } } as const
 
-function reasons({ cluster }: Scenario, check: 'quorum' | 'complete', ...hosts: Host[]): Promise<(string | null)[]> {
-  const checks = { quorum: false, complete: false, [check]: true }
+function reasons({ cluster }: Scenario, check: keyof ReadinessChecks, ...hosts: Host[]): Promise<(string | null)[]> {
+  const checks = { quorum: false, joined: false, complete: false, [check]: true }
   return cluster.time.runToCompletion(Promise.all(hosts.map((host) => nodeOf(host).whyNotReady(checks))))
 }
 
@@ -25,6 +26,40 @@ test('only the smaller side of a partition has no quorum', async () => {
   expect(await reasons(s, 'complete', s.r0)).toEqual([null])
   await s.reunite()
   expect(await reasons(s, 'quorum', s.r0)).toEqual([null])
+})
+
+const NEVER_JOINED: unknown = expect.stringContaining('no quorum since it started')
+
+test('a node that restarts without its peers has not joined until it reaches them', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.cutOff(s.r0)
+  await s.kill(s.r0)
+  await s.restartAlone(s.r0)
+  expect(await reasons(s, 'complete', s.r0)).toEqual([null])
+  expect(await reasons(s, 'joined', s.r0, s.r1, s.r2)).toEqual([NEVER_JOINED, null, null])
+  await s.reunite()
+  expect(await reasons(s, 'joined', s.r0)).toEqual([null])
+})
+
+test('a node stays joined when it loses its quorum, even if it was never probed', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.kill(s.r1, s.r2)
+  await s.cluster.time.runFor(3000)
+  expect(await reasons(s, 'quorum', s.r0)).toEqual([expect.stringContaining('no majority')])
+  expect(await reasons(s, 'joined', s.r0)).toEqual([null])
+})
+
+test('after a power cut, nodes have joined once a majority is back', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.kill(...s.cluster.hosts)
+  await s.restartAlone(s.r0)
+  expect(await reasons(s, 'joined', s.r0)).toEqual([NEVER_JOINED])
+  await s.restartAlone(s.r1)
+  expect(await reasons(s, 'joined', s.r1)).toEqual([null])
+  // The first node had its quorum between two probes.
+  await s.kill(s.r1)
+  await s.cluster.time.runFor(3000)
+  expect(await reasons(s, 'joined', s.r0)).toEqual([null])
 })
 
 test.for([
