@@ -94,6 +94,19 @@ describe('the Sentinel port', { timeout: 300_000 }, () => {
     expect(await ask(dataPort(0), 'SENTINEL masters')).toMatch(/unknown command/)
   })
 
+  it('tells the role of both ports, as clients check it before they use either', async () => {
+    expect(await ask(sentinelPort(0), 'ROLE')).toEqual(['*2', '$sentinel', ['*1', '$quorate']])
+    using client = await logIn(dataPort(0))
+    const master = ['*3', '$master', ':0', ['*0']]
+    expect(await client.pipeline('ROLE', 'ROLE 1', 'MULTI', 'ROLE', 'EXEC')).toEqual([
+      master,
+      matching(/wrong number/),
+      '+OK',
+      '+QUEUED',
+      ['*1', master],
+    ])
+  })
+
   it('confirms each subscription, up to a limit', async () => {
     using client = await logIn(sentinelPort(0))
     expect(await client.send('SUBSCRIBE', 'a', 'b')).toEqual(['*3', '$subscribe', '$a', ':1'])

@@ -53,7 +53,7 @@ export const UNSUPPORTED: ReadonlySet<string> = new Set(
   georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore getbit lastsave latency lcs lindex
   linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory migrate module monitor move object
   pfadd pfcount pfmerge psubscribe publish pubsub punsubscribe randomkey readonly readwrite replicaof restore
-  role rpop rpoplpush rpush rpushx sdiff sdiffstore setbit sinter sintercard sinterstore slaveof slowlog smove sort
+  rpop rpoplpush rpush rpushx sdiff sdiffstore setbit sinter sintercard sinterstore slaveof slowlog smove sort
   sort_ro spublish ssubscribe subscribe substr sunion sunsubscribe swapdb unsubscribe wait xack xadd
   xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zdiff zdiffstore zinter
   zintercard zinterstore zlexcount zmpop zrandmember zrangebylex zrangestore zremrangebylex zrevrangebylex zunion
