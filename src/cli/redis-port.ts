@@ -109,5 +109,10 @@ export async function listenForRedis(
     if (connections > 0)
       deps.logger.info({ connections }, 'closing Redis connections, because this node is not ready or has no quorum')
   })
-  return { data, sentinel }
+  // A drain may end before the Sentinel's next check, and its subscribers must hear of the switch while it has links.
+  const finish = (withinMs: number): Promise<boolean> => {
+    sentinels.publishOwnSwitch()
+    return data.finish(withinMs)
+  }
+  return { data: { ...data, finish }, sentinel }
 }

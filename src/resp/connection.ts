@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import { type Admission, OVERLOADED } from '../service/admission.ts'
 import type { QueuedReader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
-import type { Shared } from './commands/command.ts'
+import type { ClientState, Shared } from './commands/command.ts'
 import { type Job, jobOf } from './execution.ts'
 import { errorOfRejected, isFailure } from './failures.ts'
 import { KeyQueues } from './key-queues.ts'
@@ -134,6 +134,15 @@ export class Connection implements Caller, QueuedReader {
   /** Answers the commands that have been read, and then closes. Later ones are not run. */
   finish(): void {
     if (this.#state === 'open') this.#state = 'finishing'
+    this.#advance()
+  }
+
+  /** Sends the messages that `messagesFor` has for this client, after the replies that are due. They need a valid token. */
+  publish(messagesFor: (client: ClientState) => readonly (readonly Reply[])[]): void {
+    if (this.#state === 'closing' || !this.#session.isAuthenticated) return
+    const pushes = messagesFor(this.#session.client)
+    if (pushes.length === 0) return
+    this.#fill(this.#addSlot('', 1, 0, 0), { pushes })
     this.#advance()
   }
 

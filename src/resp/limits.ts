@@ -63,6 +63,11 @@ export const SCRIPTS_BYTES_MAX: number = 32 * MIB
 export const SUBSCRIPTIONS_MAX = 64
 export const CHANNEL_BYTES_MAX = 64
 export const SENTINEL_BUFFERED_BYTES_MAX: number = 16 * MIB
+/** The master names that the Sentinel port, and each of its connections, remembers for `+switch-master`. */
+export const MASTER_NAMES_MAX = 8
+export const MASTER_NAME_BYTES_MAX = 256
+/** The messages that one connection gets about one switch, for all its names and subscriptions together. */
+export const SWITCH_MESSAGES_MAX = 16
 
 export interface RespLimits {
   readonly valueBytesMax: number

@@ -15,6 +15,7 @@ import type { Logger } from '../telemetry/log.ts'
 import type { RedisCounters } from '../telemetry/traffic.ts'
 import type { Shared } from './commands/command.ts'
 import { sentinelCommands } from './commands/sentinel.ts'
+import { MasterNames, switchMessages } from './commands/sentinel-events.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Connection, type ConnectionHooks, LINGER_MS } from './connection.ts'
 import { Databases } from './databases.ts'
@@ -78,6 +79,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     admission,
   )
   const connections = new Set<Connection>()
+  const masterNames = new MasterNames()
   const shared = {
     node,
     service,
@@ -90,7 +92,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     counters,
     refusals: new Refusals(counters, logger),
     mode: sentinels ? 'sentinel' : 'standalone',
-    commands: sentinels ? sentinelCommands(sentinels) : COMMANDS,
+    commands: sentinels ? sentinelCommands(sentinels, masterNames) : COMMANDS,
   } satisfies Shared
 
   const loggedAt = new Map<string, number>()
@@ -171,6 +173,9 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     listeners.push({ server, cut })
   }
 
+  sentinels?.onSwitch((change) => {
+    for (const connection of connections) connection.publish((client) => switchMessages(change, client, masterNames))
+  })
   const disconnect = (): number => {
     for (const connection of connections) connection.finish()
     return connections.size

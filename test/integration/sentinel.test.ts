@@ -11,10 +11,11 @@ import { createClient } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { runCli } from '../cli/fake-node.ts'
-import { RawClient, type Wire } from '../resp/raw-client.ts'
+import { CLOSED, RawClient, type Wire } from '../resp/raw-client.ts'
 import { findPython, NO_REDIS_PY } from '../resp/tools.ts'
 
 const SOON = { timeout: 60_000, interval: 200 }
+const FAULTS = ['SIGKILL', 'SIGTERM', 'a partition'] as const
 const directory = mkdtempSync(join(tmpdir(), 'quorate-sentinel-'))
 const path = (name: string): string => join(directory, name)
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
@@ -58,6 +59,14 @@ async function logIn(port: number): Promise<RawClient> {
 async function ask(port: number, command: string): Promise<Wire> {
   using client = await logIn(port)
   return await client.send(...command.split(' '))
+}
+
+/** Waits until every Sentinel names its own node and knows the other two. */
+async function untilAllServe(): Promise<void> {
+  for (const index of [0, 1, 2]) {
+    await expect.poll(() => masterAt(index), SOON).toEqual(addressOf(index))
+    await expect.poll(() => ask(sentinelPort(index), 'SENTINEL sentinels any'), SOON).toHaveLength(3)
+  }
 }
 
 describe('the Sentinel port', { timeout: 300_000 }, () => {
@@ -123,7 +132,27 @@ describe('the Sentinel port', { timeout: 300_000 }, () => {
     ])
   })
 
-  it.for(['SIGKILL', 'SIGTERM', 'a partition'] as const)(
+  it.for(FAULTS)('tells subscribers where to go when their master fails by %s', async (fault) => {
+    await untilAllServe()
+    using own = await logIn(sentinelPort(0))
+    using resp2 = await logIn(sentinelPort(1))
+    using resp3 = await logIn(sentinelPort(2))
+    await own.pipeline('SENTINEL get-master-addr-by-name shop', 'SUBSCRIBE +switch-master')
+    await resp2.pipeline('SENTINEL get-master-addr-by-name shop', 'SUBSCRIBE +switch-master')
+    await resp3.pipeline('HELLO 3', 'SENTINEL master blog', 'PSUBSCRIBE *')
+    await (fault === 'a partition' ? cluster.partition([0], [1, 2]) : cluster.kill(0, fault))
+
+    const switchTo = (name: string, index: number): string =>
+      `$${name} 127.0.0.1 ${dataPort(0)} 127.0.0.1 ${dataPort(index)}`
+    expect(await resp2.next()).toEqual(['*3', '$message', '$+switch-master', switchTo('shop', 1)])
+    expect(await resp3.next()).toEqual(['>4', '$pmessage', '$*', '$+switch-master', switchTo('blog', 2)])
+    expect(await resp3.send('PING')).toBe('+PONG')
+    if (fault === 'SIGTERM') expect((await own.next()).at(-1)).toBeOneOf([switchTo('shop', 1), switchTo('shop', 2)])
+    expect(await own.next()).toBe(CLOSED)
+    await (fault === 'a partition' ? cluster.heal() : cluster.restart(0))
+  })
+
+  it.for(FAULTS)(
     'lets the clients of the guide go on after %s, with every acknowledged write',
     async (fault, { skip }) => {
       skip(findPython() === undefined, NO_REDIS_PY)

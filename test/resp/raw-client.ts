@@ -81,7 +81,7 @@ function parse(input: string, start: number): { reply: Wire; end: number } | nul
     return end + length + 2 > input.length
       ? null
       : { reply: type + input.slice(end, end + length), end: end + length + 2 }
-  if (!'*%~'.includes(type)) return { reply: line, end }
+  if (!'*%~>'.includes(type)) return { reply: line, end }
   const reply: Wire[] = [line]
   for (let left = type === '%' ? 2 * length : length; left > 0; left--) {
     const element = parse(input, end)

@@ -69,8 +69,10 @@ export interface ClientState {
   database: number
   protocol: Protocol
   name: Buffer | null
-  /** Only on the Sentinel port. */
-  subscriptions?: { readonly channels: Set<string>; readonly patterns: Set<string> }
+  /** Only on the Sentinel port. Each channel and pattern maps to whether it covers `+switch-master`. */
+  subscriptions?: { readonly channels: Map<string, boolean>; readonly patterns: Map<string, boolean> }
+  /** Only on the Sentinel port: the names by which this connection has asked for the master. */
+  masterNames?: Set<string>
 }
 
 /** The environment in which a command runs. */

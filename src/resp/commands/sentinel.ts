@@ -3,28 +3,29 @@
 
 import { hash } from 'node:crypto'
 import type { RedisAddress, Sentinels } from '../../node/sentinels.ts'
-import { CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { NULL_ARRAY, type Reply, ReplyError } from '../reply.ts'
-import { wordOf } from './arguments.ts'
 import type { ClientState, Command } from './command.ts'
-import { ping } from './connection.ts'
 import { infoOver, serverSection } from './info.ts'
 import { commandOver, subcommandOf } from './server.ts'
+import { changeSubscriptions, LISTED_NAME, type MasterNames, subscribedPing } from './sentinel-events.ts'
 import { COMMANDS } from './table.ts'
 
-const LISTED_NAME = 'quorate'
 const SUBCOMMANDS = { 'get-master-addr-by-name': 3, master: 3, masters: 2, sentinels: 3, replicas: 3, slaves: 3 }
 
-export function sentinelCommands(sentinels: Sentinels): ReadonlyMap<string, Command> {
+export function sentinelCommands(sentinels: Sentinels, names: MasterNames): ReadonlyMap<string, Command> {
+  const subscribe = (words: Words, client: ClientState): Reply => {
+    sentinels.noteClient()
+    return changeSubscriptions(words, client)
+  }
   const table = new Map<string, Command>(
     Object.entries<Command>({
-      sentinel: { kind: 'local', arity: -2, run: (words) => sentinel(words, sentinels) },
+      sentinel: { kind: 'local', arity: -2, run: (words, client) => sentinel(words, client, sentinels, names) },
       role: { kind: 'local', arity: 1, run: () => ['sentinel', [LISTED_NAME]] },
       info: infoOver({ Server: serverSection, Sentinel: () => sentinelSection(sentinels) }),
       ping: { kind: 'local', arity: -1, run: subscribedPing },
-      subscribe: { kind: 'local', arity: -2, run: changeSubscriptions },
-      psubscribe: { kind: 'local', arity: -2, run: changeSubscriptions },
+      subscribe: { kind: 'local', arity: -2, run: subscribe },
+      psubscribe: { kind: 'local', arity: -2, run: subscribe },
       unsubscribe: { kind: 'local', arity: -1, run: changeSubscriptions },
       punsubscribe: { kind: 'local', arity: -1, run: changeSubscriptions },
     }),
@@ -34,8 +35,9 @@ export function sentinelCommands(sentinels: Sentinels): ReadonlyMap<string, Comm
 }
 
 /** Without a master, each reply is the one that makes its clients try their next Sentinel. */
-function sentinel(words: Words, sentinels: Sentinels): Reply {
+function sentinel(words: Words, client: ClientState, sentinels: Sentinels, names: MasterNames): Reply {
   const subcommand = subcommandOf(words, SUBCOMMANDS)
+  if (words[2] !== undefined) names.note(words[2], client)
   // No member is read-only, and clients refuse a replica whose INFO says that it is a master.
   if (subcommand === 'replicas' || subcommand === 'slaves') return []
   const others = sentinels.others()
@@ -72,31 +74,4 @@ function sentinelSection(sentinels: Sentinels): Record<string, string | number> 
     sentinel_masters: 1,
     master0: `name=${LISTED_NAME},status=ok,address=${master.host}:${master.respPort},${counts}`,
   }
-}
-
-/** Clients insist on subscribing. Nothing is published: a closed connection is what makes all of them ask again. */
-function changeSubscriptions([first, ...given]: Words, client: ClientState): Reply {
-  const command = wordOf(first)
-  const { channels, patterns } = (client.subscriptions ??= { channels: new Set(), patterns: new Set() })
-  const held = command.startsWith('p') ? patterns : channels
-  const adds = !command.includes('unsub')
-  const count = (): number => channels.size + patterns.size
-  if (given.length + (adds ? count() : 0) > SUBSCRIPTIONS_MAX || given.some(({ length }) => length > CHANNEL_BYTES_MAX))
-    throw new ReplyError(
-      `ERR a connection has at most ${SUBSCRIPTIONS_MAX} subscriptions, with names of at most ${CHANNEL_BYTES_MAX} bytes`,
-    )
-  const names = given.length > 0 ? given.map((name) => name.toString('latin1')) : [...held]
-  const pushes = names.map((name) => {
-    if (adds) held.add(name)
-    else held.delete(name)
-    return [command, Buffer.from(name, 'latin1'), count()]
-  })
-  return { pushes: pushes.length > 0 ? pushes : [[command, null, count()]] }
-}
-
-/** In RESP2, a subscriber gets its PONG in the form of a message. */
-function subscribedPing(words: Words, { subscriptions, protocol }: ClientState): Reply {
-  const reply = ping(words)
-  const isSubscribed = subscriptions !== undefined && subscriptions.channels.size + subscriptions.patterns.size > 0
-  return isSubscribed && protocol === 2 ? ['pong', words[1] ?? ''] : reply
 }
