@@ -1,7 +1,7 @@
 // Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API, the
 // Redis port and the command line. Every kind of record is written three times: into a checkpoint, into the WAL alone, and
 // while one node is down. From feature level 2 on, the cluster has values on disk and so disk format 6, while the single
-// node keeps format 5.
+// node keeps format 5. From level 3 on, the nodes are stopped with the locks of unfinished transactions.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
@@ -11,6 +11,7 @@ import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts
 import { until } from '../harness/waiting.ts'
 import { featureLevelOf } from './checkout.ts'
 import { FOLLOWED, FOLLOWED_SETTINGS, type Follower, writeFollowerSamples } from './follower-samples.ts'
+import { KEEP_LOCKS, LOCKED, LOCKED_SETTINGS, type LockedKey, writeLockSamples } from './lock-samples.ts'
 import { DISK_BUCKETS, DISK_SAMPLES, MODE_BUCKETS, type Retry, writeModeSamples } from './mode-samples.ts'
 import { runCommand } from './surface/probe.ts'
 
@@ -72,6 +73,8 @@ export interface Fixture extends FixtureKind {
   readonly retries?: readonly Retry[]
   /** A release has these, and the directory of a mirror's standby, from feature level 2 on. */
   readonly followers?: readonly Follower[]
+  /** A release has these, and Redis sets and sorted sets, from feature level 3 on. */
+  readonly lockedKeys?: readonly LockedKey[]
   readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
 }
 
@@ -145,11 +148,13 @@ class Recorder {
     const first = cluster.node(0)
     await this.#start('--checkpoint-bytes-min', '64KiB', '--segment-bytes-max', '64KiB')
     const hasFeeds = this.#level >= 2
+    const hasLocks = this.#level >= 3
     const onDisk = hasFeeds && nodes.length > 1
     for (const [name, settings] of Object.entries({
       ...BUCKETS,
       ...(this.#hasModes && MODE_BUCKETS),
       ...(hasFeeds && { ...DISK_BUCKETS, [FOLLOWED]: FOLLOWED_SETTINGS }),
+      ...(hasLocks && { [LOCKED]: LOCKED_SETTINGS }),
     })) {
       const headers = { 'content-type': 'application/json' }
       const body = JSON.stringify({
@@ -163,6 +168,7 @@ class Recorder {
     if (onDisk) await this.#untilOnDisk(DISK_SAMPLES)
     await this.#forceCheckpoints()
     await Promise.all(nodes.map((node) => node.terminate()))
+    if (hasLocks) for (const node of nodes) node.runtimeFlags = KEEP_LOCKS
     await this.#start()
     await this.#writeSamples('wal')
     const changedIn = (bucket: string) => ['a', 'b', 'c', 'd'].map((key) => kvPath(bucket, `changed/${key}`))
@@ -198,6 +204,7 @@ class Recorder {
       const { status } = await runCommand(first.main, ['backup', `${basePath}.backup`, '--url', first.url])
       if (status !== 0) throw new Error(`quorate backup exited with ${status}`)
     }
+    const lockedKeys = hasLocks ? await writeLockSamples(cluster, (...request) => this.#send(...request)) : null
     const running = await Promise.all(cluster.serving.map((_, index) => storageStats(cluster, index)))
     await Promise.all(cluster.serving.slice(1).map((node) => node.terminate()))
     await first.kill()
@@ -213,6 +220,7 @@ class Recorder {
       idempotentPuts: this.#idempotentPuts,
       ...(this.#hasModes && { retries: this.#retries }),
       ...(followers && { followers }),
+      ...(lockedKeys && { lockedKeys }),
       listings,
     }
   }

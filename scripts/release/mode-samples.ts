@@ -1,6 +1,7 @@
 // The kinds of stored data that feature level 1 adds to a fixture: caches, atomic keys, counters, sets, maps, touches,
 // encoded values, keys written through the Redis port, and a bucket that was deleted and created again. Level 2 adds
-// values on disk, hashes, an ordered bucket and a cleared one.
+// values on disk, hashes, an ordered bucket and a cleared one. Level 3 adds Redis sets, sorted sets and binary keys, the
+// writes of a transaction, and a bucket that was created and cleared while a member was absent.
 
 import { gzipSync } from 'node:zlib'
 import { RawClient } from '../../test/resp/raw-client.ts'
@@ -107,12 +108,21 @@ export async function writeModeSamples(
     await put(at(bucket, 'touched-for-good'), large('stays'), { 'quorate-ttl': '30m' })
     await touch(at(bucket, 'touched-for-good'), 'none')
   }
-  if (level >= 2 && prefix !== 'hinted') {
+  if (level >= (prefix === 'hinted' ? 3 : 2)) {
     const bucket = `cleared-${prefix}`
     await send('PUT', `/v1/buckets/${bucket}`, { headers: JSON_TYPE, body: '{"conflict":"atomic"}' })
     for (const key of ['before', 'both']) await put(at(bucket, key), 'cleared')
-    await send('POST', `/v1/buckets/${bucket}/clear`)
+    await send('POST', `/v1/buckets/${bucket}/clear${prefix === 'hinted' ? '?withoutAbsent=true' : ''}`)
     for (const key of ['both', 'after']) await put(at(bucket, key), 'after the clear')
+  }
+
+  if (level >= 3) {
+    const ops = [
+      { op: 'put', key: `${prefix}/transferred-from`, text: '70', meta: { owner: 'alice' } },
+      { op: 'increment', key: `${prefix}/transferred-to`, by: 30 },
+    ]
+    await send('POST', '/v1/transactions/atomic?timeout=30s', { headers: JSON_TYPE, body: JSON.stringify({ ops }) })
+    for (const key of ['transferred-from', 'transferred-to']) at('atomic', key)
   }
 
   const hashCommands = [
@@ -120,16 +130,30 @@ export async function writeModeSamples(
     ['HDEL', 'hash', 'gone'],
     ['HSET', 'binary-hash', Buffer.from([255]), Buffer.from([0, 128])],
   ] as const
+  const setCommands = [
+    ['SADD', 'set', 'admin', 'guest', 'gone'],
+    ['SREM', 'set', 'gone'],
+    ['SADD', 'binary-set', Buffer.from([255, 0])],
+    ['ZADD', 'sorted-set', '2.5', 'bob', '-inf', 'alice', '2.5', 'carol', '7', 'gone'],
+    ['ZREM', 'sorted-set', 'gone'],
+    ['ZADD', 'binary-sorted-set', '1', Buffer.from([255, 0])],
+  ] as const
   using redis = await RawClient.connect(redisNode.respPort, redisNode.host)
   for (const [command, key, ...rest] of [
     ['SET', 'text', 'good day'],
     ['INCRBY', 'number', '42'],
     ['SET', 'expires-in-a-week', 'soon', 'EX', '604800'],
     ...(level >= 2 ? hashCommands : []),
+    ...(level >= 3 ? setCommands : []),
   ] as const) {
     const path = at('redis-0', key)
     const reply = String(await redis.send(command, `${prefix}/${key}`, ...rest))
     if (reply.startsWith('-')) throw new Error(`${command} ${path}: ${reply}`)
+  }
+  if (level >= 3) {
+    // This key has a database of its own, because its path over HTTP is not among `paths`.
+    const replies = await redis.pipeline('SELECT 1', ['SET', Buffer.from(`${prefix}/\u00FF`, 'latin1'), 'binary key'])
+    if (replies.join() !== '+OK,+OK') throw new Error(`SET of a binary key: ${replies.join()}`)
   }
   return { paths, retries }
 }

@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readArguments, refuse } from '../command-line.ts'
-import { checkOut, resolveCommit, whyUnavailable } from './checkout.ts'
+import { checkOut, featureLevelOf, resolveCommit, whyUnavailable } from './checkout.ts'
 import { FIXTURE_KINDS, recordFixture } from './fixture.ts'
 import { addRelease, recordingOf } from './releases.ts'
 import { AREAS, Facts } from './surface/facts.ts'
@@ -22,7 +22,8 @@ const TRANSIENT = [
   /\.(lastError|error): string$/,
   /\.failed\[\]/,
   /traffic[._]closed[._](?!broken|closing)/,
-  /traffic\..*\.nudge/,
+  /traffic\..*\.(nudge|level)/,
+  /\.(warnings|unsynced)\[\]/,
   /^quorate hot-keys .*\.keys\[\]/,
 ]
 
@@ -73,5 +74,5 @@ for (const area of AREAS) {
   if (lines.length > 0) writeFileSync(join(folder, `${area}.txt`), `${lines.join('\n')}\n`)
   console.error(`${area}: ${lines.length} facts`)
 }
-addRelease({ version, commit })
+addRelease({ version, commit, featureLevel: featureLevelOf(release.main) })
 console.error(`recorded in ${folder}; run "npm run format" and commit the result`)

@@ -5,19 +5,23 @@ import { join } from 'node:path'
 import { PROJECT_ROOT } from './checkout.ts'
 
 const RECORDINGS = join(PROJECT_ROOT, 'test/release/recorded')
-/** Each line has a version and its full commit hash, oldest first. A release's own manifest may name another version. */
+/**
+ * Each line has a version, its full commit hash and its feature level, oldest first. A release's own manifest may name
+ * another version.
+ */
 const LIST = join(RECORDINGS, 'releases.txt')
 
 export interface Release {
   readonly version: string
   readonly commit: string
+  readonly featureLevel: number
 }
 
 export function releases(): Release[] {
   const lines = readFileSync(LIST, 'utf8').trim().split(/\r?\n/)
   return lines.map((line) => {
-    const [version = '', commit = ''] = line.split(' ')
-    return { version, commit }
+    const [version = '', commit = '', level] = line.split(' ')
+    return { version, commit, featureLevel: Number(level) }
   })
 }
 
@@ -29,8 +33,9 @@ export function releaseOf(version?: string): Release {
   return found
 }
 
-export function addRelease({ version, commit }: Release): void {
-  if (!releases().some((release) => release.commit === commit)) appendFileSync(LIST, `${version} ${commit}\n`)
+export function addRelease({ version, commit, featureLevel }: Release): void {
+  const isListed = releases().some((release) => release.commit === commit)
+  if (!isListed) appendFileSync(LIST, `${version} ${commit} ${featureLevel}\n`)
 }
 
 export function recordingOf(commit: string): string {

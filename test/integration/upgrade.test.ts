@@ -3,16 +3,16 @@
 
 import { releases } from '../../scripts/release/releases.ts'
 import { upgrade } from '../../scripts/torture/scenarios/upgrade.ts'
+import { GATED } from '../../scripts/torture/upgrade/features.ts'
 import { MODES } from '../../scripts/torture/upgrade/modes.ts'
 import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
 import { IS_RELEASE } from '../suites.ts'
 import { testScenario } from './short-scenario.ts'
 
-for (const { version } of releases().slice(IS_RELEASE ? 0 : -1)) {
-  const hasModes = version !== '0.1.0'
-  const modes = MODES.filter(({ level }) => hasModes || level === 0)
-  // Six features are tried five times, the last time with every node upgraded.
-  const refused = { '0.1.0': 24, '0.2.0': 4 }[version] ?? 0
+for (const { version, featureLevel } of releases().slice(IS_RELEASE ? 0 : -1)) {
+  const modes = MODES.filter(({ level }) => level <= featureLevel)
+  // Each feature is tried five times, the last time with every node upgraded.
+  const refused = 4 * GATED.filter(({ level }) => level > featureLevel).length
   testScenario(`a cluster of ${version} is upgraded and secured node by node under load, as the guide says`, {
     scenario: upgrade,
     from: version,
@@ -23,11 +23,12 @@ for (const { version } of releases().slice(IS_RELEASE ? 0 : -1)) {
       'nodes secured': 3,
       'feature level after': FEATURE_LEVEL,
       'features refused': refused,
-      'features used': 30 - refused,
-      ...(version === '0.3.0' && { 'whole cursors as event ids': 4, 'short event ids': 1 }),
+      'features used': 5 * GATED.length - refused,
+      ...(featureLevel === 2 && { 'whole cursors as event ids': 4, 'short event ids': 1 }),
+      ...(featureLevel >= 3 && { 'short event ids': 5, 'crossings in Redis sets': 8 }),
       ...Object.fromEntries(modes.map(({ name }) => [`client writes: ${name}`, 80])),
       'crossings between versions': 8,
-      ...(hasModes && { 'crossings in other modes': 8 }),
+      ...(featureLevel >= 1 && { 'crossings in other modes': 8 }),
       'acknowledged writes': 400,
       'strict reads': 100,
     },

@@ -14,10 +14,11 @@ import {
   storageStats,
 } from '../../scripts/release/fixture.ts'
 import { follow, mirrorOnce } from '../../scripts/release/follower-samples.ts'
+import { LOCKED } from '../../scripts/release/lock-samples.ts'
 import { recordingOf, releaseOf, releases } from '../../scripts/release/releases.ts'
 import { runCommand } from '../../scripts/release/surface/probe.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import type { Answer, CallOptions } from '../../scripts/harness/http-client.ts'
+import { type Answer, type CallOptions, jsonBody } from '../../scripts/harness/http-client.ts'
 import { MAIN } from '../../scripts/harness/node-process.ts'
 import { until } from '../../scripts/harness/waiting.ts'
 import { RawClient } from '../resp/raw-client.ts'
@@ -72,6 +73,17 @@ async function hintsDelivered(cluster: Cluster): Promise<void> {
   }
 }
 
+/** The keys that transactions had locked must have their final values, and be free for the next transaction. */
+async function expectResolved(cluster: Cluster, { lockedKeys = [] }: Fixture): Promise<void> {
+  const node = cluster.node(cluster.nodes.length - 1)
+  for (const { path, text } of lockedKeys) {
+    const { status, body } = await cluster.http.call(node.url, 'GET', path, { headers: EVERY_PRIMARY })
+    expect([status, status === 404 ? null : body.toString()], path).toEqual([text === null ? 404 : 200, text])
+    const ops = [{ op: 'delete', key: decodeURIComponent(path.split('/')[4]!) }]
+    await cluster.call(node, 'POST', `/v1/transactions/${LOCKED}?timeout=15s`, jsonBody({ ops }))
+  }
+}
+
 describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, fixture, archive) => {
   let cluster: Cluster
   let requests = 0
@@ -123,8 +135,7 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
       // Replicas purge tombstones and expired versions independently.
       if (content.status === 404 || path.endsWith('partly-deleted')) continue
       // These leave no hints.
-      if (isIn(path, 'atomic', 'redis-0', 'cleared-checkpoint', 'cleared-wal') || path.includes('hinted%2Ftouched'))
-        continue
+      if (isIn(path, 'atomic', 'redis-0') || path.includes('/cleared-') || path.includes('hinted%2Ftouched')) continue
       const versions = answer.headers['quorate-explain']?.match(/versions="[^"]*"/g) ?? []
       expect(new Set(versions).size, `${path}: ${answer.headers['quorate-explain']}`).toBe(1)
     }
@@ -177,6 +188,38 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
         ['*4', '$name', '$alice', '$visits', '$1'],
         ['*2', '$\u00FF', '$\0\u0080'],
       ])
+    })
+  }
+
+  if (fixture.lockedKeys) {
+    test('its committed transaction is completed, and its undecided one is undone', async () => {
+      await expectResolved(cluster, fixture)
+      const resolved = cluster.nodes.map((node) => cluster.metric(node, 'quorate_transaction_locks_resolved_total'))
+      expect((await Promise.all(resolved)).reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(2)
+    })
+
+    test('the Redis port serves its sets, sorted sets and binary keys', async () => {
+      using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
+      for (const prefix of ['checkpoint', 'wal', ...(fixture.nodes > 1 ? ['hinted'] : [])]) {
+        const replies = await redis.pipeline(
+          'SELECT 0',
+          `SMISMEMBER ${prefix}/set admin guest gone`,
+          `SMEMBERS ${prefix}/binary-set`,
+          `ZRANGE ${prefix}/sorted-set 0 -1 WITHSCORES`,
+          `ZRANGE ${prefix}/binary-sorted-set 0 -1`,
+          'SELECT 1',
+          ['GET', Buffer.from(`${prefix}/\u00FF`, 'latin1')],
+        )
+        expect(replies, prefix).toEqual([
+          '+OK',
+          ['*3', ':1', ':1', ':0'],
+          ['*1', '$\u00FF\0'],
+          ['*6', '$alice', '$-inf', '$bob', '$2.5', '$carol', '$2.5'],
+          ['*1', '$\u00FF\0'],
+          '+OK',
+          '$binary key',
+        ])
+      }
     })
   }
 
@@ -260,6 +303,7 @@ test.each(recordings.filter(([name, { nodes }]) => nodes === 1 || name.endsWith(
     await using cluster = await unpack(fixture, archive, 20 * YEAR_MS)
     await cluster.startNodes(cluster.nodes)
     await hintsDelivered(cluster)
+    await expectResolved(cluster, fixture)
     const { url } = cluster.node(fixture.nodes - 1)
     for (const { path, content, context } of fixture.keys) {
       const answer = await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })

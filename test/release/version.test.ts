@@ -22,6 +22,12 @@ test('the changelog and the table of formats list this version and every release
   expect(found('docs/operations/upgrading.md', /^\| (\d+\.\d+\.\S+) \|/gm)).toEqual(versions)
 })
 
+test('the table of formats has the commit and the feature level of every release', () => {
+  const rows = found('docs/operations/upgrading.md', /^(\| \d+\.\d+\.\S+ \|.*)/gm)
+  for (const [index, { commit, featureLevel }] of releases().entries())
+    expect(rows[index]).toMatch(new RegExp(`\\| \`${commit.slice(0, 7)}\` \\|.* ${featureLevel} \\|$`))
+})
+
 test.each([
   ['package-lock.json', /"name": "quorate",\s+"version": "(.+)"/g],
   ['Dockerfile', /\bquorate:(\d[\w.-]*\w)/g],

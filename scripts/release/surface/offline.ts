@@ -52,6 +52,10 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   tlsKey: '/sample/key.pem',
   allowPlainHttp: true,
   logFormat: 'json',
+  newBuckets: 'refuse',
+  feedEpoch: '1',
+  removeAfter: '30m',
+  hostsMin: '3',
 }
 /** The settings whose defaults depend on the machine. */
 const LOCAL_DEFAULTS = new Set(['name', 'data', 'memoryBytesMax'])

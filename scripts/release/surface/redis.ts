@@ -30,6 +30,10 @@ const EXACT_ON_SETS = `
   ZADD z CH 1 a 2.5 b inf c 4 d 5 e; ZINCRBY z 0.5 a; ZSCORE z a; ZMSCORE z c missing; ZCARD z; ZCOUNT z (2.5 inf; ZRANK z b; ZREVRANK z b
   ZRANGE z 0 -1 WITHSCORES; ZREVRANGE z 0 1; ZRANGEBYSCORE z 2 5 LIMIT 1 1; ZREVRANGEBYSCORE z 5 2; ZSCAN z 0; TYPE z; ZPOPMIN z; ZPOPMAX z
   ZREM z b; ZREMRANGEBYSCORE z 4 4; ZREMRANGEBYRANK z 0 0; HSET h a 1; HRANDFIELD h 1 WITHVALUES; DEL h s z`
+/** The same for the commands on several keys, which need feature level 3 too. */
+const EXACT_ON_SEVERAL_KEYS = `
+  MSETNX x 1 y 2; MSETNX y 3 z 4; RENAME x z; RENAMENX y z; RENAME missing x; WATCH y z; MULTI; INCR y; INCR z; EXEC; MGET x y z
+  EVAL return(redis.call('incrby',KEYS[1],redis.call('get',KEYS[2]))) 2 y z; SADD s 1; SADD t 2; SUNIONSTORE u s t; SCARD u; DEL y z s t u`
 /** The replies to these commands vary between runs, so only their type is recorded. */
 const VARYING = 'CLIENT ID; CLIENT INFO; COMMAND COUNT; COMMAND LIST; COMMAND INFO get; INFO; HELLO 2; HELLO 3; QUIT'
 
@@ -44,7 +48,7 @@ export async function probeRedis(facts: Facts, port: number, level: number): Pro
   using redis = await RawClient.connect(port)
   const send = (line: string): Promise<Wire> => redis.send(...line.split(' '))
   const exact = [...commandsIn(EXACT), ...(level >= 2 ? commandsIn(EXACT_AT_LEVEL_2) : [])]
-  if (level >= 3) exact.push(...commandsIn(EXACT_ON_SETS))
+  if (level >= 3) exact.push(...commandsIn(EXACT_ON_SETS), ...commandsIn(EXACT_ON_SEVERAL_KEYS))
   for (const database of [0, 1]) {
     for (const [index, line] of [`SELECT ${database}`, ...exact].entries())
       add(`database ${database}, step ${String(index).padStart(3, '0')}: ${line} -> ${shown(await send(line))}`)
@@ -53,4 +57,14 @@ export async function probeRedis(facts: Facts, port: number, level: number): Pro
   for (const [, name, arity, , ...positions] of (await send('COMMAND')).slice(1))
     add(`COMMAND lists ${[name, arity, ...positions.slice(0, 3)].join(' ')}`)
   for (const line of commandsIn(VARYING)) add(`${line} -> ${String(await send(line)).charAt(0)}`)
+}
+
+/** The Sentinel's replies hold addresses, so only their types and the names of their fields are recorded. */
+export async function probeSentinel(facts: Facts, port: number): Promise<void> {
+  using sentinel = await RawClient.connect(port)
+  const lines = 'PING; SENTINEL get-master-addr-by-name quorate; SENTINEL masters; SENTINEL sentinels quorate; GET a'
+  for (const line of commandsIn(lines))
+    facts.add('redis', `Sentinel: ${line} -> ${String(await sentinel.send(...line.split(' '))).charAt(0)}`)
+  const fields = (await sentinel.send('SENTINEL', 'master', 'quorate')).slice(1)
+  for (let at = 0; at < fields.length; at += 2) facts.add('redis', `Sentinel: a master has ${String(fields[at])}`)
 }

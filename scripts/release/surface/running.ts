@@ -12,8 +12,9 @@ import { probeModeCommands, probeModes } from './modes.ts'
 import { addOpenApi } from './openapi.ts'
 import { observeClient } from './package.ts'
 import { NodeProbe } from './probe.ts'
-import { probeRedis } from './redis.ts'
+import { probeRedis, probeSentinel } from './redis.ts'
 import { probeAdministration, probeClientCommands, probeKeys } from './requests.ts'
+import { probeRecovery, probeTransactions } from './transactions.ts'
 
 const ARGS = ['--partitions', '16', '--value-bytes-max', '4KiB', '--siblings-max', '3', '--disk-bytes-max', '1GiB']
 const STATUS_PATHS = ['/v1/cluster', '/v1/transfers', '/v1/hints', '/v1/repair', '/v1/stats', '/v1/ring/probe/key']
@@ -35,7 +36,10 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   }
 
   // The first node starts alone, and waits for the other initial members.
-  first.start(...(hasModes ? ['--resp-port', String(first.respPort), '--resp-databases', '1=cache'] : []))
+  first.start(
+    ...(hasModes ? ['--resp-port', String(first.respPort), '--resp-databases', '1=cache'] : []),
+    ...(level >= 3 ? ['--sentinel-port', String(first.sentinelPort)] : []),
+  )
   const listens = async () => (await cluster.http.tryCall(first.url, 'GET', '/healthz')) !== null
   await until(() => `${first.name} listens; its log ends:\n${first.logTail()}`, listens, WITHIN_MS)
   await probe.request('readiness before joining', 'GET /readyz')
@@ -55,6 +59,11 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
     await observeClient(facts, main, first.url)
   }
   if (level >= 2) await probeFollowing(probe, first)
+  if (level >= 3) {
+    await probeTransactions(probe)
+    await probeRecovery(probe, cluster.folder)
+    await probeSentinel(facts, first.sentinelPort)
+  }
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.

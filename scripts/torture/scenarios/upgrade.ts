@@ -12,14 +12,21 @@ import { Cluster, SLOW_FAILURE_DETECTION } from '../../harness/cluster.ts'
 import { problemCode } from '../../harness/http-client.ts'
 import { MAIN, type NodeProcess, WITHOUT_SETTINGS } from '../../harness/node-process.ts'
 import { until } from '../../harness/waiting.ts'
-import { checkOut, featureLevelOf, whyUnavailable } from '../../release/checkout.ts'
+import { checkOut, whyUnavailable } from '../../release/checkout.ts'
 import { releaseOf } from '../../release/releases.ts'
 import { AuditedClient } from '../audited-client.ts'
 import { checkEverything } from '../final-check.ts'
 import type { ScenarioOptions } from '../scenario.ts'
 import { Application } from '../upgrade/application.ts'
 import { checkEventId, prepareFeed } from '../upgrade/event-ids.ts'
-import { checkFeatures, crossModes, LISTED_BUCKET, LISTED_KEYS, prepareFeatures } from '../upgrade/features.ts'
+import {
+  checkFeatures,
+  crossModes,
+  crossRedisSets,
+  LISTED_BUCKET,
+  LISTED_KEYS,
+  prepareFeatures,
+} from '../upgrade/features.ts'
 import { type Guide, readGuide } from '../upgrade/guide.ts'
 import { MODES } from '../upgrade/modes.ts'
 import type { Verdict } from '../verdict.ts'
@@ -47,11 +54,10 @@ export function upgradeNoSecret(options: ScenarioOptions): Promise<void> {
 
 async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promise<void> {
   const { seconds, short, verdict, printStatus } = options
-  const { version, commit } = releaseOf(options.from)
+  const { version, commit, featureLevel: releaseLevel } = releaseOf(options.from)
   const why = whyUnavailable(commit)
   if (why !== null) return verdict.skip('the upgrade', why)
   using release = checkOut(commit)
-  const releaseLevel = featureLevelOf(release.main)
   const hasFeeds = releaseLevel >= 2
   // The probe of event ids needs many partitions. Older releases get few, because they list each in a request of its own.
   const partitions = hasFeeds ? '1024' : '64'
@@ -120,6 +126,7 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
     ] as const) {
       await crossVersions(client, pair[0], pair[1])
       if (releaseLevel > 0) await crossModes(cluster, pair, credentials.token, verdict)
+      if (releaseLevel >= 3) await crossRedisSets(pair, credentials.token, verdict)
     }
   }
   for (const node of cluster.nodes) node.scheme = 'https'

@@ -39,7 +39,7 @@ interface Feature {
   readonly shows: (answer: Answer) => boolean
 }
 
-const GATED: readonly Feature[] = [
+export const GATED: readonly Feature[] = [
   {
     name: 'touch',
     level: 1,
@@ -179,4 +179,22 @@ export async function crossModes(
     verdict.hold(sum === `:${index + 1}`, `INCR ${key} through ${node.name} gave ${String(sum)}`)
   }
   verdict.count('crossings in other modes')
+}
+
+/** For a release of level 3 or higher. Each version adds to a set and a sorted set, and reads what the other has added. */
+export async function crossRedisSets(nodes: readonly NodeProcess[], token: string, verdict: Verdict): Promise<void> {
+  const key = nodes.map(({ name, incarnation }) => `${name}.${incarnation}`).join()
+  for (const [index, node] of nodes.entries()) {
+    using redis = await RawClient.connect(node.respPort)
+    const replies = await redis.pipeline(
+      ['AUTH', token],
+      ['SADD', `set/${key}`, node.name],
+      ['ZADD', `sorted-set/${key}`, String(index), node.name],
+      ['SCARD', `set/${key}`],
+      ['ZRANK', `sorted-set/${key}`, node.name],
+    )
+    const got = replies.slice(1).join()
+    verdict.hold(got === `:1,:1,:${index + 1},:${index}`, `the sets of ${key} through ${node.name} gave ${got}`)
+  }
+  verdict.count('crossings in Redis sets')
 }

@@ -58,4 +58,17 @@ export const MODES: readonly Mode[] = [
       step % 2 === 0 ? bucket.setFields(key, { kept: step, removed: step }) : bucket.removeFields(key, ['removed']),
     valueAfter: (step) => (step % 2 === 0 ? { kept: step, removed: step } : { kept: step - 1 }),
   },
+  {
+    name: 'transactions',
+    level: 3,
+    settings: { conflict: 'atomic' },
+    // The key's value comes from a second key, so it is right only if every transaction has written both.
+    write: (bucket, key) =>
+      bucket.transaction(async (tx) => {
+        const steps = Number((await tx.get(`${key}/steps`)) ?? 0) + 1
+        tx.set(`${key}/steps`, steps)
+        tx.set(key, steps)
+      }),
+    valueAfter: (step) => step + 1,
+  },
 ]
