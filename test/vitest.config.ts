@@ -5,10 +5,14 @@ import { globSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
+import { testSeed } from '../scripts/ci/seed.ts'
 import { IS_RELEASE, ISOLATED_SUITES, LONG_SUITES, SHARING_SUITES } from './suites.ts'
 
 /** A worker and its nodes can take more than a gigabyte. */
 const WORKERS_MAX = 8
+
+// A fresh seed is drawn here, so that all workers inherit the same one.
+testSeed()
 
 const root = resolve(import.meta.dirname, '..')
 const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
@@ -26,10 +30,11 @@ const config: ViteUserConfig = defineConfig({
       { extends: true, test: { name: 'long-shared', include: longSharing, isolate: false } },
     ],
     globals: false,
+    setupFiles: ['test/setup.ts'],
     pool: 'forks',
     // Many tests wait for timers and other processes, so one more worker than cores keeps the cores busy.
     maxWorkers: Math.min(availableParallelism() + 1, WORKERS_MAX),
-    reporters: ['default', './scripts/ci/skip-reporter.ts'],
+    reporters: ['default', './scripts/ci/skip-reporter.ts', './scripts/ci/seed-reporter.ts'],
     testTimeout: 60_000,
     hookTimeout: 60_000,
     // The default of one second is shorter than a stall of a busy machine. `vi.waitFor` has no such setting.

@@ -27,6 +27,8 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
       - name: Install systemd-analyze and the Docker client
         run: |
           apt-get update -qq

@@ -6,19 +6,27 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { runTool } from '../check/process.ts'
 import { check } from '../check/run.ts'
+import { replayAdvice, SEED_VARIABLE, testSeed } from './seed.ts'
 import { tally, type Tally } from './tally.ts'
 
 const [mode = 'quick', ...filters] = process.argv.slice(2)
-if (mode === 'release') process.env['QUORATE_TEST_RELEASE'] = '1'
+if (mode === 'release') {
+  process.env['QUORATE_TEST_RELEASE'] = '1'
+  process.env[SEED_VARIABLE] ||= 'fresh'
+}
+const seed = testSeed()
+// A run may be interrupted, so the advice comes both first and last.
+process.stdout.write(replayAdvice())
 
 const failedSteps = mode === 'long' ? [] : (await check()).map((name) => `check ${name}`)
 const suites = await runSuites(mode === 'release' ? filters : ['--project', `${mode}*`, ...filters])
-for (const script of mode === 'release' ? ['mutants', 'torture'] : []) {
-  const { status } = await runTool(['npm', 'run', script], 'stream')
-  if (status !== 0) failedSteps.push(`npm run ${script}`)
+for (const script of mode === 'release' ? [['mutants'], ['torture', '--', '--seed', String(seed)]] : []) {
+  const { status } = await runTool(['npm', 'run', ...script], 'stream')
+  if (status !== 0) failedSteps.push(`npm run ${script.join(' ')}`)
 }
 
 for (const failure of [...suites.remarks, ...failedSteps]) process.stdout.write(`failed: ${failure}\n`)
+process.stdout.write(replayAdvice())
 // A failed step counts as one failure, so that the last line never looks green beside a red exit status.
 const failed = suites.failed + failedSteps.length
 process.exitCode = failed === 0 ? 0 : 1

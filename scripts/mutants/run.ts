@@ -3,13 +3,14 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { testSeed } from '../ci/seed.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { seedPool, type SeedTask } from '../seed-worker.ts'
 import { inParallel } from '../worker-pool.ts'
 import { MUTANTS } from './list.ts'
 import type { Mutant } from './mutant.ts'
 import { Search, type Verdict } from './search.ts'
-import { mutantNamed, revisionOf, shareOf } from './selection.ts'
+import { mutantNamed, shareOf } from './selection.ts'
 
 /** With `--from`, limits on the simulated time until a mutant is caught: for each, and for the median of all. */
 const MINUTES_MAX = 30
@@ -17,7 +18,7 @@ const MEDIAN_MINUTES_MAX = 5
 const SEEDS_FILE = join(import.meta.dirname, 'seeds.json')
 const USAGE = `npm run mutants [-- [--share N] [--record] [--from SEED] [--seeds COUNT] [--jobs N] NAME…]
 
-  --share N      run one N-th of the mutants, chosen by the commit's hash
+  --share N      run about one N-th of the mutants: always the same, unless QUORATE_TEST_SEED chooses others
   --record       save each catching seed in scripts/mutants/seeds.json, so that later runs try it first
   --from SEED    ignore the saved seeds and search from this one; a catch must then take at most ${MINUTES_MAX} simulated
                  minutes, and the median of all mutants at most ${MEDIAN_MINUTES_MAX}
@@ -45,7 +46,8 @@ const jobs = wholeNumber('jobs', flags.jobs, 1, USAGE)
 const shares = wholeNumber('share', flags.share, 1, USAGE)
 const named = names.length === 0 ? MUTANTS : names.map((name) => mutantNamed(name, USAGE))
 if (shares > named.length) refuse(`--share takes at most the number of mutants, ${named.length}`, USAGE)
-const mutants = shareOf(named, shares, revisionOf(join(import.meta.dirname, '../..')))
+const mutants = shareOf(named, shares, testSeed())
+if (mutants.length === 0) refuse(`no mutant falls into this share; give --share a number below ${shares}`, USAGE)
 
 await using unmutated = seedPool({ jobs })
 /** Whether each seed passes without a mutant. Many mutants are caught by the same seed. */

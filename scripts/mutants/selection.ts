@@ -1,8 +1,5 @@
-// Selects mutants for a command: by name, or a share that depends on the commit.
+// Selects mutants for a command: by name, or a share of them.
 
-import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { refuse } from '../command-line.ts'
 import { MUTANTS } from './list.ts'
@@ -13,13 +10,7 @@ export function mutantNamed(name: string, usage: string): Mutant {
   return MUTANTS[names.indexOf(name)] ?? refuse(`there is no mutant "${name}"; choose from ${names.join(', ')}`, usage)
 }
 
-/** Identifies the sources in this folder by their commit or, outside Git, by their changelog. */
-export function revisionOf(root: string): string {
-  const { status, stdout } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: root, encoding: 'utf8' })
-  return status === 0 ? stdout.trim() : readFileSync(join(root, 'CHANGELOG.md'), 'utf8')
-}
-
-/** Neighbours in the list are alike, so a share takes every N-th mutant. */
-export function shareOf(mutants: readonly Mutant[], shares: number, revision: string): Mutant[] {
-  return mutants.filter((_, index) => index % shares === crc32(revision) % shares)
+/** A mutant's name decides its share, so adding or removing one moves no other. Consecutive seeds take all shares in turn. */
+export function shareOf(mutants: readonly Mutant[], shares: number, seed: number): Mutant[] {
+  return mutants.filter(({ name }) => crc32(name) % shares === seed % shares)
 }

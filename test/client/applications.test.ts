@@ -133,7 +133,7 @@ describe('warnings', () => {
     for (const name of ['atomic', 'failing'])
       await expect(client.bucket(name).delete('absent', { ifMatch: 'x' })).rejects.toMatchObject({ status: 412 })
     for (const name of ['atomic', 'passing'])
-      await client.bucket(name).set(crypto.randomUUID(), 1, { ifNoneMatch: '*' })
+      await client.bucket(name).set(String(Math.random()), 1, { ifNoneMatch: '*' })
   }
   const settings = async (client: Client): Promise<void> => {
     const cache = { preset: 'cache', ttl: '1m', maxBytes: '1.5 MiB', r: 'one', ordered: false } as const

@@ -1,10 +1,10 @@
 // What the console's editor must not lose, in a real browser against a real node.
 
-import { randomBytes } from 'node:crypto'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { seededBytes } from '../seeded-bytes.ts'
 import {
   assertNoIncidents,
   HAS_CHROMIUM,
@@ -150,7 +150,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
   })
 
   test('a compressed value that is too large for a batch is described, and can be deleted', async () => {
-    await put('lww', 'huge', randomBytes(13 << 20), { 'content-encoding': 'gzip' })
+    await put('lww', 'huge', seededBytes(13 << 20), { 'content-encoding': 'gzip' })
     await open('lww', 'huge')
     await shows(page, 'too large for a browser')
     await shows(page, 'gzip, shown as stored')

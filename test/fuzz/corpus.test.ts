@@ -2,13 +2,14 @@
 // reproduces it.
 
 import { describe, expect, it } from 'vitest'
+import { testSeed } from '../../scripts/ci/seed.ts'
 import { corpusOf } from '../../scripts/fuzz/corpus.ts'
 import { fuzz, judge } from '../../scripts/fuzz/engine.ts'
 import { honest } from '../../scripts/fuzz/harness.ts'
 import { TARGETS } from '../../scripts/fuzz/targets.ts'
 
 const EXECUTIONS = 4000
-const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? 1)
+const SEED = testSeed()
 
 for (const [target, harnesses] of Object.entries(TARGETS)) {
   describe(target, () => {

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import fc from 'fast-check'
+import { testSeed } from '../../scripts/ci/seed.ts'
 import { judgeAnswers } from '../../scripts/fuzz/http/answers.ts'
 import { WatchedNode } from '../../scripts/fuzz/http/node.ts'
 import { askedOf, operationsOf } from '../../scripts/fuzz/http/operations.ts'
@@ -14,7 +15,7 @@ import { fuzzHttp } from '../../scripts/fuzz/http/run.ts'
 import { conversation } from '../../scripts/fuzz/http/conversation.ts'
 import { runScript } from '../simulator/run-script.ts'
 
-const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? 1)
+const SEED = testSeed()
 
 it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, { timeout: 120_000 }, async () => {
   const lines: string[] = []

@@ -43,6 +43,9 @@ const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', 'tes
 /** A git install fetches the development dependencies too, which is slow with a cold npm cache. */
 const TIMEOUT_MS = 600_000
 
+/** A version that is published later must not change a commit's verdict. A release run takes the latest, as users do. */
+const PUBLISHED_BEFORE = '2026-12-29'
+
 const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'))
 const source = join(folder, 'source')
 
@@ -61,6 +64,7 @@ const env = {
     ...(process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT)),
   ].join(delimiter),
   NODE_COMPILE_CACHE: join(folder, 'compiled'),
+  ...(!IS_RELEASE && { npm_config_before: PUBLISHED_BEFORE }),
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',
   npm_config_fund: 'false',

@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
+import { SEED_VARIABLE, testSeed } from '../../scripts/ci/seed.ts'
 import type { Scenario } from '../../scripts/torture/scenario.ts'
 import { Verdict } from '../../scripts/torture/verdict.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
@@ -19,9 +20,8 @@ interface ShortRun {
 
 export function testScenario(title: string, { scenario, cycles = 1, from, atLeast }: ShortRun): void {
   test(title, { timeout: SCENARIO_WITHIN_MS }, async ({ onTestFailed, skip }) => {
-    // A commit always makes the same choices here. `npm run torture` draws new ones.
-    const seed = Number(process.env['TORTURE_SEED'] ?? 1)
-    const log = [`TORTURE_SEED=${seed} repeats the random choices of ${scenario.name}`]
+    const seed = testSeed()
+    const log = [`${SEED_VARIABLE}=${seed} repeats the random choices of ${scenario.name}`]
     const verdict = new Verdict()
     onTestFailed(
       () => void process.stderr.write(`${log.join('\n')}\n${inspect([verdict.violations, verdict.metrics])}\n`),

@@ -1,6 +1,5 @@
 // Import, export and restore against real nodes: of this version, and of each release.
 
-import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
@@ -13,6 +12,7 @@ import { issue, newAuthority } from '../certificates.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory, StartedNode } from '../cli/started-node.ts'
 import { servedNode } from '../transfer/served-node.ts'
+import { seededBytes } from '../seeded-bytes.ts'
 import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
 const WITHIN = { timeout: 180_000 }
@@ -90,12 +90,12 @@ async function writeEveryKind(origin: string, bucket: string, isCurrent: boolean
     ['text/é ☃?%+', 'Grüße\r\n\ufeff', { 'content-type': 'text/plain; charset=utf-8' }],
     ['json', '{"big": 12345678901234567890}', { 'content-type': 'application/json' }],
     ['empty', '', {}],
-    ['binary', randomBytes(300), { 'content-type': 'image/png; name="\xe9"' }],
+    ['binary', seededBytes(300), { 'content-type': 'image/png; name="\xe9"' }],
     ['meta', 'm', { 'quorate-meta-utf8': utf8('é'), 'quorate-meta-latin1': 'é', 'quorate-meta-empty': '' }],
     ['euro', 'm', { 'quorate-meta-price': utf8('5 €') }],
     ['siblings', 'one', { 'quorate-meta-by': 'é' }],
-    ['siblings', randomBytes(700_000), {}],
-    ['siblings', randomBytes(700_000), {}],
+    ['siblings', seededBytes(700_000), {}],
+    ['siblings', seededBytes(700_000), {}],
     ['twins', 'same', {}],
     ['twins', 'same', {}],
   ]
@@ -121,7 +121,7 @@ async function expectEqual(
 
 test('an export is imported whole, also into a bucket with a default TTL and jitter', WITHIN, async () => {
   const keys = [...(await writeEveryKind(url, 'source', true)), 'huge']
-  await send('PUT', keyUrl(url, 'source', 'huge'), randomBytes(6 << 20))
+  await send('PUT', keyUrl(url, 'source', 'huge'), seededBytes(6 << 20))
   const file = join(scratchDirectory(), 'export.jsonl')
   expect(await summary(`export --bucket source ${file}`)).toMatchObject({ keys: keys.length, values: keys.length + 4 })
   await configure(url, 'copy', { ttlSeconds: 600, ttlJitter: 0.5 })

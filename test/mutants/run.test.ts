@@ -1,16 +1,18 @@
-// Runs the commit's share of the mutants, and tests what does not count as catching one.
+// Runs a share of the mutants, and tests what does not count as catching one.
 
 import { expect, test } from 'vitest'
+import { testSeed } from '../../scripts/ci/seed.ts'
 import { MUTANTS } from '../../scripts/mutants/list.ts'
 import { edit, type Edit } from '../../scripts/mutants/mutant.ts'
 import { Search, type Verdict } from '../../scripts/mutants/search.ts'
+import { shareOf } from '../../scripts/mutants/selection.ts'
 import { runScript } from '../simulator/run-script.ts'
 
-test("the commit's twentieth of the mutants is caught", { timeout: 1_800_000 }, async () => {
+test('a twentieth of the mutants is caught', { timeout: 1_800_000 }, async () => {
   const { status, stdout, stderr } = await runScript('scripts/mutants/run.ts', '--share', '20', '--jobs', '1')
   process.stdout.write(stdout)
   expect(status, stdout + stderr).toBe(0)
-  expect(stdout.match(/: caught by /g)?.length).toBeGreaterThanOrEqual(Math.floor(MUTANTS.length / 20))
+  expect(stdout.match(/: caught by /g)).toHaveLength(shareOf(MUTANTS, 20, testSeed()).length)
 })
 
 /** Replaces the simulation, so that a seed costs nothing. */

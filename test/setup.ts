@@ -1,0 +1,19 @@
+// vitest runs this before each test file. It makes fast-check and `Math.random` follow the run's seed.
+
+import { relative } from 'node:path'
+import fc from 'fast-check'
+import { beforeEach, expect } from 'vitest'
+import { testSeed } from '../scripts/ci/seed.ts'
+import { SeededRandom } from '../src/simulator/seeded-random.ts'
+
+fc.configureGlobal({ seed: testSeed() })
+
+const file = relative(import.meta.dirname, expect.getState().testPath ?? '')
+const ofFile = new SeededRandom(testSeed()).fork(file)
+let random = ofFile
+Math.random = () => random.next()
+
+// Each test has its own sequence, so it draws the same numbers alone as after other tests.
+beforeEach(() => {
+  random = ofFile.fork(expect.getState().currentTestName ?? '')
+})
