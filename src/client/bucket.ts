@@ -273,6 +273,9 @@ export class BucketHandle<T> implements Bucket<T> {
         content: this.#values.encode(key, value, options),
       }),
       increment: (key, by, options) => ({ op: 'increment', ...expiring(key, options, EXPIRY), by: amountOf(by) }),
+      checkIncrement: this.#values.mayStoreFalseDigits
+        ? (key, stored) => this.#values.checkIncrement(key, stored)
+        : null,
     }
   }
 
@@ -459,7 +462,19 @@ export class BucketHandle<T> implements Bucket<T> {
       context: options.context === undefined ? undefined : tokenOf('context', options.context),
       idempotencyKey: tokenOf('idempotencyKey', options.idempotencyKey ?? randomUUID()),
     }))
-    return this.#enqueue(op, operation, options, null, (call) => sendChange(this.#session, call, operation))
+    return this.#enqueue(op, operation, options, null, async (call) => {
+      if (op === 'increment' && this.#values.mayStoreFalseDigits) await this.#checkIncrement(call, key)
+      return sendChange(this.#session, call, operation)
+    })
+  }
+
+  /** Only an atomic key can hold both what a codec wrote and a sum. */
+  async #checkIncrement(call: Call, key: string): Promise<void> {
+    const { settings } = this.#session
+    await settings.prepare(this.name, call)
+    if (settings.known(this.name)?.isAtomic === false) return
+    const { values } = await read(this.#session, call, { op: 'get', bucket: this.name, key })
+    this.#values.checkIncrement(key, values)
   }
 
   #listOptions(options: PageOptions, known: readonly string[]): PageOptions {

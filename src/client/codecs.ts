@@ -1,13 +1,27 @@
-// The built-in codecs, which convert between a bucket's values and stored bytes.
+// The built-in codecs, which convert between a bucket's values and stored bytes. Each refuses a value of another kind
+// whose bytes it could decode by accident (`stored-forms.ts`).
 
 import { Packr } from 'msgpackr'
 import { unpack } from '../message-pack.ts'
 import { invalid, shown } from './arguments.ts'
+import {
+  digitsOf,
+  INCREMENT_TYPE,
+  isCompressed,
+  isMessagePackType,
+  isOneCharacter,
+  isPrintable,
+  isTextType,
+  type Labels,
+} from './stored-forms.ts'
 import type { Codec, CodecName } from './types.ts'
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 // Without records the output is standard MessagePack, which other languages can read.
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, copyBuffers: true })
+
+const BINARY_TYPE = 'application/octet-stream'
+const UINT_8 = 0xcc
 
 const CODECS: Readonly<Record<CodecName, Codec<unknown>>> = {
   json: {
@@ -17,7 +31,7 @@ const CODECS: Readonly<Record<CodecName, Codec<unknown>>> = {
       if (text === undefined) throw new TypeError(`JSON cannot represent ${shown(value)}`)
       return text
     },
-    decode: (bytes): unknown => JSON.parse(utf8.decode(bytes)),
+    decode: decodeJson,
   },
   text: {
     contentType: 'text/plain; charset=utf-8',
@@ -25,10 +39,10 @@ const CODECS: Readonly<Record<CodecName, Codec<unknown>>> = {
       if (typeof value === 'string' && value.isWellFormed()) return value
       throw new TypeError(`the text codec takes a string of valid Unicode (got ${shown(value)})`)
     },
-    decode: (bytes) => utf8.decode(bytes),
+    decode: decodeText,
   },
   bytes: {
-    contentType: 'application/octet-stream',
+    contentType: BINARY_TYPE,
     encode(value) {
       if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
       throw new TypeError(`the bytes codec takes a Uint8Array (got ${shown(value)})`)
@@ -38,9 +52,61 @@ const CODECS: Readonly<Record<CodecName, Codec<unknown>>> = {
   },
   msgpack: {
     contentType: 'application/msgpack',
-    encode: (value) => packr.pack(value),
-    decode: (bytes): unknown => unpack(packr, bytes),
+    encode: encodeMessagePack,
+    decode: decodeMessagePack,
   },
+}
+
+function decodeJson(bytes: Uint8Array, { contentType }: Labels): unknown {
+  if (bytes.length === 1 && isMessagePackType(contentType)) throw new TypeError('it is MessagePack')
+  const digits = digitsOf(bytes)
+  return digits === null ? JSON.parse(utf8.decode(bytes)) : integerIn(digits, contentType)
+}
+
+/** A sum beyond 2^53 is a bigint, as `increment` returns it. A large number that JSON.stringify wrote stays a number. */
+function integerIn(digits: string, contentType: string): number | bigint {
+  const number = Number(digits)
+  const isFromJson = contentType !== INCREMENT_TYPE && String(number) === digits
+  return Number.isSafeInteger(number) || isFromJson ? number : BigInt(digits)
+}
+
+function decodeText(bytes: Uint8Array, labels: Labels): string {
+  if (isMessagePackType(labels.contentType)) throw new TypeError('it is MessagePack')
+  const text = utf8.decode(bytes)
+  if (isCompressed(bytes, labels)) throw new TypeError('it is compressed')
+  return text
+}
+
+function encodeMessagePack(value: unknown): Uint8Array {
+  if (typeof value === 'function') throw new TypeError('MessagePack cannot represent a function')
+  refuseWideArrays(value)
+  const bytes = packr.pack(value)
+  // The shortest form of 50 is the text "2", which a node would increment to "3". The next longer form is not text.
+  return isOneCharacter(bytes) ? Uint8Array.of(UINT_8, ...bytes) : bytes
+}
+
+/** msgpackr writes one byte for each element of a typed array, and nothing for a DataView. */
+function refuseWideArrays(value: unknown): void {
+  if (typeof value !== 'object' || value === null) return
+  if (ArrayBuffer.isView(value)) {
+    if ('BYTES_PER_ELEMENT' in value && value.BYTES_PER_ELEMENT === 1) return
+    throw new TypeError(`MessagePack cannot represent a ${value.constructor.name}; use an array or a Uint8Array`)
+  }
+  if ('toJSON' in value) return
+  const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set
+  for (const part of isCollection ? value.values() : Object.values(value)) refuseWideArrays(part)
+}
+
+function decodeMessagePack(bytes: Uint8Array, labels: Labels): unknown {
+  const { contentType } = labels
+  if (isTextType(contentType) && isPrintable(bytes)) {
+    const digits = digitsOf(bytes)
+    if (digits === null) throw new TypeError('it is text')
+    return integerIn(digits, contentType)
+  }
+  if (contentType === BINARY_TYPE && isOneCharacter(bytes))
+    throw new TypeError('it is one character, which could be text or a number')
+  return unpack(packr, bytes)
 }
 
 /** `JSON.stringify` writes a Map or a Set as `{}`, which would lose its contents without an error. */

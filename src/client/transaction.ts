@@ -12,6 +12,7 @@ import { ConflictError, isConflict, QuorateError } from './errors.ts'
 import { requireAtomic } from './key-operations.ts'
 import { type Content, NO_META, type Operation, type StoredSibling, type Success } from './operations.ts'
 import type { Session } from './session.ts'
+import { digitsOf, INCREMENT_TYPE } from './stored-forms.ts'
 import { clock } from './time.ts'
 import { sendTransaction } from './transaction-request.ts'
 import type { TransactionIncrementOptions, TransactionSetOptions } from './types.ts'
@@ -25,6 +26,8 @@ export interface TransactionBucket<T> {
   decode(key: string, stored: readonly StoredSibling[]): T | undefined
   put(key: string, value: T, options: TransactionSetOptions): Operation
   increment(key: string, by: number | bigint, options: TransactionIncrementOptions): Operation
+  /** Throws if the codec does not mean the stored value as digits. Null if it always does. */
+  readonly checkIncrement: ((key: string, stored: readonly StoredSibling[]) => void) | null
 }
 
 type Reads = ReadonlyMap<string, Success>
@@ -46,6 +49,7 @@ export async function transact<T, R>(
     const [outcome] = await Promise.allSettled([(async () => body(run.tx))()])
     const { reads, writes: planned } = await run.end()
     const writes = outcome.status === 'fulfilled' ? planned : []
+    if (writes.length > 0) await run.checkIncrements()
     const sawOneInstant = [...reads.keys()].every((key) => snapshot.has(key))
     if ((writes.length === 0 && sawOneInstant) || (await commit(session, call, name, reads, writes))) {
       if (outcome.status === 'rejected') throw outcome.reason
@@ -125,6 +129,18 @@ class Run<T> {
     return { reads, writes: [...this.#writes.values()].flat() }
   }
 
+  /** Its reads do not become conditions of the commit, so that increments of one key still do not conflict. */
+  async checkIncrements(): Promise<void> {
+    const { checkIncrement } = this.#bucket
+    if (checkIncrement === null) return
+    for (const [key, writes] of this.#writes) {
+      const [first] = writes
+      if (first === undefined || writes.at(-1)?.op !== 'increment') continue
+      if (first.op !== 'increment') checkIncrement(key, applied([], first))
+      else checkIncrement(key, (await (this.#reads.get(key) ?? this.#bucket.read(key))).values)
+    }
+  }
+
   #checkOpen(): void {
     this.#call.throwIfStopped()
     if (this.#hasEnded)
@@ -150,8 +166,12 @@ class Run<T> {
     checkName('key', key)
     const writes = [...(this.#writes.get(key) ?? [])]
     const isReplaced = writes[0] !== undefined && writes[0].op !== 'increment'
-    const stored = isReplaced ? [] : (await this.#read(key)).values
-    return this.#bucket.decode(key, writes.reduce(applied, stored))
+    let stored = isReplaced ? [] : (await this.#read(key)).values
+    for (const write of writes) {
+      if (write.op === 'increment') this.#bucket.checkIncrement?.(key, stored)
+      stored = applied(stored, write)
+    }
+    return this.#bucket.decode(key, stored)
   }
 
   #read(key: string): Promise<Success> {
@@ -167,14 +187,14 @@ function applied(
   { op, bucket, key, content, by = '0' }: Operation,
 ): StoredSibling[] {
   if (op !== 'increment') return content === undefined ? [] : [unwritten(content)]
-  const digits = before === undefined ? '0' : Buffer.from(before.value).toString('latin1')
+  const digits = before === undefined ? '0' : digitsOf(before.value)
   const refusal = (code: string, why: string): Error =>
     new ConflictError(code, `increment of ${shownKey(bucket, key)} failed: ${why}`, { outcome: 'not-applied' })
-  if (!/^(?:0|-?[1-9]\d{0,18})$/.test(digits)) throw refusal('not-an-integer', 'its value is not a 64-bit integer')
+  if (digits === null) throw refusal('not-an-integer', 'its value is not a 64-bit integer')
   const sum = BigInt(digits) + BigInt(by)
   if (BigInt.asIntN(64, sum) !== sum) throw refusal('integer-overflow', 'the sum does not fit in 64 bits')
   const value = Buffer.from(String(sum))
-  return [before === undefined ? unwritten({ bytes: value, contentType: 'text/plain' }) : { ...before, value }]
+  return [before === undefined ? unwritten({ bytes: value, contentType: INCREMENT_TYPE }) : { ...before, value }]
 }
 
 function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {

@@ -5,8 +5,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { checkHeaderName, checkHeaderText, invalid, shown, shownKey, ttlMsOf } from './arguments.ts'
 import { codecOf } from './codecs.ts'
 import { dataTypeValueOf } from './data-types.ts'
-import { DecodeError, messageOf } from './errors.ts'
+import { ConflictError, DecodeError, messageOf } from './errors.ts'
 import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from './operations.ts'
+import { digitsOf, INCREMENT_TYPE, isTextType } from './stored-forms.ts'
 import type { BucketOptions, Codec, Duration, Entry, Merge, Sibling, ValueOptions } from './types.ts'
 
 export type Resolved<T> = Pick<Entry<T>, 'key' | 'value' | 'siblings' | 'expiresAt' | 'meta'>
@@ -15,6 +16,9 @@ export class Values<T> {
   readonly #bucket: string
   readonly #codec: Codec<T>
   readonly #merge: Merge<T> | undefined
+  readonly #isOwnCodec: boolean
+  /** Whether the codec may store a value as bytes that a node would take for the digits of another number. */
+  readonly mayStoreFalseDigits: boolean
 
   constructor(bucket: string, { codec, merge }: BucketOptions<T>) {
     if (merge !== undefined && typeof merge !== 'function')
@@ -22,6 +26,8 @@ export class Values<T> {
     this.#bucket = bucket
     this.#codec = codecOf(codec)
     this.#merge = merge
+    this.#isOwnCodec = typeof codec === 'object'
+    this.mayStoreFalseDigits = codec !== 'bytes' && !isTextType(this.#codec.contentType ?? '')
   }
 
   encode(key: string, value: T, options: ValueOptions): Content {
@@ -36,7 +42,9 @@ export class Values<T> {
       if (value === undefined) throw new TypeError('it is undefined; use delete to remove a key')
       const encoded = this.#codec.encode(value)
       // Bytes are copied, because the caller or the codec may reuse them before the request is sent.
-      if (typeof encoded === 'string' || ArrayBuffer.isView(encoded)) return Buffer.from(encoded)
+      if (typeof encoded === 'string') return Buffer.from(encoded)
+      if (ArrayBuffer.isView(encoded))
+        return Buffer.from(new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.byteLength))
       throw new TypeError(`encode must return a string or a Uint8Array (got ${shown(encoded)})`)
     } catch (error) {
       throw invalid(
@@ -71,9 +79,53 @@ export class Values<T> {
     return { key, value, siblings, expiresAt, meta: newest?.meta ?? NO_META }
   }
 
+  /** Throws if a node would increment the stored bytes as a number that the codec does not mean by them. */
+  checkIncrement(key: string, [stored]: readonly StoredSibling[]): void {
+    const digits = stored === undefined ? null : digitsOf(stored.value)
+    if (stored === undefined || digits === null || stored.contentType === INCREMENT_TYPE) return
+    let value: T
+    try {
+      value = this.#codec.decode(stored.value, stored)
+    } catch {
+      // The codec did not write these digits.
+      return
+    }
+    if (this.#standsFor(value, digits)) return
+    const why = `its codec did not store ${shown(value)} as decimal text; use update, or the json codec for this key`
+    throw new ConflictError('not-an-integer', `increment of ${shownKey(this.#bucket, key)} failed: ${why}`, {
+      outcome: 'not-applied',
+    })
+  }
+
+  /** A codec for text may give digits a meaning of its own, such as cents, or build an object from them. */
+  #standsFor(value: T, digits: string): boolean {
+    if (typeof value === 'object' && value !== null) return true
+    if (String(value) === digits) return true
+    try {
+      return this.#codec.encode(value) === digits
+    } catch {
+      return false
+    }
+  }
+
+  /** A node writes sums and data types without the codec, which may not notice that they are not its own. */
+  #decodeWithOwnCodec(sibling: StoredSibling): T {
+    const value = this.#codec.decode(sibling.value, sibling)
+    const mayBeSum = sibling.contentType === INCREMENT_TYPE && this.#codec.contentType !== INCREMENT_TYPE
+    const digits = mayBeSum ? digitsOf(sibling.value) : null
+    if (digits !== null && !this.#standsFor(value, digits))
+      throw new TypeError(`it is the integer ${digits} as text, which the codec reads as ${shown(value)}`)
+    const merged = typeof value === 'number' ? dataTypeValueOf(sibling) : undefined
+    if (merged !== undefined && merged !== value)
+      throw new TypeError(`it is a counter, set or map in JSON, which the codec reads as ${shown(value)}`)
+    return value
+  }
+
   #decode(key: string, sibling: StoredSibling): T {
     try {
-      const merged = this.#codec === codecOf() ? (dataTypeValueOf(sibling) as T | undefined) : undefined
+      if (this.#isOwnCodec) return this.#decodeWithOwnCodec(sibling)
+      const isStructured = this.#codec === codecOf('json') || this.#codec === codecOf('msgpack')
+      const merged = isStructured ? (dataTypeValueOf(sibling) as T | undefined) : undefined
       return merged ?? this.#codec.decode(sibling.value, sibling)
     } catch (error) {
       const type = [sibling.contentType, sibling.contentEncoding ?? []].flat().map(shown).join(', ')
