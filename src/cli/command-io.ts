@@ -3,10 +3,10 @@
 // not do it.
 
 import { isUtf8 } from 'node:buffer'
-import { once } from 'node:events'
 import type { Readable, Writable } from 'node:stream'
 import { stripVTControlCharacters, styleText } from 'node:util'
 import { escapeDocument, escapeText } from '../command/text.ts'
+import { codeOf } from '../errors.ts'
 
 export interface CommandIo {
   readonly env: Readonly<Record<string, string | undefined>>
@@ -18,17 +18,21 @@ export interface CommandIo {
 export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green'
 
 export function processIo(): CommandIo {
-  // A reader that has closed the pipe (`quorate keys b | head`) is not a failure.
+  // A reader may close the pipe (`quorate keys b | head`). The command goes on, because its status is not known yet.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'EPIPE') process.exit(0)
-    throw error
+    if (error.code !== 'EPIPE') throw error
   })
   return { env: process.env, stdin: process.stdin, stdout: process.stdout, stderr: process.stderr }
 }
 
 /** Writes a result: unchanged to a pipe or file, with control characters escaped to a terminal. */
 export async function print(io: CommandIo, text: string): Promise<void> {
-  await printRaw(io, io.stdout.isTTY ? escapeDocument(text) : text)
+  await printIfRead(io, text)
+}
+
+/** Like `print`, for a command that stops when its reader does. Returns false if the reader has closed the pipe. */
+export function printIfRead(io: CommandIo, text: string): Promise<boolean> {
+  return printRawIfRead(io, io.stdout.isTTY ? escapeDocument(text) : text)
 }
 
 /**
@@ -52,7 +56,16 @@ export async function printJson(io: CommandIo, value: unknown): Promise<void> {
 
 /** Writes without escaping, and waits for a slow reader. Use it for output whose parts are already escaped. */
 export async function printRaw(io: CommandIo, data: string | Uint8Array): Promise<void> {
-  if (!io.stdout.write(data)) await once(io.stdout, 'drain')
+  await printRawIfRead(io, data)
+}
+
+export function printRawIfRead(io: CommandIo, data: string | Uint8Array): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    io.stdout.write(data, (error) => {
+      if (!error || codeOf(error) === 'EPIPE') resolve(!error)
+      else reject(error)
+    })
+  })
 }
 
 /** Writes one line to stderr, escaped. A line that `styled` has made red or yellow as a whole keeps its colour. */

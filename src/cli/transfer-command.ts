@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { Connection } from '../transfer/connection.ts'
 import type { Environment, Warn } from '../transfer/environment.ts'
-import { type CommandIo, print, printJson, printRaw, printStatus, warn } from './command-io.ts'
+import { type CommandIo, print, printJson, printRawIfRead, printStatus, warn } from './command-io.ts'
 import { credentialsOf } from './credentials.ts'
 import { integer, level, secondsUpTo } from './flag-values.ts'
 import { type NodeFlags, originsOf } from './node-command.ts'
@@ -25,7 +25,10 @@ export function environmentOf(command: Command, io: CommandIo): Environment {
   return {
     connect: () => openConnection(flags, io, (line) => warn(io, line)),
     input: io.stdin,
-    output: (data) => (io.stdout.isTTY ? print(io, data.toString()) : printRaw(io, data)),
+    async output(data) {
+      if (io.stdout.isTTY) await print(io, data.toString())
+      else if (!(await printRawIfRead(io, data))) throw new Error('its reader has closed the pipe')
+    },
     warn: (line) => warn(io, line),
     note: (line) => printStatus(io, line),
     async summarize(json, text, usesOutput) {

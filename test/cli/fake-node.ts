@@ -1,7 +1,7 @@
 // A fake of a node's HTTP API, and a way to run the command line that records what it prints and returns.
 
 import { createServer, type IncomingMessage } from 'node:http'
-import { PassThrough } from 'node:stream'
+import { PassThrough, Writable } from 'node:stream'
 import { expect } from 'vitest'
 import { run } from '../../src/cli/program.ts'
 
@@ -88,11 +88,13 @@ export interface RunOptions {
   readonly stdinStaysOpen?: boolean
   /** Whether all three streams are terminals. */
   readonly terminal?: boolean
+  /** Whether the reader of stdout has closed the pipe. */
+  readonly stdoutIsClosed?: boolean
 }
 
 export async function runCli(
   argv: readonly string[],
-  { env = {}, stdin = '', stdinStaysOpen = false, terminal = false }: RunOptions = {},
+  { env = {}, stdin = '', stdinStaysOpen = false, terminal = false, stdoutIsClosed = false }: RunOptions = {},
 ): Promise<Ran> {
   const stream = (): PassThrough => Object.assign(new PassThrough(), { isTTY: terminal, getColorDepth: () => 1 })
   const output = { stdout: stream(), stderr: stream() }
@@ -102,8 +104,18 @@ export async function runCli(
   const collected = { stdout: '', stderr: '' }
   output.stdout.on('data', (chunk: Buffer) => (collected.stdout += chunk.toString()))
   output.stderr.on('data', (chunk: Buffer) => (collected.stderr += chunk.toString()))
-  const status = await run(argv, { env, stdin: input, ...output })
+  const status = await run(argv, { env, stdin: input, ...output, ...(stdoutIsClosed && { stdout: closedPipe() }) })
   return { status, ...collected }
+}
+
+function closedPipe(): Writable {
+  const error = Object.assign(new Error('write EPIPE'), { code: 'EPIPE' })
+  // A stream that has failed holds back later writes, whereas stdout fails each of them.
+  const write = (_data: unknown, done: (error: Error) => void): boolean => {
+    done(error)
+    return false
+  }
+  return Object.assign(new Writable(), { write })
 }
 
 /** A matcher for a field of `Ran`. */

@@ -5,7 +5,7 @@ import { expectJson } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { flagAt, textAt, textsAt } from '../../command/json-object.ts'
 import { counted, quote, quoteIfNeeded } from '../../command/text.ts'
-import { print, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { printIfRead, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { integer, oneOf } from '../flag-values.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 
@@ -63,7 +63,8 @@ export function register(command: Command, io: CommandIo): void {
             )
             hasWarned = true
           }
-          if (keys.length > 0) await print(io, keys.map((key) => formatKey(key, json, terminator)).join(''))
+          const lines = keys.map((key) => formatKey(key, json, terminator)).join('')
+          if (lines !== '' && !(await printIfRead(io, lines))) return
           count += keys.length
           left -= keys.length
           if (!more || left <= 0) {

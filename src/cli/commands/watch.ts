@@ -2,13 +2,19 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { Command } from 'commander'
-import { type Bucket, type FollowOptions, type ListedEntry, QuorateError } from '../../client/index.ts'
+import {
+  type Bucket,
+  type FollowOptions,
+  InvalidRequestError,
+  type ListedEntry,
+  QuorateError,
+} from '../../client/index.ts'
 import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { escapeText, quote, quoteIfNeeded } from '../../command/text.ts'
-import { type CommandIo, print, warn } from '../command-io.ts'
+import { type CommandIo, printIfRead, warn } from '../command-io.ts'
 import { formatSize } from '../display.ts'
 import { integer, shard, SHARD_HELP } from '../flag-values.ts'
-import { onSignals } from '../guarded-command.ts'
+import { onSignals, statusOfSignal } from '../guarded-command.ts'
 import { valueFields } from '../key-report.ts'
 import { addNodeFlags, clientFor, type NodeFlags } from '../node-command.ts'
 
@@ -46,26 +52,36 @@ async function watch(bucket: string, key: string | undefined, flags: WatchFlags,
       '--prefix, --cursor, --print-cursor and --shard apply to a whole bucket; leave them out, or the key',
     )
   await using client = await clientFor(bucket, flags, io)
-  const stopListening = onSignals(io, () => void client.close())
+  const interrupted = new AbortController()
+  const stopListening = onSignals(io, (signal) => {
+    interrupted.abort(signal)
+    void client.close()
+  })
   const onError = ({ message }: Error): void => warn(io, `still trying: ${message.replace(/\n */g, ' ')}`)
   let left = flags.limit ?? Infinity
   let printed: string | undefined
   try {
     for await (const { changes, cursor } of pages(client.bucket(bucket, { codec: 'bytes' }), key, flags, { onError })) {
       for (const state of changes.slice(0, left))
-        await print(io, `${flags.json ? JSON.stringify(jsonOf(state)) : lineOf(state)}\n`)
+        if (!(await printIfRead(io, `${flags.json ? JSON.stringify(jsonOf(state)) : lineOf(state)}\n`))) return
       left -= changes.length
       // The cursor of a page that --limit has cut short would skip the rest of it.
-      if (flags.printCursor && left >= 0 && (changes.length > 0 || cursor !== printed))
-        await print(io, `${flags.json ? JSON.stringify({ cursor }) : `cursor ${cursor}`}\n`)
+      const printsCursor = flags.printCursor && left >= 0 && (changes.length > 0 || cursor !== printed)
+      const cursorLine = `${flags.json ? JSON.stringify({ cursor }) : `cursor ${cursor}`}\n`
+      if (printsCursor && !(await printIfRead(io, cursorLine))) return
       printed = cursor
-      if (left <= 0) break
+      if (left <= 0) return
     }
+    // A script that waits for a number of changes must not take an interruption for them.
+    if (flags.limit !== undefined && interrupted.signal.aborted)
+      throw new CommandError('', statusOfSignal(interrupted.signal.reason as NodeJS.Signals))
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const { code, message, problem, status = 400 } = error
     const json = flags.json ? (problem ?? { code, detail: message }) : undefined
-    throw new CommandError(escapeText(`${code}: ${message}`), status === 400 ? EXIT.usage : EXIT.failed, json)
+    // After the first page the cursor is the cluster's own, which only a cluster that has replaced it would refuse.
+    const isUsage = error instanceof InvalidRequestError && status === 400 && printed === undefined
+    throw new CommandError(escapeText(`${code}: ${message}`), isUsage ? EXIT.usage : EXIT.failed, json)
   } finally {
     stopListening()
   }
