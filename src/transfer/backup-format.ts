@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { crc32, gzip } from 'node:zlib'
-import { flagAt, jsonObject, numberAt, textAt } from '../command/json-object.ts'
+import { flagAt, jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
 import { quote } from '../command/text.ts'
 import { type BucketEntry, entriesIn } from './buckets.ts'
 import { ByteWindow } from './input/byte-window.ts'
@@ -32,7 +32,17 @@ export interface BackupHeader {
 }
 
 export const SALVAGED =
-  'may be stale: with --r 1 it can lack acknowledged writes and deletes, and hold writes that were never committed'
+  'may be stale: it was read with a low --r, so it can lack acknowledged writes and deletes, and hold writes that were never committed'
+
+/** What a backup's header cannot say, because it turned out only later. */
+export interface Caveats {
+  /** Some of the file was read without a quorum, possibly by a later run than the first. */
+  readonly salvaged: boolean
+  /** Some partitions had no complete replica within reach. */
+  readonly partial: boolean
+  /** The number of keys that were left out because they could not be read. */
+  readonly lost: number
+}
 
 export type BackupPart =
   | { readonly type: 'header'; readonly header: BackupHeader }
@@ -66,6 +76,20 @@ export function trailer(sha256: string): Buffer {
   return Buffer.concat([head, line, tail])
 }
 
+const CAVEATS_HEAD = Buffer.concat([Buffer.from('1f8b08100000000000ff', 'hex'), Buffer.from('quorate-caveats ')])
+const CAVEATS_JSON_BYTES = 128
+/** The end of the comment, an empty stored block, and its checksum and length. */
+const CAVEATS_TAIL = Buffer.from('00010000ffff0000000000000000', 'hex')
+const CAVEATS_BYTES = CAVEATS_HEAD.length + CAVEATS_JSON_BYTES + CAVEATS_TAIL.length
+
+/**
+ * An empty gzip member of a fixed size, with the caveats as its comment. It goes before the trailer. A line of JSON
+ * would make the releases up to 0.4.0 refuse the file, and they may be all there is when it is needed.
+ */
+export function caveatsMember(caveats: Caveats): Buffer {
+  return Buffer.concat([CAVEATS_HEAD, Buffer.from(JSON.stringify(caveats).padEnd(CAVEATS_JSON_BYTES)), CAVEATS_TAIL])
+}
+
 const TRAILER_BYTES = trailer('0'.repeat(64)).length
 const CHUNK_BYTES = 256 * 1024
 
@@ -92,6 +116,18 @@ export class BackupFile {
     if (!found.equals(trailer(digest)))
       throw new BrokenInput('its checksum does not match, so it is damaged or altered')
     return digest
+  }
+
+  /** Null if the file records none. */
+  async caveats(): Promise<Caveats | null> {
+    const member = await this.#read(Math.max(0, this.#size - TRAILER_BYTES - CAVEATS_BYTES), CAVEATS_BYTES)
+    if (!member.subarray(0, CAVEATS_HEAD.length).equals(CAVEATS_HEAD)) return null
+    const fields = jsonObject(parseJson(member.subarray(CAVEATS_HEAD.length, -CAVEATS_TAIL.length).toString()))
+    return {
+      salvaged: flagAt(fields, 'salvaged'),
+      partial: flagAt(fields, 'partial'),
+      lost: numberAt(fields, 'lost') ?? 0,
+    }
   }
 
   /** The header comes first. */

@@ -77,6 +77,11 @@ export function readLevelsOf(n: number, r: Level, w: Level): readonly Level[] {
   return needed > majority ? [needed === n ? 'all' : needed] : needed === majority ? ['quorum'] : ['quorum', needed]
 }
 
+/** Whether reads at this level include every strict write. Reads of an atomic key always ask a majority. */
+export function seesStrictWrites({ readLevels, replicas, isAtomic }: Bucket, level: Level): boolean {
+  return isAtomic || readLevels.some((enough) => effectiveQuorum(level, replicas) >= effectiveQuorum(enough, replicas))
+}
+
 function levelAt(settings: JsonObject, name: string): Level {
   const level = settings.get(name)
   return typeof level === 'number' || level === 'one' || level === 'all' ? level : 'quorum'

@@ -6,9 +6,9 @@ import { CommandError, EXIT } from '../command/exit-status.ts'
 import { unwritableFile } from '../command/file-errors.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
-import { bucketLine, compress, headerLine, headerOfFile, SALVAGED, trailer } from './backup-format.ts'
+import { bucketLine, caveatsMember, compress, headerLine, headerOfFile, SALVAGED, trailer } from './backup-format.ts'
 import { readBucket, salvageBucket } from './bucket-reader.ts'
-import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from './buckets.ts'
+import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket, seesStrictWrites } from './buckets.ts'
 import { type Connection, ReplacedError } from './connection.ts'
 import type { Environment } from './environment.ts'
 import { openOutput, type Output } from './output.ts'
@@ -34,6 +34,8 @@ interface Position {
   lost?: number
   /** Some partition had no complete replica within reach. */
   isPartial?: boolean
+  /** This run or an earlier one has read from too few replicas to see every strict write. */
+  isSalvaged?: boolean
 }
 
 interface Layout {
@@ -125,23 +127,25 @@ async function dump(file: string, layout: Layout, options: DumpOptions, env: Env
       const listed = await layout.begin(connection, output, startedAt)
       position = { startedAt, ...listed, index: 0, cursor: null, keys: 0, values: 0 }
     } else env.note(`resuming the ${command} of ${position.startedAt} after ${counted(position.keys, 'key')}`)
+    if (position.isSalvaged && !isSalvage(options)) env.warn(`the ${command} ${SALVAGED}`)
+    if (isSalvage(options)) position.isSalvaged = true
     stopwatch.countFrom(position.keys)
     await copyRecords(connection, output, layout, position, { options, env, stopwatch })
     await connection.confirm()
-    if (command === 'backup') await output.write(trailer(output.digest()))
+    if (command === 'backup') await endBackup(output, position)
     if (command === 'backup' && output.partialPath !== null) await keepForeignBackup(file, connection, env)
     if (position.isPartial && output.partialPath !== null) await keepEarlierFile(file, env)
     await output.finish()
   } catch (error) {
     throw await incomplete(error, command, output)
   }
-  const { startedAt, buckets, keys, values, lost, isPartial } = position
+  const { startedAt, buckets, keys, values, lost, isPartial, isSalvaged } = position
   const where = command === 'export' ? { bucket: buckets[0] } : { buckets: buckets.length }
   const summary = { file, ...where, keys, values, lost, bytes: output.bytes, startedAt, retries: connection.retries }
   const from = command === 'export' ? escapeText(buckets[0] ?? '') : counted(buckets.length, 'bucket')
   const done = `${counted(keys, 'key')} of ${from} ${command === 'export' ? 'exported' : 'backed up'}`
-  const text = `${done} ${stopwatch.describe(keys)}: ${counted(values, 'value')}, ${output.bytes} bytes`
-  const json = { ...summary, partial: isPartial, ...stopwatch.json(keys) }
+  const text = `${done} ${stopwatch.describe(keys)}: ${counted(values, 'value')}, ${output.bytes} bytes${isSalvaged ? '; it may be stale' : ''}`
+  const json = { ...summary, salvaged: isSalvaged, partial: isPartial, ...stopwatch.json(keys) }
   await env.summarize(json, text, output.partialPath === null)
   if (isPartial)
     throw new CommandError(
@@ -152,6 +156,12 @@ async function dump(file: string, layout: Layout, options: DumpOptions, env: Env
     throw new CommandError(
       `the ${command} lacks ${counted(lost, 'key')} with a lost or unreadable value, and holds all others; write or delete such a key, or restore it from an earlier backup`,
     )
+}
+
+async function endBackup(output: Output, { isSalvaged = false, isPartial = false, lost = 0 }: Position): Promise<void> {
+  if (isSalvaged || isPartial || lost > 0)
+    await output.write(caveatsMember({ salvaged: isSalvaged, partial: isPartial, lost }))
+  await output.write(trailer(output.digest()))
 }
 
 interface Surroundings {
@@ -174,10 +184,14 @@ async function copyRecords(
   const progress = await env.startProgress(output.partialPath === null)
   try {
     for (const bucket of position.buckets.slice(position.index)) {
-      const { readLevels } = await lookUpBucket(connection, bucket)
+      const found = await lookUpBucket(connection, bucket)
+      if (options.r !== undefined && !seesStrictWrites(found, options.r) && !position.isSalvaged) {
+        env.warn(`the ${command} ${SALVAGED}`)
+        position.isSalvaged = true
+      }
       const { index, cursor, keys: keysBefore } = position
       if (command === 'backup' && cursor === null) await write(bucketLine(bucket))
-      const levels = options.r === undefined ? readLevels : [options.r]
+      const levels = options.r === undefined ? found.readLevels : [options.r]
       const read = isSalvage(options) ? salvageBucket : readBucket
       let hasGap = false
       for await (const event of read(connection, { bucket, prefix, levels, cursor })) {
@@ -211,10 +225,11 @@ async function copyRecords(
 }
 
 async function incomplete(error: unknown, command: Layout['command'], output: Output): Promise<unknown> {
-  if (!(error instanceof CommandError) || output.bytes === 0) return error
+  if (!(error instanceof CommandError) || (error.status === EXIT.usage && output.bytes === 0)) return error
   // A pipeline hides the exit status. A backup lacks its checksum, and an export ends with a line that is not JSON.
   if (output.partialPath === null && command === 'export')
     await output.write(Buffer.from('THIS EXPORT IS INCOMPLETE\n')).catch(() => {})
+  if (output.bytes === 0) return error
   const advice =
     output.partialPath === null || error instanceof ReplacedError
       ? ''

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import { unreadableFile } from '../command/file-errors.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
-import { BackupFile, type BackupHeader, SALVAGED } from './backup-format.ts'
+import { BackupFile, type BackupHeader, type Caveats, SALVAGED } from './backup-format.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
@@ -29,6 +29,7 @@ export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'>
 interface Contents {
   readonly header: BackupHeader
   readonly sha256: string
+  readonly caveats: Caveats
   /** By bucket. `expired` counts values. */
   readonly counts: ReadonlyMap<string, { keys: number; values: number; expired: number }>
 }
@@ -46,7 +47,7 @@ export async function runRestore(file: string, options: RestoreOptions, env: Env
     const names = [...contents.counts.keys()].map(quote).join(', ') || 'none'
     throw new CommandError(`the backup has no bucket ${quote(absent)}; it has ${names}`, EXIT.notFound)
   }
-  if (contents.header.salvaged) env.warn(`the backup ${SALVAGED}`)
+  warnOfCaveats(contents.caveats, env)
   if (options.verify === true) return describe(contents, file, env)
   await using connection = await env.connect()
   const entries = contents.header.buckets.filter(({ name }) => wanted.includes(name))
@@ -64,7 +65,14 @@ export async function runRestore(file: string, options: RestoreOptions, env: Env
   const { stored, created, unchanged, kept, expired, failed } = tally
   const counts = { keys, stored, created, unchanged, kept, expired, failed, retries: connection.retries }
   const failures = Object.fromEntries(tally.reasons)
-  const json = { file, buckets: buckets.size, ...counts, ...stopwatch.json(stored), failures }
+  const json = {
+    file,
+    buckets: buckets.size,
+    ...counts,
+    ...stopwatch.json(stored),
+    failures,
+    ...jsonOf(contents.caveats),
+  }
   const done = `${stored} of ${counted(keys, 'key')} restored into ${counted(buckets.size, 'bucket')}`
   const details = `${stored - unchanged} written, ${unchanged} unchanged, ${kept} kept, ${expired} expired, ${failed} failed`
   await env.summarize(json, `${done} ${stopwatch.describe(stored)}: ${details}`)
@@ -72,6 +80,17 @@ export async function runRestore(file: string, options: RestoreOptions, env: Env
   if (failed === 0) return
   tally.printReasons()
   throw new CommandError('restore incomplete; fix the cause and run it again: stored keys are not written twice')
+}
+
+function warnOfCaveats({ salvaged, partial, lost }: Caveats, env: Environment): void {
+  if (salvaged) env.warn(`the backup ${SALVAGED}`)
+  if (partial) env.warn('the backup is incomplete, because some partitions had no complete replica within reach')
+  if (lost > 0) env.warn(`the backup lacks ${counted(lost, 'key')} with a lost or unreadable value`)
+}
+
+/** As in the summary of a backup, a caveat that does not apply is absent. */
+function jsonOf({ salvaged, partial, lost }: Caveats): Partial<Caveats> {
+  return { ...(salvaged && { salvaged }), ...(partial && { partial }), ...(lost > 0 && { lost }) }
 }
 
 /** A pipe can be read only once, so it is copied to a temporary file that has no name. */
@@ -113,7 +132,8 @@ async function verify(backup: BackupFile, file: string, options: RestoreOptions,
         count.expired += part.record.values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) <= now).length
       }
     }
-    return { header, sha256, counts }
+    const { salvaged = false, partial = false, lost = 0 } = (await backup.caveats()) ?? {}
+    return { header, sha256, counts, caveats: { salvaged: salvaged || header.salvaged === true, partial, lost } }
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
     const effect = options.verify === true ? '' : '\nnothing was restored'
@@ -123,7 +143,7 @@ async function verify(backup: BackupFile, file: string, options: RestoreOptions,
   }
 }
 
-async function describe({ header, sha256, counts }: Contents, file: string, env: Environment): Promise<void> {
+async function describe({ header, sha256, counts, caveats }: Contents, file: string, env: Environment): Promise<void> {
   const { startedAt, clusterId } = header
   const buckets = header.buckets.map((bucket) => ({
     keys: 0,
@@ -133,14 +153,19 @@ async function describe({ header, sha256, counts }: Contents, file: string, env:
     ...counts.get(bucket.name),
   }))
   const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0)
+  const age = caveats.salvaged ? `salvaged at ${startedAt}, and possibly stale` : `as of ${startedAt}`
+  const lack = caveats.partial || caveats.lost > 0 ? '; some keys are missing' : ''
   const lines = [
-    `${quote(file)} is intact: ${counted(keys, 'key')} in ${counted(buckets.length, 'bucket')}, as of ${startedAt}`,
+    `${quote(file)} is intact: ${counted(keys, 'key')} in ${counted(buckets.length, 'bucket')}, ${age}${lack}`,
     ...buckets.map(
       (one) =>
         `  ${one.name}: ${counted(one.keys, 'key')}, ${counted(one.values, 'value')}, ${one.expired} expired since`,
     ),
   ]
-  await env.summarize({ file, startedAt, clusterId, sha256, keys, buckets }, lines.map(escapeText).join('\n'))
+  await env.summarize(
+    { file, startedAt, clusterId, sha256, keys, buckets, ...jsonOf(caveats) },
+    lines.map(escapeText).join('\n'),
+  )
 }
 
 interface Target {

@@ -6,10 +6,10 @@ import { appendFileSync, existsSync, readdirSync, readFileSync, statSync, writeF
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { BackupFile, bucketLine, compress, headerLine, trailer } from '../../src/transfer/backup-format.ts'
 import { BrokenInput } from '../../src/transfer/input/item.ts'
-import { fakeCluster, type FakeNode, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
+import { fakeCluster, fakeNode, type FakeNode, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 
 const PAGES = 5
@@ -73,7 +73,73 @@ test('only the same command resumes a partial file, and only an unchanged one', 
   expect(keysIn(readFileSync(file, 'utf8'))).toEqual(keysOf('y'))
 })
 
+test.each([
+  ['backup', '', '--r 1'],
+  ['backup', '--r 1', ''],
+  ['export', '', '--r 1'],
+  ['export', '--r 1', ''],
+])('a %s that begins with "%s" and is resumed with "%s" says that it is salvaged', async (command, first, second) => {
+  const file = join(scratchDirectory(), 'out')
+  failing = 'y/3b'
+  expect((await cli(`${command} --bucket y ${file} ${first}`.trim())).status).toBe(4)
+  failing = null
+  const salvaged = { status: 0, stdout: saying('"salvaged":true'), stderr: saying('may be stale') }
+  expect(await cli(`${command} --bucket y ${file} --resume --json ${second}`.trim())).toMatchObject(salvaged)
+  if (command === 'export') return
+  expect(await cli(`restore --verify --json ${file}`)).toMatchObject(salvaged)
+  expect((await cli(`restore --verify ${file}`)).stdout).toContain('10 keys in 1 bucket, salvaged at')
+  // Earlier releases refuse a line that is neither a record nor the start of a bucket.
+  expect(
+    String(gunzipSync(readFileSync(file)))
+      .trim()
+      .split('\n'),
+  ).toHaveLength(13)
+})
+
+test.each([
+  [{ n: 5 }, '2', true],
+  [{ n: 5 }, '3', false],
+  [{ n: 3, w: 1, r: 'all' }, 'quorum', true],
+  [{ n: 5, conflict: 'atomic' }, '2', false],
+])('a backup of a bucket with %j and --r %s is salvaged: %s', async (settings, level, isSalvaged) => {
+  const cluster = { id: 'c', members: [], buckets: [], keys: [], floor: 1, preferenceList: [1, 2, 3, 4, 5] }
+  const five = await fakeNode(() => ({ status: 200, body: { ...cluster, ...settings } }))
+  onTestFinished(() => five.close())
+  const file = join(scratchDirectory(), 'out')
+  const saved = await runCli(['backup', file, '--bucket', 'x', '--r', level, '--url', five.url])
+  for (const { status, stderr } of [saved, await cli(`restore --verify ${file}`)])
+    expect([status, stderr.includes('may be stale')]).toEqual([0, isSalvaged])
+})
+
+test.each([
+  ['--r 1', { keys: [], items: [], partial: true }, 4, '"partial":true', 'no complete replica'],
+  ['--r quorum', { keys: ['k'] }, 1, '"lost":1', 'lacks 1 key'],
+])('a backup with %s that lacks keys says so when it is verified', async (flags, page, status, field, warning) => {
+  await node.close()
+  node = await fakeCluster(({ url }) =>
+    url.includes('x/k') ? problem(500, 'value-lost') : { status: 200, body: page },
+  )
+  const file = join(scratchDirectory(), 'out')
+  expect(await cli(`backup --bucket x ${file} --json ${flags}`)).toMatchObject({ status, stdout: saying(field) })
+  expect(await cli(`restore --verify --json ${file}`)).toEqual({
+    status: 0,
+    stdout: saying(field),
+    stderr: saying(warning),
+  })
+  expect((await cli(`restore --verify ${file}`)).stdout).toContain('some keys are missing')
+})
+
+test('a closed pipe fails a backup or an export, and ends a listing', async () => {
+  const piped = (line: string): Promise<Ran> =>
+    runCli([...line.split(' '), '--url', node.url], { stdoutIsClosed: true })
+  expect([(await piped('keys x')).status, node.seen.length]).toEqual([0, 1])
+  for (const line of ['backup - --bucket x', 'export --bucket x'])
+    expect(await piped(line)).toMatchObject({ status: 1, stderr: saying('closed the pipe') })
+})
+
 test('an export to a pipe that fails ends with a line that is not JSON', async () => {
+  failing = 'y/0a'
+  expect(await cli('export --bucket y')).toMatchObject({ status: 4, stdout: 'THIS EXPORT IS INCOMPLETE\n' })
   failing = 'y/3b'
   expect(await cli('export --bucket y')).toMatchObject({
     status: 4,
