@@ -1,41 +1,55 @@
-// Implements `--wait`: polls a node until a membership change is complete, and shows each member's progress.
-// Interrupting the wait does not affect the change.
+// Implements `--wait`: polls until a membership change is complete, and shows each member's progress. It succeeds only
+// once a member has reported the result. Interrupting the wait does not affect the change.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { expectJson } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../command/json-object.ts'
-import { type CommandIo, printStatus, warn } from './command-io.ts'
+import { escapeText } from '../command/text.ts'
+import { departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
+import { ChangeObserver, type ObserverOptions } from './change-observer.ts'
+import { printStatus, warn } from './command-io.ts'
 import { formatSize } from './display.ts'
-import type { NodeClient } from './node-client.ts'
 import { startProgress } from './progress.ts'
 
 const POLL_MS = 500
+/** A leaving member that returns may finish quickly, and must be seen to answer before it is gone. */
+const STRANDED_POLL_MS = 100
 const SILENT_MAX = 3
+/** The member that is asked may hear of a request later than the one that took it. */
+const SPREAD_MS = 5000
 
-/** `isLeaving` means that the polled node is the one that leaves, so it exits when the change completes. */
 export async function followChange(
-  node: NodeClient,
-  io: CommandIo,
-  isLeaving: boolean,
+  options: Omit<ObserverOptions, 'departing'>,
+  goal: Goal,
   shownWarnings: readonly string[] = [],
 ): Promise<void> {
+  const { node, io } = options
+  const observer = new ChangeObserver({ ...options, departing: departingIn(goal) })
+  const tracker = new GoalTracker(goal)
   const progress = await startProgress(io, false)
   const warned = new Set(shownWarnings)
+  let silences = 0
+  let missedSince: number | null = null
   try {
-    for (let silent = 0; ; await delay(POLL_MS)) {
-      const answer = await node.ask('GET', '/v1/transfers').catch((error: unknown) => {
-        if (!(error instanceof CommandError) || (++silent === SILENT_MAX && !isLeaving)) throw error
-        return null
-      })
-      if (silent === SILENT_MAX) return printStatus(io, 'the member has exited')
-      if (answer === null) continue
-      silent = 0
-      // A leaving node responds with 503 until it exits.
-      if (answer.status === 503) continue
-      const transfers = expectJson(answer, 'nodes', false)
+    for (; ; await delay(tracker.hasStranded && silences === 0 ? STRANDED_POLL_MS : POLL_MS)) {
+      const observation = await observer.observe()
+      silences = observation.type === 'silent' ? silences + 1 : 0
+      if (observation.type === 'silent' && silences === SILENT_MAX) throw observation.error
+      if (observation.type === 'not-ready') progress.update(null, 'waiting for the node to be ready')
+      if (observation.type !== 'transfers') continue
+
+      const { transfers } = observation
       const { fraction, text, isOver } = stateOf(transfers)
+      tracker.note(transfers)
+      const whyMissed = await tracker.whyMissed(transfers, isOver, () => node.lookUp('/v1/cluster', 'members'))
+      if (whyMissed !== null) {
+        missedSince ??= performance.now()
+        if (performance.now() - missedSince >= SPREAD_MS) throw new CommandError(escapeText(whyMissed))
+        continue
+      }
+      missedSince = null
       if (isOver) break
+
       for (const warning of new Set(textsAt(transfers, 'warnings')).difference(warned)) {
         // On a terminal, the cursor is at the end of the progress line.
         if (io.stderr.isTTY) io.stderr.write('\n')
@@ -47,6 +61,7 @@ export async function followChange(
   } finally {
     progress.stop()
   }
+  await observer.awaitExit()
   printStatus(io, 'done: all data has moved')
 }
 
@@ -59,13 +74,9 @@ function stateOf(transfers: JsonObject): {
   const awaited = objectsAt(transfers, 'replacements').map((one) => textAt(one, 'with'))
   let [open, done, leaving] = [0, 0, 0]
   const bootstrapping: string[] = []
-  const silent: string[] = []
+  const silent = silentIn(transfers)
   for (const one of objectsAt(transfers, 'nodes')) {
     const progress = one.get('progress')
-    if (progress === null || progress === undefined) {
-      silent.push(textAt(one, 'node') ?? '?')
-      continue
-    }
     const of = (name: string): number => numberAt(jsonObject(progress), name) ?? 0
     open += of('open')
     done += of('done')

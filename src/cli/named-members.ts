@@ -6,41 +6,54 @@ import { nodeNameOf } from '../core/ring/hosts.ts'
 import { type CommandIo, warn } from './command-io.ts'
 import { findMember, isReachable, unknownMember } from './members.ts'
 import type { NodeClient } from './node-client.ts'
-import { type NodeFlags, withNode } from './node-command.ts'
+import type { NodeFlags } from './node-command.ts'
 
 export function readCluster(node: NodeClient): Promise<JsonObject> {
   return node.askJson('GET', '/v1/cluster', 'members')
 }
 
-interface Located {
-  readonly name: string
+interface Address {
   readonly url: string
   readonly tlsName: string
-  /** Whether the member is the one that answered at `--url`. */
-  readonly isAsked: boolean
+}
+
+interface Located extends Address {
+  readonly name: string
   readonly isDown: boolean
 }
 
-/** Looks up the members' client URLs. Without names, those of the node at `--url` if it has several processes. */
-export async function locateMembers(flags: NodeFlags, io: CommandIo, named: readonly string[]): Promise<Located[]> {
-  const [origin, cluster] = await withNode(flags, io, async (node) => [node.origin, await readCluster(node)] as const)
-  // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
-  const isAsked = (one: JsonObject): boolean =>
-    textAt(one, 'status') === 'self' || numberAt(one, 'lastHeartbeatMs') === 0
+/** The member that gave this answer to `GET /v1/cluster`. */
+export function askedIn(cluster: JsonObject): JsonObject | undefined {
   const all = objectsAt(cluster, 'members')
-  const processes = processesOf(cluster, all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isAsked))
-  warnOfSiblings(io, cluster, named)
+  // A leaving node reports its own status as `leaving`, not `self`. Only itself is just heard from without a link.
+  const isSelf = (one: JsonObject): boolean =>
+    numberAt(one, 'lastHeartbeatMs') === 0 && typeof one.get('linkEncrypted') !== 'boolean'
+  return all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isSelf)
+}
+
+/** `origin` is that of `--url`. */
+export function addressOf(member: JsonObject, flags: NodeFlags, origin: string): Address {
+  const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
+  // Members advertise IP addresses, which a certificate for the cluster's name does not list.
+  return { url, tlsName: flags.tlsName ?? new URL(origin).hostname }
+}
+
+/** Looks up the members' client URLs. Without names, those of the node at `origin` if it has several processes. */
+export function locateMembers(
+  cluster: JsonObject,
+  flags: NodeFlags,
+  origin: string,
+  named: readonly string[],
+): Located[] {
+  const processes = processesOf(cluster, askedIn(cluster))
   const names = named.length > 0 || processes.length < 2 ? named : processes
   // The cluster would refuse only the last of them.
-  if (names.length > 1 && all.every((member) => names.includes(nameOf(member))))
+  if (names.length > 1 && objectsAt(cluster, 'members').every((member) => names.includes(nameOf(member))))
     throw new CommandError('these are all the members, and one must stay to hold the data')
   return names.map((name) => {
     const member = findMember(cluster, name)
     if (member === undefined) throw unknownMember(cluster, name)
-    const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
-    // Members advertise IP addresses, which a certificate for the cluster's name does not list.
-    const tlsName = flags.tlsName ?? new URL(origin).hostname
-    return { name, url, tlsName, isAsked: isAsked(member), isDown: !isReachable(member) }
+    return { name, ...addressOf(member, flags, origin), isDown: !isReachable(member) }
   })
 }
 
@@ -60,6 +73,6 @@ function processesOf(cluster: JsonObject, member: JsonObject | undefined): strin
   return onHost.map(nameOf).filter((name) => nodeNameOf(name) === nodeNameOf(nameOf(member)))
 }
 
-function nameOf(member: JsonObject): string {
+export function nameOf(member: JsonObject): string {
   return textAt(member, 'name') ?? ''
 }

@@ -28,6 +28,10 @@ export async function readValueStats(node: NodeClient): Promise<Reading> {
   return { member: textAt(stats, 'node'), count: (field) => numberAt(values, field) ?? 0 }
 }
 
+function hasNoFiles(count: Reading['count']): boolean {
+  return count('onDisk') === 0 && count('damagedFiles') === 0
+}
+
 /** `before` is from before the repair was requested. */
 export async function awaitScrub(node: NodeClient, io: CommandIo, before: Reading): Promise<ScrubResult> {
   const progress = await startProgress(io, node.isJson, false)
@@ -37,8 +41,9 @@ export async function awaitScrub(node: NodeClient, io: CommandIo, before: Readin
       const { member, count } = await readValueStats(node)
       const since = (field: string): number => count(field) - before.count(field)
       // A node without a disk counts no requests, and has nothing to scrub.
-      const isEmpty = count('onDisk') === 0 && count('damagedFiles') === 0
-      if (member !== before.member || (count('scrubsRequested') < own && !isEmpty))
+      const isEmpty = hasNoFiles(count)
+      const hasForgotten = count('scrubsRequested') < own && !(isEmpty && hasNoFiles(before.count))
+      if (member !== before.member || hasForgotten)
         throw new CommandError(
           `the scrub cannot be followed, because the node has restarted or ${node.origin} leads to several members; repair again, at one member's own address`,
         )

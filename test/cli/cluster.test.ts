@@ -1,6 +1,7 @@
 // `quorate cluster` and its subcommands: the requests that they send, their warnings, and when `--wait` ends.
 
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import { fingerprintOf } from '../../src/client/probes.ts'
 import { type FakeNode, fakeNode, problem, type Reply, runCli, saying } from './fake-node.ts'
 
 let node: FakeNode | null = null
@@ -23,7 +24,7 @@ test('replace --wait polls until the replacement has joined', async () => {
   const states = [
     { ...settled, replacements: [{ member: 'a', with: 'd' }] },
     {
-      change,
+      change: { ...change, leaving: ['a'] },
       replacements: [],
       nodes: [
         { node: 'a', progress: null },
@@ -71,22 +72,88 @@ test('--wait prints once what a member lacks space for', async () => {
   expect([status, stderr.match(/d has no disk space/g)?.length]).toEqual([0, 1])
 })
 
-test('leave --wait succeeds when the leaving node exits', async () => {
-  const leaver = await fakeNode(({ method, url }) => {
-    if (url === '/v1/transfers') setImmediate(() => void leaver.close())
-    return { status: 200, body: method === 'GET' ? { ...settled, change, members: [] } : plan }
+describe('--wait', { timeout: 60_000 }, () => {
+  /** An answer to `GET /v1/transfers`. A name in brackets stands for a member that does not answer. */
+  const view = (names: string, more: object = {}): Reply => {
+    const nodes = names.split(' ').map((name) => ({
+      node: name.replace(/[()]/g, ''),
+      progress: name.startsWith('(') ? null : progress(0, 8),
+    }))
+    return { status: 200, body: { ...settled, nodes, ...more } }
+  }
+  const departure = (step: string, ...waitingFor: string[]): object => ({
+    change: { step, joining: [], leaving: ['a'], waitingFor },
   })
-  const { status, stderr } = await runCli(['cluster', 'leave', '--wait', '--url', leaver.url])
-  expect([status, stderr]).toEqual([0, expect.stringContaining('the member has exited')])
-})
+  const pending = { replacements: [{ member: 'a', with: 'd' }] }
+  const GATEWAY_DOWN = { status: 503, body: 'no upstream' }
 
-test('leave --wait succeeds when the named member is the node at --url and exits', async () => {
-  const leaver = await fakeNode(({ method, url }) => {
-    if (url === '/v1/transfers') setImmediate(() => void leaver.close())
-    const members = [{ name: 'b', status: 'self', clientAddress: leaver.url.replace('http://', '') }]
-    return { status: 200, body: method === 'GET' ? { ...settled, change, members } : plan }
+  /** The members a and b, of which a exits once it has taken a request. b gives the views in turn, and repeats the last. */
+  async function twoMembers(views: Reply[], fingerprint = fingerprintOf('id')): Promise<{ a: FakeNode; b: FakeNode }> {
+    const answerOf =
+      (self: string) =>
+      (request: { method: string; url: string }): Reply => {
+        const { method, url } = request
+        if (self === 'a' && method !== 'GET') setImmediate(() => void a.close())
+        if (method !== 'GET') return { status: 200, body: { ...plan, members: [{ name: 'a', before: 8, after: 0 }] } }
+        if (url === '/healthz') return { status: 200, body: { node: self, clusterFingerprint: fingerprint } }
+        if (url === '/v1/transfers') return views.length > 1 ? views.shift()! : views[0]!
+        const members = Object.entries({ a, b }).map(([name, { url: clientUrl }]) => {
+          return { name, clientUrl, weight: 1, zone: null, status: name === self ? 'self' : 'alive' }
+        })
+        return { status: 200, body: { id: 'id', members } }
+      }
+    const a: FakeNode = await fakeNode(answerOf('a'))
+    const b: FakeNode = await fakeNode(answerOf('b'))
+    onTestFinished(async () => void (await Promise.all([a.close(), b.close()])))
+    return { a, b }
+  }
+
+  const streaming = view('a b', departure('gathering', 'b'))
+  const stranded = view('(a) b', departure('gathering', 'a'))
+  test.for<[string, string, 'a' | 'b', Reply[], number, string]>([
+    ['the node at --url leaves', 'leave', 'a', [streaming, view('b')], 0, 'done'],
+    ['the named node at --url leaves', 'leave a', 'a', [streaming, view('b')], 0, 'done'],
+    ['the node at --url is replaced', 'replace a --with d', 'a', [view('a b', pending), view('b d')], 0, 'done'],
+    ['a member hears late of a leave', 'leave a', 'b', [view('a b'), streaming, view('b')], 0, 'done'],
+    ['a leaving member restarts', 'leave', 'a', [stranded, streaming, view('b')], 0, 'done'],
+    [
+      'a member exits after its last step',
+      'leave',
+      'a',
+      [view('(a) b', departure('switching', 'b')), view('b')],
+      0,
+      'done',
+    ],
+    ['a name joins again', 'remove a -y', 'b', [view('b', { change }), view('a b')], 0, 'done'],
+    ['a leaving member dies and is removed', 'leave', 'a', [stranded, view('b')], 1, 'not seen to hand over'],
+    ['a leave is lost', 'leave a', 'b', [view('a b')], 1, 'still has a'],
+    ['a removal is lost', 'remove a -y', 'b', [view('a b')], 1, 'still has a'],
+    ['a weight is lost', 'set a --weight 2', 'b', [view('a b')], 1, 'has the weight 1, not 2'],
+    ['a zone is lost', 'set a --zone z', 'b', [view('a b')], 1, 'has the zone "", not "z"'],
+    ['a weight is rounded', 'set a --weight 1.004', 'b', [view('a b')], 0, 'done'],
+    ['a replacement is cancelled', 'replace a --with d', 'b', [view('a b', pending), view('a b')], 1, 'cancelled'],
+    ['a replacement never joins', 'replace a --with d', 'b', [view('a b', pending), view('b')], 1, 'd is not a member'],
+    ['the cluster is replaced', 'remove a -y', 'b', [stranded, problem(409, 'wrong-cluster')], 1, 'wrong-cluster'],
+    ['a proxy has no node left', 'status', 'b', [stranded, GATEWAY_DOWN], 1, 'may be unfinished'],
+    ['the node restarts', 'status', 'b', [...Array<Reply>(4).fill(problem(503, 'not-ready')), view('b')], 0, 'done'],
+  ])('when %s', async ([, line, asked, views, status, message]) => {
+    const members = await twoMembers([...views])
+    const ran = await runCli(['cluster', ...line.split(' '), '--wait', '--url', members[asked].url])
+    expect(ran).toMatchObject({ status, stderr: saying(message) })
+    expect(ran.stderr.match(/^done/gm) ?? []).toHaveLength(status === 0 ? 1 : 0)
+    const polls = members.b.seen.filter(({ url }) => url === '/v1/transfers')
+    expect(polls.length).toBeGreaterThanOrEqual(views.length)
+    expect(polls.every(({ headers }) => headers['expect-cluster'] === 'id')).toBe(true)
   })
-  expect((await runCli(['cluster', 'leave', 'b', '--wait', '--url', leaver.url])).status).toBe(0)
+
+  test('the silence of a leaving node is no success, and a stranger at a member’s address gets no token', async () => {
+    const { a, b } = await twoMembers([view('b')], fingerprintOf('another'))
+    const ran = await runCli(['cluster', 'leave', '--wait', '--token', 'secret', '--url', a.url])
+    expect(ran).toMatchObject({ status: 1, stderr: saying('may be unfinished') })
+    expect(new Set(b.seen.map(({ url, headers }) => `${url} ${headers.authorization}`))).toEqual(
+      new Set(['/healthz undefined']),
+    )
+  })
 })
 
 test.for([['leave'], ['remove'], ['set', '--weight=2']])('%s of a first member names its siblings', async (command) => {
@@ -266,27 +333,26 @@ test('a member that is down cannot leave, and the error points to remove', async
   expect([status, stderr]).toEqual([1, expect.stringContaining('quorate cluster remove b')])
 })
 
-test('repair fails when no peer is reachable, and warns when some are not', async () => {
-  let statuses: readonly string[] = []
-  node = await fakeNode(({ url }) => ({
-    status: 200,
-    body:
-      url === '/v1/cluster'
-        ? { members: statuses.map((status, i) => ({ name: `m${i}`, status })) }
-        : { rounds: 1, failed: [] },
-  }))
-  for (const [given, status, message] of [
-    [['self', 'unreachable', 'unreachable'], 1, /no peer is reachable .*m1, m2/],
-    [['self', 'alive', 'unreachable'], 0, /warning: not compared with m2/],
-    [['self'], 0, /only member/],
-    [['self', 'alive'], 0, /^$/],
-  ] as const) {
-    statuses = given
-    expect(await runCli(['repair', '--url', node.url])).toMatchObject({
-      status,
-      stderr: saying(message),
-    })
-  }
+test.for<[string, string[], (number | null)[][], number, RegExp]>([
+  ['reaches no peer', ['unreachable', 'unreachable'], [[null, 60_000]], 1, /no peer is reachable .*m1, m2/],
+  ['reaches one of two peers', ['alive', 'unreachable'], [[0, null]], 0, /warning: not compared with m2/],
+  ['has no peer', [], [[]], 0, /only member/],
+  ['reaches all peers', ['alive'], [[0]], 0, /^$/],
+  ['loses a peer after its sync', ['unreachable'], [[0]], 0, /^$/],
+  ['joins a round that has passed a peer', ['alive'], [[60_000], [0]], 0, /^$/],
+  ['lists a peer as alive and syncs with none', ['alive'], [[60_000], [60_000]], 1, /nothing was repaired/],
+])('repair tells what was compared when the node %s', async ([, statuses, rounds, status, message]) => {
+  const left = [...rounds]
+  const members = ['self', ...statuses].map((one, i) => ({ name: `m${i}`, status: one }))
+  node = await fakeNode(({ url }) => {
+    if (url === '/v1/cluster') return { status: 200, body: { members } }
+    const ages = left.shift() ?? []
+    const peers = ages.map((lastRoundMs, i) => ({ node: `m${i + 1}`, lastRoundMs }))
+    const oldestComparisonMs = ages.length === 0 ? null : Math.max(...ages.map((age) => age ?? 60_000))
+    return { status: 200, body: { rounds: 1, failed: [], peers, oldestComparisonMs } }
+  })
+  expect(await runCli(['repair', '--url', node.url])).toMatchObject({ status, stderr: saying(message) })
+  expect(left).toEqual([])
 })
 
 test('an empty plan is a usage error, before any node is contacted', async () => {

@@ -13,6 +13,7 @@ test.each([
   ['the node has no disk', [stats(0, 0, { onDisk: 0 }), stats(0, 0, { onDisk: 0 })], 0, ''],
   ['the disk has no room for the repair', [stats(0, 0), stats(1, 1, { damagedFiles: 1 })], 1, 'has disk space'],
   ['the node restarts', [stats(0, 0), stats(1, 0), stats(0, 0)], 1, 'has restarted'],
+  ['the node restarts with an empty disk', [stats(0, 0), stats(0, 0, { onDisk: 0 })], 1, 'has restarted'],
   ['another member answers', [stats(0, 0), stats(1, 1, {}, 'a.p2')], 1, 'several members'],
   ['the node is of an earlier release', [stats(0)], 1, 'upgrade it'],
 ])('the wait ends correctly when %s', async (_name, readings, status, message) => {

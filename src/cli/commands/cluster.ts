@@ -5,12 +5,12 @@ import { CommandError, NoAnswerError, UsageError } from '../../command/exit-stat
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { unquote } from '../../config/units.ts'
+import type { Goal } from '../change-goal.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { formatAge, printTable, type Cell } from '../display.ts'
-import { followChange } from '../follow-change.ts'
 import { findMember, isReachable } from '../members.ts'
-import { locateMembers, readCluster, warnOfSiblings } from '../named-members.ts'
+import { askedIn, locateMembers, nameOf, readCluster, warnOfSiblings } from '../named-members.ts'
 import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { warnAfterChange } from '../replica-shortage.ts'
@@ -25,7 +25,7 @@ export function register(command: Command, io: CommandIo): void {
       withNode(nodeFlags(status), io, async (node) => {
         const cluster = await readCluster(node)
         await present(node, io, cluster, showMembers)
-        if (isAwaited(status)) await followChange(node, io, false, textsAt(cluster, 'warnings'))
+        await awaitGoal({ command: status, node, io, cluster }, { type: 'rest' }, textsAt(cluster, 'warnings'))
       }),
     )
   subcommand('plan', 'show what a membership change would move, without making it')
@@ -57,7 +57,10 @@ export function register(command: Command, io: CommandIo): void {
           .map(([name, joiningNode]) => ({ name, with: joiningNode })),
         set,
       }
-      const members = objectsAt(await change(plan, io, 'POST', '/v1/cluster/plan', body), 'members')
+      const planned = await withNode(nodeFlags(plan), io, (node) =>
+        change({ command: plan, node, io }, 'POST', '/v1/cluster/plan', body),
+      )
+      const members = objectsAt(planned, 'members')
       for (const { name } of body.join) {
         if (members.some((one) => textAt(one, 'name') === name && (numberAt(one, 'before') ?? 0) > 0))
           warn(io, `--join ${name} has no effect: it is a member already`)
@@ -66,23 +69,11 @@ export function register(command: Command, io: CommandIo): void {
   subcommand('leave', 'make members (default: all processes of the node at --url) hand over their data and exit')
     .argument('[member...]')
     .option('--wait', WAIT)
-    .action(async (named: readonly string[], _flags: unknown, leave: Command) => {
-      const flags = nodeFlags(leave)
-      const members = await locateMembers(flags, io, named)
-      if (members.length === 0) return void (await change(leave, io, 'POST', LEAVE, undefined))
-      // The leave request must go to the leaving member itself. All are sent before the wait, so that they form one change.
-      for (const member of members) {
-        const { name, url, tlsName, isDown } = member
-        await withNode({ ...flags, url, tlsName }, io, (node) =>
-          changeThrough(node, member === members.at(-1) && isAwaited(leave), io, 'POST', LEAVE, { name }),
-        ).catch((error: unknown) => {
-          throw error instanceof NoAnswerError ? cannotLeave(name, isDown, error) : error
-        })
-      }
-      // Progress is polled from the node at --url. Silence from the leaving node would not prove that it has left.
-      const isAsked = members.some((member) => member.isAsked)
-      if (isAwaited(leave)) await withNode(flags, io, (node) => followChange(node, io, isAsked))
-    })
+    .action((named: readonly string[], _flags: unknown, leave: Command) =>
+      withMembers(leave, io, named, async (context) => {
+        await awaitGoal(context, { type: 'leave', members: await requestLeave(context, named) })
+      }),
+    )
   subcommand('remove', 'drop dead members, without a handover')
     .argument('<member...>')
     .option('--force', 'proceed even if some partitions lose their quorum')
@@ -90,15 +81,11 @@ export function register(command: Command, io: CommandIo): void {
     .option('-y, --yes', 'do not ask before removing a member that is still reachable')
     .action(
       (named: readonly string[], { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
-        withNode(nodeFlags(remove), io, async (node) => {
-          const cluster = await readCluster(node)
-          warnOfSiblings(io, cluster, named)
-          for (const name of named) await confirmRemoval(cluster, io, name, yes)
+        withMembers(remove, io, named, async (context) => {
+          for (const name of named) await confirmRemoval(context.cluster, io, name, yes)
           // The change cannot finish while another dead member is still expected to take part.
-          for (const [index, name] of named.entries()) {
-            const waits = index === named.length - 1 && isAwaited(remove)
-            await changeThrough(node, waits, io, 'POST', `${memberPath(name)}/remove`, { force })
-          }
+          for (const name of named) await change(context, 'POST', `${memberPath(name)}/remove`, { force })
+          await awaitGoal(context, { type: 'remove', members: named })
         }),
     )
   subcommand('replace', 'let a new node take over the partitions of a member, dead or alive')
@@ -106,13 +93,15 @@ export function register(command: Command, io: CommandIo): void {
     .requiredOption('--with <name>', 'the new node; start it with --join, before or after this command')
     .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
-    .action(async (member: string, given: { with: string; force?: boolean }, replace: Command) => {
-      await warnOfProcesses(replace, io, member)
-      await change(replace, io, 'POST', `${memberPath(member)}/replace`, {
-        with: given.with,
-        force: given.force ?? false,
-      })
-    })
+    .action((member: string, given: { with: string; force?: boolean }, replace: Command) =>
+      withMembers(replace, io, [member], async (context) => {
+        await change(context, 'POST', `${memberPath(member)}/replace`, {
+          with: given.with,
+          force: given.force ?? false,
+        })
+        await awaitGoal(context, { type: 'replace', member, replacement: given.with })
+      }),
+    )
   subcommand('set', 'change how much data a member holds, or its zone')
     .argument('<member>')
     .option('--weight <number>', "the member's relative share of the data: twice the weight, twice the data")
@@ -121,8 +110,10 @@ export function register(command: Command, io: CommandIo): void {
     .action(async (member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
       if (weight === undefined && zone === undefined) throw new UsageError('nothing to set: --weight or --zone')
       const body = { weight: weight === undefined ? weight : weightOf('weight', weight), zone }
-      await warnOfProcesses(set, io, member)
-      await change(set, io, 'PATCH', memberPath(member), body)
+      await withMembers(set, io, [member], async (context) => {
+        await change(context, 'PATCH', memberPath(member), body)
+        await awaitGoal(context, { type: 'set', member, ...body })
+      })
     })
 }
 
@@ -152,11 +143,6 @@ async function confirmRemoval(cluster: JsonObject, io: CommandIo, name: string, 
   )
   if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
   throw new CommandError(`${escapeText(name)} was not removed`)
-}
-
-async function warnOfProcesses(command: Command, io: CommandIo, name: string): Promise<void> {
-  const cluster = await withNode(nodeFlags(command), io, (node) => node.lookUp('/v1/cluster', 'members'))
-  if (cluster !== null) warnOfSiblings(io, cluster, [name])
 }
 
 async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
@@ -225,21 +211,57 @@ function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): Com
   return new CommandError(`${name} must hand over its data itself, but does not answer at ${cause.origin}: ${advice}`)
 }
 
-/** Makes or plans a change, prints what it moves, and returns that plan. */
-function change(
-  command: Command,
-  io: CommandIo,
-  method: 'POST' | 'PATCH',
-  path: string,
-  body: unknown,
-): Promise<JsonObject> {
-  return withNode(nodeFlags(command), io, (node) => changeThrough(node, isAwaited(command), io, method, path, body))
+interface Context {
+  readonly command: Command
+  readonly node: NodeClient
+  readonly io: CommandIo
+  /** The node's answer to `GET /v1/cluster` before the change. */
+  readonly cluster: JsonObject
 }
 
-async function changeThrough(
-  node: NodeClient,
-  waits: boolean,
+function withMembers(
+  command: Command,
   io: CommandIo,
+  named: readonly string[],
+  use: (context: Context) => Promise<void>,
+): Promise<void> {
+  return withNode(nodeFlags(command), io, async (node) => {
+    const cluster = await readCluster(node)
+    warnOfSiblings(io, cluster, named)
+    await use({ command, node, io, cluster })
+  })
+}
+
+/** Returns the names of the members that leave. */
+async function requestLeave(context: Context, named: readonly string[]): Promise<string[]> {
+  const { command, node, io, cluster } = context
+  const flags = nodeFlags(command)
+  const members = locateMembers(cluster, flags, node.origin, named)
+  if (members.length === 0) return leavingIn(await change(context, 'POST', LEAVE, undefined), cluster)
+  // The leave request must go to the leaving member itself. All are sent before the wait, so that they form one change.
+  for (const { name, url, tlsName, isDown } of members) {
+    await withNode({ ...flags, url, tlsName }, io, (member) =>
+      change({ ...context, node: member }, 'POST', LEAVE, { name }),
+    ).catch((error: unknown) => {
+      throw error instanceof NoAnswerError ? cannotLeave(name, isDown, error) : error
+    })
+  }
+  return members.map(({ name }) => name)
+}
+
+/** Behind a load balancer, a request without a name may have reached another member than the one that was asked first. */
+function leavingIn(plan: JsonObject, cluster: JsonObject): string[] {
+  const asked = askedIn(cluster)
+  const rows = objectsAt(plan, 'members')
+  const emptied = rows.filter((row) => numberAt(row, 'after') === 0).map(nameOf)
+  if (asked === undefined) return emptied
+  const stays = rows.some((row) => nameOf(row) === nameOf(asked)) && !emptied.includes(nameOf(asked))
+  return stays ? emptied : [nameOf(asked)]
+}
+
+/** Makes or plans a change, prints what it moves, and returns that plan. */
+async function change(
+  { command, node, io }: Omit<Context, 'cluster'>,
   method: 'POST' | 'PATCH',
   path: string,
   body: unknown,
@@ -247,9 +269,17 @@ async function changeThrough(
   const plan = await node.askJson(method, path, 'members', { json: body })
   await present(node, io, plan, showPlan)
   await warnAfterChange(node, io, plan)
-  if (waits) await followChange(node, io, path === LEAVE)
-  else for (const warning of textsAt(plan, 'warnings')) warn(io, warning)
+  // The wait prints the warnings that still apply.
+  if (!isAwaited(command)) for (const warning of textsAt(plan, 'warnings')) warn(io, warning)
   return plan
+}
+
+/** Does nothing without `--wait`. */
+async function awaitGoal({ command, ...rest }: Context, goal: Goal, shownWarnings?: readonly string[]): Promise<void> {
+  if (!isAwaited(command)) return
+  // It loads the HTTP client, which `--help` does not need.
+  const { followChange } = await import('../follow-change.ts')
+  await followChange({ ...rest, flags: nodeFlags(command) }, goal, shownWarnings)
 }
 
 async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {

@@ -9,6 +9,8 @@ import { counted, escapeText } from '../../command/text.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printFacts, printTable } from '../display.ts'
 import { isConnected } from '../members.ts'
+import { askedIn, nameOf, readCluster } from '../named-members.ts'
+import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { awaitScrub, readValueStats, type ScrubResult } from '../scrub-wait.ts'
 
@@ -18,18 +20,47 @@ export function register(command: Command, io: CommandIo): void {
     .addOption(new Option('--wait', 'also wait until the values on disk are scrubbed and repaired').conflicts('status'))
     .action(({ status, wait }: { readonly status?: boolean; readonly wait?: boolean }) =>
       withNode(nodeFlags(command), io, async (node) => {
-        // The answer to a repair does not list the members that the round skipped.
-        const cluster = status ? null : await node.lookUp('/v1/cluster', 'members')
+        if (status) return present(node, io, await node.askJson('GET', '/v1/repair', 'rounds'), showRepair)
         const before = wait ? await readValueStats(node) : null
-        const repair = await node.askJson(status ? 'GET' : 'POST', '/v1/repair', 'rounds', { timeoutMs: 0 })
+        const round = await runRound(node)
+        const { repair } = round
         const scrub = before && (await awaitScrub(node, io, before))
         await present(node, io, scrub ? new Map(repair).set('scrub', scrub) : repair, showRepair)
-        if (cluster !== null) reportSkipped(io, node.origin, objectsAt(cluster, 'members'))
         const failed = textsAt(repair, 'failed')
         if (failed.length > 0) throw new CommandError(`this round failed with ${escapeText(failed.join('; '))}`)
+        reportSkipped(io, node.origin, round)
         if (scrub) checkScrub(scrub)
       }),
     )
+}
+
+interface Round {
+  readonly repair: JsonObject
+  /** The peers with which the node has finished a sync since the request. */
+  readonly compared: readonly string[]
+  readonly skipped: readonly JsonObject[]
+}
+
+/** A request joins a round that is running, which may have passed some peers already. A second request covers those. */
+async function runRound(node: NodeClient): Promise<Round> {
+  const startedAt = performance.now()
+  const request = async (): Promise<Round> => {
+    const repair = await node.askJson('POST', '/v1/repair', 'rounds', { timeoutMs: 0 })
+    const elapsedMs = Math.ceil(performance.now() - startedAt)
+    const recent = objectsAt(repair, 'peers').filter((peer) => (numberAt(peer, 'lastRoundMs') ?? Infinity) <= elapsedMs)
+    const compared = recent.map((peer) => textAt(peer, 'node') ?? '?')
+    const isComplete = (numberAt(repair, 'oldestComparisonMs') ?? 0) <= elapsedMs
+    if (isComplete || textsAt(repair, 'failed').length > 0) return { repair, compared, skipped: [] }
+    // The answer does not list the members that the node has never synced with.
+    const cluster = await readCluster(node)
+    const self = askedIn(cluster)
+    const others = objectsAt(cluster, 'members').filter(
+      (member) => self === undefined || nameOf(member) !== nameOf(self),
+    )
+    return { repair, compared, skipped: others.filter((member) => !compared.includes(nameOf(member))) }
+  }
+  const first = await request()
+  return first.skipped.some(isConnected) ? request() : first
 }
 
 function checkScrub({ unreadable, damagedFiles }: ScrubResult): void {
@@ -42,13 +73,12 @@ function checkScrub({ unreadable, damagedFiles }: ScrubResult): void {
 }
 
 /** Throws if the node has peers and reaches none of them. */
-function reportSkipped(io: CommandIo, origin: string, members: readonly JsonObject[]): void {
-  if (members.length === 1)
+function reportSkipped(io: CommandIo, origin: string, { repair, compared, skipped }: Round): void {
+  if (repair.get('oldestComparisonMs') === null)
     return printStatus(io, 'this node is the only member, so it has no peer to compare replicas with')
-  const skipped = members.filter((member) => !isConnected(member)).map((member) => textAt(member, 'name') ?? '?')
   if (skipped.length === 0) return
-  const names = escapeText(skipped.join(', '))
-  if (skipped.length < members.length - 1)
+  const names = escapeText(skipped.map(nameOf).join(', '))
+  if (compared.length > 0)
     return warn(io, `not compared with ${names} (unreachable from this node); repair again once all members are back`)
   throw new CommandError(
     `nothing was repaired: no peer is reachable from ${origin} (unreachable: ${names}); start them or check the network between the peer ports, then repair again`,
