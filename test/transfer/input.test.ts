@@ -341,6 +341,51 @@ describe('tables', () => {
     }
   })
 
+  describe('written without quoting', () => {
+    const texts = ['First.', '"Wait, she said.', '"', '5" disk', '"Yes" or "no"', '"Whole"', 'Then we go."']
+    const SWALLOWING = 'key\ttext\na\tFirst.\nb\t"Wait.\nc\tThird.\nd\tWe go."\ne\tFifth.\n'
+
+    test.each(['\t', ';', '|'])('--quote none keeps every quote between %j', async (delimiter) => {
+      const rows = texts.map((text, at) => `k${at}${delimiter}${text}\n`)
+      expect(await read(`key${delimiter}"text\n${rows.join('')}`, { quote: 'none' })).toMatchObject({
+        items: texts.map((text, at) => `k${at}=${JSON.stringify({ key: `k${at}`, '"text': text })}`),
+        bad: [],
+        notices: [],
+      })
+    })
+
+    test.each(['\n', '\r\n', '\r'])('a TSV cell that spans lines ending in %j gets a warning', async (lineBreak) => {
+      const text = SWALLOWING.replaceAll('\n', lineBreak)
+      const { records, notices } = await read(text)
+      expect(records.map(({ key }) => key)).toEqual(['a', 'b', 'e'])
+      expect(notices).toEqual(matching(/^line 3: .*up to line 5.*--quote none/))
+      expect(await read(text, { quote: 'double' })).toMatchObject({ records, notices: [] })
+    })
+
+    test('the warning also covers the header, the last row and a row that is refused', async () => {
+      expect((await read('key\t"text\na\tb"\nc\td\n')).notices).toEqual(matching(/^line 1: .*line 2.*--quote none/))
+      expect((await read('key\ttext\na\t"b\nc\td"')).notices).toEqual(matching(/^line 2: .*line 3.*--quote none/))
+      expect(await read('key\tx\ty\na\t"1\t2\nb\t3\t4"\nc\t5\t6\nd\t7\t8\n')).toMatchObject({
+        bad: matching(/^2: it has only 2 of 3 cells/),
+        notices: matching(/^line 2: .*line 3.*--quote none/),
+      })
+    })
+
+    test('only the first of many such cells are named, and the others are counted', async () => {
+      const { notices } = await read(`key\ttext\n${'a\t"b\nc"\n'.repeat(25)}`)
+      expect([notices.length, notices.at(-1)]).toEqual([21, expect.stringMatching(/^5 more quoted cells/)])
+    })
+
+    test('a CSV cell that spans lines gets the warning only if each line could be a row', async () => {
+      expect((await read(SWALLOWING.replaceAll('\t', ','))).notices).toEqual(matching(/^line 3: .*--quote none/))
+      expect((await read('key,address\na,"1 Main St\nSpringfield, IL"\n')).notices).toEqual([])
+    })
+
+    test('a row with a stray quote is refused with the option', async () => {
+      expect((await read('key\ttext\na\t"Yes" or no\n')).bad).toEqual(matching(/^2: .*--quote none/))
+    })
+  })
+
   test('rows and line numbers are right across the slices of a large file', async () => {
     const note = (at: number): string => `${'x'.repeat(at === 7000 ? 200_000 : at % 50)}\n`
     const rows = Array.from({ length: 12_000 }, (_, at) => `k${at},"${note(at)}"\n`)

@@ -33,6 +33,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--entries', 'JSON: the file is one object; each member is a key and its value')
     .option('--items-field <name>', 'JSON: the field that holds the items, such as data or result.rows')
     .option('--delimiter <character>', 'CSV: what separates the cells, or "tab" (default: detected)', delimiter)
+    .option('--quote <style>', 'CSV: "none" if quotes are ordinary text, or "double" (the default)', oneOf(QUOTINGS))
     .option('--header-line <number>', 'CSV: the line of the header (default: detected)', integer(1, 10_000))
     .option('--columns <names>', "CSV: the columns' names; without --header-line, the file has no header", names)
     .option('--partial-keys', 'accept rows in which some of several key columns are empty')
@@ -57,12 +58,11 @@ export function register(command: Command, io: CommandIo): void {
 }
 
 const REDIS_FLAGS = ['match', 'dry-run']
-const FILE_FLAGS =
-  'key-field key-template format encoding entries items-field delimiter header-line columns partial-keys short-rows'.split(
-    ' ',
-  )
+const FILE_FLAGS = `key-field key-template format encoding entries items-field delimiter quote header-line columns
+  partial-keys short-rows`.split(/\s+/)
 
 const FORMATS = ['json', 'jsonl', 'csv', 'tsv']
+const QUOTINGS = ['double', 'none']
 
 /** Names that Python and Windows use, and `TextDecoder` does not know. */
 const ENCODING_ALIASES: Readonly<Record<string, string>> = {

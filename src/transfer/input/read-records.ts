@@ -9,6 +9,7 @@ import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './
 import { readJson } from './json-reader.ts'
 import { looksLikeTable } from './table-layout.ts'
 import { readTable, sampleOf } from './table-reader.ts'
+import type { Quoting } from './table-rows.ts'
 import { fieldsOfRule, hasKey, ItemError, type KeyRule, toRecord } from './to-record.ts'
 
 export type Format = 'json' | 'jsonl' | 'csv' | 'tsv'
@@ -24,6 +25,7 @@ export interface InputOptions {
   readonly entries?: boolean
   readonly itemsField?: string
   readonly delimiter?: string
+  readonly quote?: Quoting
   readonly headerLine?: number
   readonly columns?: readonly string[]
   readonly shortRows?: boolean
@@ -93,10 +95,10 @@ async function itemsOf(
   notify: Notify,
 ): Promise<AsyncIterable<Item | BadItem>> {
   const named = EXTENSIONS.get(/\.(\w+)(?:\.gz)?$/i.exec(options.name)?.[1]?.toLowerCase() ?? '')
-  const { format, entries, itemsField, delimiter, headerLine, columns, shortRows, rule } = options
+  const { format, entries, itemsField, delimiter, quote: quoting, headerLine, columns, shortRows, rule } = options
   const wantsJson = format === 'json' || format === 'jsonl' || entries === true || itemsField !== undefined
   const wantsTable =
-    format === 'csv' || format === 'tsv' || (delimiter ?? headerLine ?? columns ?? shortRows) !== undefined
+    format === 'csv' || format === 'tsv' || (delimiter ?? quoting ?? headerLine ?? columns ?? shortRows) !== undefined
   if (wantsJson && wantsTable) throw needsOption('options for JSON and options for CSV cannot be combined')
   if (wantsTable || (!wantsJson && (await isTable(window, named)))) {
     const table = {
@@ -104,7 +106,7 @@ async function itemsOf(
       likelyDelimiter: named === 'tsv' ? '\t' : undefined,
       keyColumns: fieldsOfRule(rule),
     }
-    return readTable(window, { ...table, headerLine, columns, shortRows }, notify)
+    return readTable(window, { ...table, quoting, headerLine, columns, shortRows }, notify)
   }
   await window.fillTo(1)
   const isObject = /^\s*(?:[#/`].*[\r\n]\s*)*\{/.test(window.bytes.toString('latin1', 0, 4096))

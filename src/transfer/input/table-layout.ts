@@ -5,12 +5,14 @@
 import { isUtf8 } from 'node:buffer'
 import { quote } from '../../command/text.ts'
 import { needsOption, NOT_DECODABLE, type Notify } from './item.ts'
-import { type Dialect, type Row, sampleRows } from './table-rows.ts'
+import { type Dialect, type Quoting, type Row, sampleRows } from './table-rows.ts'
 
 export interface TableOptions {
   readonly delimiter?: string | undefined
   /** Wins if other delimiters fit equally well. */
   readonly likelyDelimiter?: string | undefined
+  /** Undefined if the user has not said, which reads like `double`. */
+  readonly quoting?: Quoting | undefined
   readonly headerLine?: number | undefined
   /** Names that replace the header's. Without `headerLine`, the file has no header. */
   readonly columns?: readonly string[] | undefined
@@ -76,7 +78,7 @@ export async function layoutOf(
   // A header written as "a, b, c" shows that the spaces around delimiters are layout.
   const gaps = header?.bytes.toString().trim().split(reading.delimiter).slice(1, names.length) ?? []
   const isPadded = gaps.length > 0 && gaps.every((gap) => gap.startsWith(' '))
-  return { dialect: { delimiter: reading.delimiter, isPadded }, header, names }
+  return { dialect: { delimiter: reading.delimiter, quoting: options.quoting ?? 'double', isPadded }, header, names }
 }
 
 /** The position of a column: by its exact name, or else the only one that differs in case. -1 if there is none. */
@@ -93,7 +95,8 @@ export function usedWidth({ cells }: Row): number {
 }
 
 async function readingOf(sample: Buffer, line: number, delimiter: string, options: TableOptions): Promise<Reading> {
-  const all = await sampleRows(sample, line, { delimiter, isPadded: true }, options.headerLine ?? 0)
+  const { quoting = 'double', headerLine = 0 } = options
+  const all = await sampleRows(sample, line, { delimiter, quoting, isPadded: true }, headerLine)
   const rows = all.filter((row) => usedWidth(row) > 0)
   const wanted = options.keyColumns ?? ['key']
   const keyed = rows.slice(0, options.headerLine === undefined ? TITLE_ROWS_MAX : 1).find(({ cells }) => {

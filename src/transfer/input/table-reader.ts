@@ -4,8 +4,9 @@ import { isUtf8 } from 'node:buffer'
 import { quote } from '../../command/text.ts'
 import { type ByteWindow, CARRIAGE_RETURN, isLineBreak } from './byte-window.ts'
 import { type BadItem, type Item, needsOption, NOT_DECODABLE, type Notify } from './item.ts'
+import { SpanningCells } from './spanning-cells.ts'
 import { columnOf, layoutOf, type TableOptions, usedWidth } from './table-layout.ts'
-import { readRows, type Row } from './table-rows.ts'
+import { type Dialect, readRows, type Row } from './table-rows.ts'
 
 const SAMPLE_BYTES = 256 * 1024
 /** Excel's way to name the delimiter. A spreadsheet that saves the file again may quote or pad it. */
@@ -28,7 +29,8 @@ export async function* readTable(
   if (sepLine !== undefined) window.consume(Buffer.byteLength(sepLine))
   const delimiter = options.delimiter ?? declared
   const layout = await layoutOf(await sampleOf(window), window.line, { ...options, delimiter }, notify)
-  const { dialect = { delimiter: delimiter ?? ',', isPadded: false }, header = null, names = [] } = layout ?? {}
+  const usual: Dialect = { delimiter: delimiter ?? ',', quoting: options.quoting ?? 'double', isPadded: false }
+  const { dialect = usual, header = null, names = [] } = layout ?? {}
   const missing = layout && options.keyColumns?.find((name) => columnOf(names, name) < 0)
   if (typeof missing === 'string') {
     const advice = 'check --key-field, or name the header with --header-line or the delimiter with --delimiter'
@@ -36,9 +38,11 @@ export async function* readTable(
   }
   while (header !== null && window.line < header.line) await window.skipLine()
   const table = new Table(names, options, notify)
+  const spanning = new SpanningCells(dialect.delimiter, names.length, notify)
   let isBelowHeader = header === null
   let last: Row | null = null
   for await (const row of readRows(window, dialect)) {
+    if (row.type === 'row' && options.quoting === undefined) spanning.inspect(row)
     if (!isBelowHeader) {
       isBelowHeader = true
       if (row.type === 'bad') yield row
@@ -48,6 +52,7 @@ export async function* readTable(
     else if (layout === null) throw needsOption('the start of the table has no header; name it with --header-line')
     else yield table.itemOf((last = row))
   }
+  spanning.finish()
   if (last !== null && TOTAL.test(last.cells.find((cell) => cell.trim() !== '') ?? ''))
     notify(`line ${last.line} looks like a row of totals, but is read like any other row`)
 }

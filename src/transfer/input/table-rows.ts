@@ -5,8 +5,12 @@ import { CsvError, parse } from 'csv-parse/sync'
 import { ByteWindow, isLineBreak } from './byte-window.ts'
 import { type BadItem, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
 
+/** With `none`, a quote is a character like any other, and each line is a row. */
+export type Quoting = 'double' | 'none'
+
 export interface Dialect {
   readonly delimiter: string
+  readonly quoting: Quoting
   /** Whether white space around cells is dropped. */
   readonly isPadded: boolean
 }
@@ -72,8 +76,8 @@ function withLiteralQuotes(window: ByteWindow, dialect: Dialect): Row | null {
 
 function reasonOf(error: string | null, isTooLarge: boolean): string {
   if (error === null) return TOO_LARGE
-  if (isTooLarge) return `a quote is not closed, or ${TOO_LARGE}`
-  return 'a quote is not closed, or a quote inside a quoted cell is not written as ""'
+  const other = isTooLarge ? TOO_LARGE : 'a quote inside a quoted cell is not written as ""'
+  return `a quote is not closed, or ${other}; if the file does not quote its cells, add --quote none`
 }
 
 interface Parsed {
@@ -82,12 +86,13 @@ interface Parsed {
   readonly error: string | null
 }
 
-function parseRows(bytes: Buffer, { delimiter, isPadded }: Dialect, hasLiteralQuotes: boolean): Parsed {
+function parseRows(bytes: Buffer, { delimiter, quoting, isPadded }: Dialect, hasLiteralQuotes: boolean): Parsed {
   const rows: { readonly cells: string[]; readonly length: number }[] = []
   let start = 0
   try {
     parse(bytes, {
       delimiter,
+      quote: quoting === 'none' ? null : '"',
       record_delimiter: ['\r\n', '\n', '\r'],
       relax_column_count: true,
       relax_quotes: hasLiteralQuotes,
