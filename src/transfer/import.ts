@@ -10,7 +10,7 @@ import { counted, escapeText, quote } from '../command/text.ts'
 import { messageOf } from '../errors.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import type { Bucket } from './buckets.ts'
-import type { Connection } from './connection.ts'
+import { type Connection, ReplacedError } from './connection.ts'
 import type { Environment } from './environment.ts'
 import { toUtf8 } from './input/decoding.ts'
 import { BrokenInput, type Notify } from './input/item.ts'
@@ -47,15 +47,33 @@ export interface Input {
   fraction?(): number | null
   /** Interrupts `items` while it waits. */
   stop?(): void
-  /** What the input adds to the summary, such as the keys that it has left out. */
-  summary?(): { readonly skipped: number; readonly json: object; readonly lines: readonly string[] }
+  summary?(): InputSummary
+}
+
+/** What an input adds to the summary. */
+export interface InputSummary {
+  /** The number of items that it has left out. */
+  readonly skipped: number
+  /** Reasons why it may have missed items that it cannot name. */
+  readonly problems: readonly string[]
+  /** Warnings that are known only at the end, such as counts. */
+  readonly warnings: readonly string[]
+  readonly json: object
+  readonly lines: readonly string[]
+}
+
+export interface ImportEnvironment extends Environment {
+  /** Until the result is disposed of, a request to end the process calls `listener` instead. */
+  readonly onInterrupt: (listener: () => void) => Disposable
 }
 
 /** The most that are listed; the rest are only counted. */
 const DUPLICATES_NAMED_MAX = 20
 const NOTICES_MAX = 100
+/** How long an interrupted import waits for the writes in flight. */
+const INTERRUPT_GRACE_MS = 3000
 
-export async function runImport(file: string, options: ImportOptions, env: Environment): Promise<void> {
+export async function runImport(file: string, options: ImportOptions, env: ImportEnvironment): Promise<void> {
   const input = { ...options, name: file, rule: keyRule(options, env) }
   const source = open(file, env)
   try {
@@ -145,7 +163,7 @@ export class Import {
   readonly #bucket: Bucket
   readonly #input: Input
   readonly #options: WriteOptions
-  readonly #env: Environment
+  readonly #env: ImportEnvironment
   readonly #tally: Tally
   readonly #stopwatch = new Stopwatch()
   readonly #seen = new SeenKeys()
@@ -154,8 +172,9 @@ export class Import {
   #collapsed = 0
   #notices = 0
   #broken: string | null = null
+  #isInterrupted = false
 
-  constructor(connection: Connection, bucket: Bucket, input: Input, options: WriteOptions, env: Environment) {
+  constructor(connection: Connection, bucket: Bucket, input: Input, options: WriteOptions, env: ImportEnvironment) {
     this.#connection = connection
     this.#bucket = bucket
     this.#input = input
@@ -186,10 +205,19 @@ export class Import {
         this.#input.stop?.()
       },
     })
+    const interruption = Promise.withResolvers<void>()
+    using _ = this.#env.onInterrupt(() => {
+      this.#interrupt(writer)
+      interruption.resolve()
+    })
     try {
-      await this.#feed(writer)
+      // A read of a named pipe cannot be cancelled.
+      await Promise.race([this.#feed(writer), interruption.promise])
       await writer.finish()
-      if (tally.failed === 0) await this.#connection.confirm()
+      if (tally.failed === 0 && !this.#isInterrupted) await this.#connection.confirm()
+    } catch (error) {
+      const isAborted = this.#isInterrupted && error instanceof CommandError && !(error instanceof ReplacedError)
+      if (!isAborted) throw error
     } finally {
       writer.stop()
       progress.stop()
@@ -197,12 +225,23 @@ export class Import {
     await this.#conclude()
   }
 
+  #interrupt(writer: BucketWriter): void {
+    this.#isInterrupted = true
+    writer.stop()
+    this.#input.stop?.()
+    setTimeout(() => this.#connection.abort(), INTERRUPT_GRACE_MS).unref()
+  }
+
+  get #mustStop(): boolean {
+    return this.#isInterrupted || this.#tally.mustStop
+  }
+
   /** Items that were read before a break in the input are still stored. */
   async #feed(writer: BucketWriter): Promise<void> {
     const notify = (notice: string): void => void (this.#notices++ < NOTICES_MAX && this.#env.warn(notice))
     try {
       for await (const entry of this.#input.items(notify)) {
-        if (this.#tally.mustStop) return
+        if (this.#mustStop) return
         this.#items++
         const { label } = entry
         if (entry.type === 'bad') this.#tally.add({ type: 'failed', reason: entry.reason }, () => label)
@@ -210,11 +249,11 @@ export class Import {
           if (entry.line !== undefined) this.#inspect(entry.record, entry.line)
           await writer.add(entry.record, label)
         }
-        if (this.#tally.mustStop) return
+        if (this.#mustStop) return
       }
     } catch (error) {
       if (!(error instanceof BrokenInput)) throw error
-      if (!this.#tally.mustStop) this.#broken = error.message
+      if (!this.#mustStop) this.#broken = error.message
     }
   }
 
@@ -235,36 +274,59 @@ export class Import {
   async #conclude(): Promise<void> {
     const { run = randomBytes(6).toString('hex') } = this.#options
     const bucket = this.#bucket.name
-    const { skipped = 0, json: more, lines = [] } = this.#input.summary?.() ?? {}
+    const { skipped = 0, problems = [], warnings = [], json: more, lines = [] } = this.#input.summary?.() ?? {}
     const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
     const { retries } = this.#connection
-    const [items, duplicates] = [this.#items + skipped, this.#duplicates]
-    if (items === 0 && this.#broken === null) this.#env.warn('the input holds no items')
-    if (this.#collapsed > 0)
-      this.#env.warn(
-        `${quote(bucket)} keeps no siblings, so ${counted(this.#collapsed, 'key')} got only the newest one`,
-      )
-    const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, retries }
+    const items = this.#items + skipped
+    const duplicates = this.#duplicates
+    // These were queued or in flight when the import stopped.
+    const unfinished = this.#items - stored - expired - failed
+    const earlyEnd = this.#earlyEnd()
+    const failure = this.#failureOf(skipped, problems)
+    if (items === 0 && failure === null) this.#env.warn('the input holds no items')
+    for (const warning of [...warnings, ...this.#lastWarnings()]) this.#env.warn(warning)
+    const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, unfinished, retries }
     const failures = Object.fromEntries(reasons)
-    const json = { bucket, run, ...counts, ...this.#stopwatch.json(stored), failures, ...more }
+    const complete = failure === null
+    const json = { bucket, run, complete, ...counts, ...this.#stopwatch.json(stored), failures, ...more }
     const details = [
       `${created} new`,
       `${stored - created} existing${unchanged > 0 ? ` (${unchanged} unchanged)` : ''}`,
       `${withSiblings} with siblings`,
       ...(duplicates > 0 ? [counted(duplicates, 'duplicate key')] : []),
       ...(expired > 0 ? [`${expired} expired`] : []),
+      ...(unfinished > 0 ? [`${unfinished} unfinished`] : []),
       `${retries} retries`,
       `${failed} failed`,
     ]
     const done = `${stored} of ${items} items imported into ${escapeText(bucket)} ${this.#stopwatch.describe(stored)}`
-    await this.#env.summarize(json, [`${done}: ${details.join(', ')}`, ...lines].join('\n  '))
-    if (failed === 0 && this.#broken === null) {
-      if (skipped > 0)
-        throw new CommandError(`import incomplete: all but ${counted(skipped, 'skipped key')} were copied`)
-      return
-    }
+    const ending = earlyEnd === null ? [] : [`${earlyEnd}, so the input may have more items`]
+    await this.#env.summarize(json, [`${done}: ${details.join(', ')}`, ...lines, ...ending].join('\n  '))
+    if (failure === null) return
     this.#tally.printReasons()
     if (this.#broken !== null) this.#env.note(`  the input is broken: ${this.#broken}`)
-    throw new CommandError('import incomplete; fix the cause and run it again: stored items are not written twice')
+    throw new CommandError(failure)
+  }
+
+  /** Why the input was not read to its end, or null if it was. */
+  #earlyEnd(): string | null {
+    if (this.#isInterrupted) return 'the import was interrupted'
+    if (this.#tally.mustStop) return 'the import stopped after too many failures'
+    return this.#broken === null ? null : 'reading failed'
+  }
+
+  /** The last line of an import that is not complete, or null if it is. */
+  #failureOf(skipped: number, problems: readonly string[]): string | null {
+    const again = 'run it again: stored items are not written twice'
+    if (this.#isInterrupted) return `import interrupted; ${again}`
+    if (this.#tally.failed > 0 || this.#broken !== null) return `import incomplete; fix the cause and ${again}`
+    if (problems.length > 0) return `import may be incomplete or out of date; fix the source's problems and ${again}`
+    return skipped > 0 ? `import incomplete: all but ${counted(skipped, 'skipped key')} were copied` : null
+  }
+
+  *#lastWarnings(): Generator<string> {
+    if (this.#notices > NOTICES_MAX) yield `${counted(this.#notices - NOTICES_MAX, 'more warning')} not shown`
+    if (this.#collapsed > 0)
+      yield `${quote(this.#bucket.name)} keeps no siblings, so ${counted(this.#collapsed, 'key')} got only the newest one`
   }
 }

@@ -1,6 +1,10 @@
 // `quorate import` against a fake node: retrying, counting and stopping. `test/transfer/input.test.ts` covers the readers,
 // and `test/integration/transfer.test.ts` what ends up in a real cluster.
 
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { Packr } from 'msgpackr'
 import { expect, onTestFinished, test } from 'vitest'
 import {
@@ -13,6 +17,7 @@ import {
   type RunOptions,
   type Seen,
 } from './fake-node.ts'
+import { WITHIN_MS } from './started-node.ts'
 
 async function importText(
   reply: (request: Seen) => Reply,
@@ -41,7 +46,7 @@ test('a write is retried with the same idempotency key, which no other run uses'
   const { status, summary, puts } = await importText(reply, keys(100), '--run r1')
   expect([status, summary]).toMatchObject([
     0,
-    { run: 'r1', items: 100, stored: 100, created: 100, failed: 0, retries: 3 },
+    { run: 'r1', complete: true, items: 100, stored: 100, created: 100, failed: 0, retries: 3 },
   ])
   expect(new Set(puts.map(({ url, headers }) => `${url} ${String(headers['idempotency-key'])}`)).size).toBe(100)
   const again = await importText(created, keys(100), '--run r1')
@@ -59,16 +64,63 @@ test('a refusal and a bad item are reported with their lines, and are not retrie
 test('it gives up after --retry-for, and stops at --failures-max although its input stays open', async () => {
   const flags = '--retry-for 0 --failures-max 5 --concurrency 1'
   const ran = await importText(() => problem(503, 'quorum-not-met'), keys(50), flags)
-  expect([ran.status, ran.summary]).toMatchObject([1, { stored: 0, failed: 5 }])
+  expect([ran.status, ran.summary]).toMatchObject([1, { complete: false, stored: 0, failed: 5 }])
   const open = await importText(() => problem(503, 'quorum-not-met'), '{"key":"k"}\n'.repeat(5), flags, {
     stdinStaysOpen: true,
   })
   expect([open.status, open.stderr]).toEqual([1, expect.stringContaining('stopped at --failures-max 5')])
 })
 
+test('the summary of an import that stops early accounts for every item that it has read', async () => {
+  const { summary } = await importText(
+    () => problem(413, 'value-too-large'),
+    keys(50),
+    '--failures-max 1 --concurrency 4',
+  )
+  const { items, failed, unfinished } = summary as { items: number; failed: number; unfinished: number }
+  expect(unfinished).toBeGreaterThan(0)
+  expect(failed + unfinished).toBe(items)
+})
+
+test.each([
+  ['SIGINT', 'stores', { items: 2, stored: 2, unfinished: 0 }],
+  ['SIGTERM', 'is gone', { items: 2, stored: 0 }],
+] as const)(
+  'after %s, with a node that %s, it reports what it has stored and fails',
+  { timeout: WITHIN_MS },
+  async (signal, state, counts) => {
+    const node = await fakeCluster(() => (state === 'stores' ? created() : problem(503, 'quorum-not-met')))
+    onTestFinished(() => node.close())
+    const words = `import - --bucket b --json --retry-for 1h --url ${node.url}`.split(' ')
+    const child = spawn(process.execPath, [join(import.meta.dirname, '../../src/main.ts'), ...words])
+    onTestFinished(() => void child.kill('SIGKILL'))
+    const ended = Promise.all([once(child, 'exit'), text(child.stdout), text(child.stderr)])
+    child.stdin.write('{"key":"a"}\n{"key":"b"}\n{"key":"cut')
+    const keysSent = (): number =>
+      new Set(node.seen.filter(({ method }) => method === 'PUT').map(({ url }) => url)).size
+    await expect.poll(keysSent, { timeout: WITHIN_MS }).toBe(2)
+    if (state === 'is gone') await node.close()
+    child.kill(signal)
+    const [[status], stdout, stderr] = await ended
+    expect([status, stderr]).toEqual([1, expect.stringContaining('import interrupted')])
+    expect(JSON.parse(stdout)).toMatchObject({ complete: false, ...counts })
+  },
+)
+
+test('warnings that are not shown are counted', async () => {
+  const { stderr } = await importText(created, `key,n\n${'key,n\n'.repeat(103)}a,b\n`)
+  expect(stderr).toContain('3 more warnings not shown')
+})
+
+test('--quote none reads each line of a table as a row, and does not apply to JSON', async () => {
+  const rows = 'key\ttext\na\t"Wait.\nb\tWe go."\n'
+  expect(await importText(created, rows, '--quote none')).toMatchObject({ summary: { stored: 2 }, stderr: '' })
+  expect(await importText(created, rows, '--quote none --format jsonl')).toMatchObject({ status: 2, puts: [] })
+})
+
 test('a truncated file is reported after the items before the break are stored', async () => {
   const { status, summary, stderr } = await importText(created, '[{"key":"a"},{"key":')
-  expect([status, summary]).toMatchObject([1, { stored: 1 }])
+  expect([status, summary]).toMatchObject([1, { complete: false, stored: 1 }])
   expect(stderr).toContain('the array does not end')
 })
 

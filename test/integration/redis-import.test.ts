@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -18,6 +18,11 @@ import { servedNode } from '../transfer/served-node.ts'
 
 const KEYS = Number(process.env['QUORATE_IMPORT_KEYS'] ?? 2500)
 const VALUE_BYTES_MAX = 100_000
+/** A user with the least rights that an import needs. */
+const READER = 'ACL SETUSER reader on >s3cret ~* +@read +select'
+/** For imports whose keys no test looks at. */
+const SCRATCH = ['--bucket', 'redis-9']
+const eventually = (read: () => Promise<Wire>) => expect.poll(read, { timeout: 60_000 })
 const binary = (text: string): Buffer => Buffer.from(text, 'latin1')
 
 let cluster: TestCluster
@@ -64,6 +69,37 @@ async function proxyTo(port: number, before: (text: string) => Promise<unknown>)
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void server.close())
   return `127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+/** Awaits `action` before the import's first SCAN. */
+function proxyBeforeScan(port: number, action: () => Promise<unknown>): Promise<string> {
+  let acting: Promise<unknown> | undefined
+  return proxyTo(port, async (text) => {
+    if (text.includes('SCAN')) await (acting ??= action())
+  })
+}
+
+type IssueOptions = Parameters<typeof issue>[1]
+
+function forName(name: string): IssueOptions {
+  return { extensions: [{ name: 'subjectAltName', altNames: [{ type: 2, value: name }] }] }
+}
+
+/** One certificate of a new authority, with the flags that let a Redis serve it, and an import trust or present it. */
+async function certificateFiles(options: IssueOptions) {
+  const authority = await newAuthority()
+  const { cert, key } = await issue(authority, options)
+  const directory = scratchDirectory()
+  const path = (name: string): string => join(directory, name)
+  for (const [name, text] of Object.entries({ cert, key, both: `${key}\n${cert}`, ca: authority.cert }))
+    writeFileSync(path(name), text)
+  const files = ['--tls-cert-file', path('cert'), '--tls-key-file', path('key'), '--tls-ca-cert-file', path('ca')]
+  return {
+    path,
+    serving: (tlsPort: number): Word[] => ['--tls-port', tlsPort, ...files],
+    trusting: ['--tls-ca', path('ca')],
+    presenting: ['--source-tls-cert', path('cert'), '--source-tls-key', path('key')],
+  }
 }
 
 /** The commands that create a key, and the one that reads it. */
@@ -150,9 +186,10 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
       'Quorate lacks the type list': { count: 1, keys: ['list\\x1b\\xff'] },
       [sizes]: { count: 4, keys: expect.arrayContaining(['long', 'many', 'wide', 'escaped']) as unknown },
     }
+    const differences = { 'an expiry beyond 100 years, which is shortened to that': { count: 1, keys: ['fits'] } }
     for (const _ of ['first', 'after its own commands']) {
       const report = JSON.parse((await runImport(url, '--dry-run', '--json')).stdout) as Record<string, unknown>
-      expect(report).toMatchObject({ bucket: 'redis-2', keys: 1, skipped: 6, skips })
+      expect(report).toMatchObject({ bucket: 'redis-2', keys: 1, skipped: 6, skips, differences })
       expect(report['unsupportedCommands']).toEqual({ rpush: 1, 'client|list': 1 })
     }
     expect(await (await fetch(`${cluster.urls[0]}/v1/buckets`)).text()).not.toContain('redis-2')
@@ -238,29 +275,303 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
     })
   })
 
-  test('reads every primary of a cluster', async () => {
-    const start = () => startRedis((busPort) => ['--cluster-enabled', 'yes', '--cluster-port', busPort])
-    const [one, two] = await Promise.all([start(), start()])
-    await one.client.pipeline('CLUSTER ADDSLOTSRANGE 0 8191', `CLUSTER MEET 127.0.0.1 ${two.port} ${two.sparePort}`)
-    await two.client.send('CLUSTER', 'ADDSLOTSRANGE', 8192, 16383)
-    await expect.poll(() => one.client.send('SET', 'b', 1), { timeout: 60_000 }).toBe('+OK')
-    await expect.poll(() => two.client.send('SET', 'a', 1), { timeout: 60_000 }).toBe('+OK')
-    expect(await runImport(one.url, '--bucket', 'redis-6')).toMatchObject({ status: 0, stderr: saying('2 primaries') })
-    expect(await scanAll([await ours(6)])).toEqual(['a', 'b'])
+  test.each([
+    ['INFO', ''],
+    ['SELECT, for a user who may not run INFO', 'reader:s3cret@'],
+  ])('names the other databases that have keys, by %s', async (_, login) => {
+    const { client, port } = await startRedis()
+    await client.pipeline(READER, 'MSET a 1 b 2', 'SELECT 3', 'SET c 1', 'SELECT 15', 'SET d 1')
+    const url = `redis://${login}127.0.0.1:${port}/3`
+    const warning = saying('other databases are not copied: database 0 (2 keys), database 15 (1 key)')
+    const { status, stdout, stderr } = await runImport(url, '--bucket', 'redis-8', '--json')
+    expect([status, stderr]).toEqual([0, warning])
+    expect(JSON.parse(stdout)).toMatchObject({ complete: true, stored: 1, otherDatabases: { 0: 2, 15: 1 } })
+    expect(await scanAll([await ours(8)])).toEqual(['c'])
+    expect(await runImport(url, '--dry-run')).toMatchObject({ status: 0, stderr: warning })
   })
 
-  test('verifies the certificate of a source with TLS', async () => {
-    const [authority, directory] = [await newAuthority(), scratchDirectory()]
-    const path = (name: string): string => join(directory, name)
-    for (const [name, text] of Object.entries({ ...(await issue(authority)), ca: authority.cert }))
-      writeFileSync(path(name), text)
-    const files = ['--tls-cert-file', path('cert'), '--tls-key-file', path('key'), '--tls-auth-clients', 'no']
-    const { client, sparePort } = await startRedis((tlsPort) => ['--tls-port', tlsPort, ...files])
-    await client.send('SET', 'k', 'v')
-    const url = `rediss://127.0.0.1:${sparePort}`
-    expect(await runImport(url)).toMatchObject({ status: 1, stderr: saying(/certificate.*--tls-ca/) })
-    expect(await runImport(url, '--tls-ca', path('ca'))).toMatchObject({ status: 0 })
-    expect(await (await ours(0)).send('GET', 'k')).toBe('$v')
+  test.each([
+    ['RENAME a b', 0, 'was written to during the import'],
+    ['SWAPDB 0 1', 1, 'ran SWAPDB during the import'],
+    ['FLUSHALL', 1, 'ran FLUSHALL during the import'],
+  ])('says that the source ran "%s" meanwhile', async (command, status, message) => {
+    const { client, port } = await startRedis()
+    await client.send('SET', 'a', 1)
+    const host = await proxyBeforeScan(port, () => client.pipeline(command))
+    expect(await runImport(`redis://${host}`, ...SCRATCH)).toMatchObject({ status, stderr: saying(message) })
+  })
+
+  describe('from a replica', () => {
+    async function startPair() {
+      const primary = await startRedis(() => ['--repl-diskless-sync-delay', 0])
+      // After a failover, the old primary must not start to load a snapshot while it is read.
+      const replica = await startRedis(() => [
+        '--replicaof',
+        '127.0.0.1',
+        primary.port,
+        '--repl-diskless-sync-delay',
+        600,
+      ])
+      await primary.client.send('SET', 'k', 'v')
+      await eventually(() => replica.client.send('GET', 'k')).toBe('$v')
+      const cutLink = async (): Promise<void> => {
+        await primary.stop()
+        await eventually(() => replica.client.send('INFO', 'replication')).toContain('master_link_status:down')
+      }
+      return { primary, replica, cutLink }
+    }
+
+    test('succeeds while its link is up, and copies but fails once it is down', async () => {
+      const { replica, cutLink } = await startPair()
+      expect(await runImport(replica.url, ...SCRATCH)).toMatchObject({ status: 0, stderr: '' })
+      await cutLink()
+      const { status, stdout, stderr } = await runImport(replica.url, ...SCRATCH, '--json')
+      expect([status, stderr]).toEqual([1, saying(/link to its primary is down.*may be incomplete or out of date/s)])
+      expect(JSON.parse(stdout)).toMatchObject({ complete: false, stored: 1, problems: [saying('stale')] })
+      await replica.client.pipeline(READER)
+      expect(await runImport(`redis://reader:s3cret@127.0.0.1:${replica.port}`, ...SCRATCH)).toMatchObject({
+        stderr: saying('is a replica and refuses INFO'),
+      })
+      await replica.client.send('CONFIG', 'SET', 'replica-serve-stale-data', 'no')
+      expect(await runImport(replica.url, ...SCRATCH)).toEqual({ status: 1, stdout: '', stderr: saying('MASTERDOWN') })
+    })
+
+    test('fails if the link goes down during the scan', async () => {
+      const { replica, cutLink } = await startPair()
+      const host = await proxyBeforeScan(replica.port, cutLink)
+      expect(await runImport(`redis://${host}`, ...SCRATCH)).toMatchObject({ status: 1, stderr: saying('went down') })
+    })
+
+    test('fails if a failover makes the source a replica during the scan', async () => {
+      const { primary, replica } = await startPair()
+      const host = await proxyBeforeScan(primary.port, async () => {
+        await replica.client.send('REPLICAOF', 'NO', 'ONE')
+        await primary.client.send('REPLICAOF', '127.0.0.1', replica.port)
+      })
+      expect(await runImport(`redis://${host}`, ...SCRATCH)).toMatchObject({ status: 1, stderr: saying('failover') })
+    })
+  })
+
+  describe('from a cluster', () => {
+    const SLOT_OF_A = 15495
+    const start = (...flags: Word[]) =>
+      startRedis((busPort) => ['--cluster-enabled', 'yes', '--cluster-port', busPort, ...flags])
+    type Node = Awaited<ReturnType<typeof start>>
+    const idOf = async ({ client }: Node): Promise<string> => String(await client.send('CLUSTER', 'MYID')).slice(1)
+
+    /** Gives each node its range of slots, if it has one, and waits until both know all about each other. */
+    async function connectNodes(one: Node, two: Node, ...ranges: string[]): Promise<void> {
+      for (const [at, range] of ranges.entries())
+        await [one, two][at]?.client.pipeline(`CLUSTER ADDSLOTSRANGE ${range}`)
+      await one.client.send('CLUSTER', 'MEET', '127.0.0.1', two.port, two.sparePort)
+      for (const { client } of [one, two]) {
+        await eventually(() => client.send('CLUSTER', 'NODES')).toMatch(/^(?:.* (?:myself,)?master .*\n){2}$/)
+        await eventually(() => client.send('CLUSTER', 'INFO')).toContain('cluster_state:ok')
+      }
+    }
+
+    async function openSlot(from: Node, to: Node, ...keys: string[]): Promise<void> {
+      const replies = [
+        await to.client.send('CLUSTER', 'SETSLOT', SLOT_OF_A, 'IMPORTING', await idOf(from)),
+        await from.client.send('CLUSTER', 'SETSLOT', SLOT_OF_A, 'MIGRATING', await idOf(to)),
+        await from.client.send('MIGRATE', '127.0.0.1', to.port, '', 0, 60_000, 'KEYS', ...keys),
+      ]
+      expect(replies).toEqual(['+OK', '+OK', '+OK'])
+    }
+
+    test('reads every primary, also for a user who may not run CLUSTER NODES', async () => {
+      const [one, two] = await Promise.all([start(), start()])
+      await connectNodes(one, two, '0 8191', '8192 16383')
+      await one.client.pipeline('SET b 1', `${READER} +cluster|slots`)
+      await two.client.pipeline('SET a 1', `${READER} +cluster|slots`)
+      expect(await runImport(one.url, '--bucket', 'redis-6')).toMatchObject({
+        status: 0,
+        stderr: 'the source is a cluster, so its 2 primaries are read in turn\n',
+      })
+      expect(await scanAll([await ours(6)])).toEqual(['a', 'b'])
+      expect(await runImport(`redis://reader:s3cret@127.0.0.1:${one.port}`, ...SCRATCH)).toEqual({
+        status: 0,
+        stdout: saying('2 of 2'),
+        stderr: saying('allow +cluster|nodes'),
+      })
+      await two.stop()
+      expect(await runImport(one.url, ...SCRATCH)).toMatchObject({
+        status: 1,
+        stderr: saying(`${two.port}: connection refused; the cluster announces this address`),
+      })
+    })
+
+    test('names an open slot and the keys that have moved, also to a primary without slots', async () => {
+      const [old, added] = await Promise.all([start(), start()])
+      await connectNodes(old, added, '0 16383')
+      await old.client.send('MSET', '{a}stays', 1, '{a}moves', 2)
+      expect(await runImport(old.url, ...SCRATCH)).toMatchObject({ status: 0, stdout: saying('2 of 2') })
+      await openSlot(old, added, '{a}moves')
+      const expected = {
+        status: 1,
+        stdout: saying(/^1 of 2 .*migrating slot 15495/s),
+        stderr: saying('key "{a}moves" is skipped: its slot belongs to another node'),
+      }
+      expect(await runImport(old.url, ...SCRATCH)).toEqual(expected)
+      // Now only the new primary knows about the migration.
+      await old.client.send('CLUSTER', 'SETSLOT', SLOT_OF_A, 'STABLE')
+      expect(await runImport(old.url, ...SCRATCH)).toEqual(expected)
+    })
+
+    test('fails if a slot moves during the scan to a primary that was read already', async () => {
+      const [one, two] = await Promise.all([start(), start()])
+      await connectNodes(one, two, '0 8191', '8192 16383')
+      await two.client.send('SET', 'a', 1)
+      const host = await proxyBeforeScan(two.port, async () => {
+        await openSlot(two, one, 'a')
+        for (const { client } of [one, two]) await client.send('CLUSTER', 'SETSLOT', SLOT_OF_A, 'NODE', await idOf(one))
+      })
+      const [, proxyPort = ''] = host.split(':')
+      await two.client.send('CONFIG', 'SET', 'cluster-announce-port', proxyPort)
+      await eventually(() => one.client.send('CLUSTER', 'NODES')).toContain(`${host}@`)
+      expect(await runImport(one.url, ...SCRATCH)).toEqual({
+        status: 1,
+        stdout: saying(/^0 of 0 .*slots of the cluster changed.*ran (MIGRATE|RESTORE-ASKING)/s),
+        stderr: saying('may be incomplete'),
+      })
+    })
+
+    test('names the slots that no primary serves', async () => {
+      const { client, url } = await start('--cluster-require-full-coverage', 'no')
+      expect(await runImport(url, ...SCRATCH)).toMatchObject({ status: 1, stderr: saying('serves slots 0-16383') })
+      await client.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16000)
+      await eventually(() => client.send('SET', 'a', 1)).toBe('+OK')
+      expect(await runImport(url, ...SCRATCH)).toMatchObject({
+        status: 1,
+        stdout: saying(/^1 of 1 .*no primary serves slots 0, 16001-16383/s),
+      })
+    })
+
+    test('accepts the certificate of the given name from nodes that announce addresses', async () => {
+      const files = await certificateFiles(forName('localhost'))
+      const startWithTls = async () => {
+        const { port: tlsPort, release } = await reservePorts()
+        onTestFinished(release)
+        return { ...(await start('--tls-cluster', 'yes', ...files.serving(tlsPort))), tlsPort }
+      }
+      const [one, two] = await Promise.all([startWithTls(), startWithTls()])
+      await connectNodes(one, two, '0 8191', '8192 16383')
+      await one.client.send('SET', 'b', 1)
+      await two.client.send('SET', 'a', 1)
+      for (const [host, ...flags] of [['localhost'], ['127.0.0.1', '--source-tls-name', 'localhost']])
+        expect(
+          await runImport(
+            `rediss://${host}:${one.tlsPort}`,
+            ...files.trusting,
+            ...files.presenting,
+            ...flags,
+            ...SCRATCH,
+          ),
+        ).toMatchObject({ status: 0, stdout: saying('2 of 2') })
+    })
+  })
+
+  describe('with TLS', () => {
+    async function startWithTls(options: IssueOptions, ...flags: Word[]) {
+      const files = await certificateFiles(options)
+      const redis = await startRedis((tlsPort) => [...files.serving(tlsPort), ...flags])
+      await redis.client.send('SET', 'k', 'v')
+      return { ...files, port: redis.port, tlsPort: redis.sparePort, url: `rediss://127.0.0.1:${redis.sparePort}` }
+    }
+    const failing = (message: RegExp | string, status = 1): Ran =>
+      ({ status, stdout: '', stderr: saying(message) }) as Ran
+
+    test('verifies the issuer of the certificate, and tells the two kinds of port apart', async () => {
+      const { url, tlsPort, trusting } = await startWithTls({}, '--tls-auth-clients', 'no')
+      expect(await runImport(url)).toEqual(failing(/not trusted.*--tls-ca/))
+      expect(await runImport(url, ...(await certificateFiles({})).trusting)).toEqual(failing('lacks its issuer'))
+      expect(await runImport(`redis://127.0.0.1:${tlsPort}`)).toEqual(failing('use rediss://'))
+      expect(await runImport(`rediss://${new URL(cluster.node(0).url).host}`)).toEqual(failing('does not speak TLS'))
+      expect(await runImport(url, ...trusting)).toMatchObject({ status: 0 })
+      expect(await (await ours(0)).send('GET', 'k')).toBe('$v')
+    })
+
+    test('accepts another name from --source-tls-name, or else from --tls-name', async () => {
+      const { url, trusting } = await startWithTls(forName('cache.example'), '--tls-auth-clients', 'no')
+      const importWith = (flags: string): Promise<Ran> => runImport(url, ...trusting, ...SCRATCH, ...flags.split(' '))
+      for (const flags of ['--quiet', '--tls-name other', '--tls-name cache.example --source-tls-name other'])
+        expect(await importWith(flags)).toEqual(failing(/another name \("cache.example"\).*--source-tls-name/))
+      for (const flags of ['--tls-name cache.example', '--tls-name other --source-tls-name one,cache.example'])
+        expect(await importWith(flags)).toMatchObject({ status: 0 })
+    })
+
+    test('accepts a common name that is no host name, and refuses a certificate that has expired', async () => {
+      const plain = await startWithTls({ extensions: [{ name: 'basicConstraints', cA: false }] })
+      const flags = [...plain.trusting, ...plain.presenting, ...SCRATCH]
+      const [, name = ''] = /another name \("(node \d+)"\)/.exec((await runImport(plain.url, ...flags)).stderr) ?? []
+      expect(await runImport(plain.url, ...flags, '--source-tls-name', name)).toMatchObject({ status: 0 })
+      const old = await startWithTls({ notBeforeDate: new Date('2020-01-01'), notAfterDate: new Date('2021-01-01') })
+      expect(await runImport(old.url, ...old.trusting)).toEqual(failing(/not valid now.*expired/))
+    })
+
+    test.each(['TLSv1.2', 'TLSv1.3'])(
+      'presents a client certificate in %s, and explains a refusal',
+      async (version) => {
+        const { url, trusting, presenting, path } = await startWithTls({}, '--tls-protocols', version)
+        const importWith = (...flags: string[]): Promise<Ran> => runImport(url, ...trusting, ...SCRATCH, ...flags)
+        expect(await importWith(...presenting)).toMatchObject({ status: 0 })
+        expect(await importWith('--source-tls-cert', path('both'))).toMatchObject({ status: 0 })
+        expect(await importWith()).toEqual(failing(/requires a client certificate.*--source-tls-cert/))
+        const foreign = await certificateFiles({})
+        expect(await importWith(...foreign.presenting)).toEqual(failing('refused the client certificate'))
+      },
+    )
+
+    test('refuses options for TLS that cannot work', async () => {
+      const [{ path, presenting }, other] = [await certificateFiles({}), await certificateFiles({})]
+      const { port, release } = await reservePorts()
+      onTestFinished(release)
+      const url = `rediss://127.0.0.1:${port}`
+      for (const [message, source, ...flags] of [
+        ['starts with rediss://', `redis://127.0.0.1:${port}`, ...presenting],
+        ['starts with rediss://', '-', '--source-tls-name', 'name'],
+        ['needs its certificate', url, '--source-tls-key', path('key')],
+        ['has no private key', url, '--source-tls-cert', path('cert')],
+        ['has no certificate', url, '--source-tls-cert', path('key')],
+        ['cannot read', url, '--source-tls-cert', path('missing')],
+        ['does not match', url, '--source-tls-cert', path('cert'), '--source-tls-key', other.path('key')],
+      ] as const)
+        expect(await runImport(source, ...flags)).toEqual(failing(message, 2))
+    })
+  })
+
+  test('gives the cause when the source has no room for a client, or no password', async () => {
+    const { client, port, url } = await startRedis()
+    const withPassword = `redis://:s3cret@127.0.0.1:${port}`
+    expect(await runImport(withPassword)).toMatchObject({ status: 1, stderr: saying('it has no password') })
+    await client.send('CONFIG', 'SET', 'maxclients', 1)
+    for (const source of [url, withPassword])
+      expect(await runImport(source)).toMatchObject({ status: 1, stderr: saying('max number of clients') })
+  })
+
+  test("the guide's recipe for an RDB file leaves the file as it is", async () => {
+    const { client, directory, stop } = await startRedis()
+    await client.pipeline('SET k v', 'SAVE')
+    await stop()
+    const dump = join(directory, 'dump.rdb')
+    const before = [statSync(dump).ino, readFileSync(dump)]
+    const guide = readFileSync(join(import.meta.dirname, '../../docs/guides/from-redis.md'), 'utf8')
+    const [recipe = ''] = /^redis-server .*/m.exec(guide) ?? []
+    expect((await runImport(dump)).stderr).toContain(recipe.replace('dump.rdb', 'FILE'))
+    const { port, release } = await reservePorts()
+    const command = `exec ${recipe.replace('6390', String(port)).replace('FOLDER', directory)}`
+    const child = spawn('sh', ['-c', command], { env: TOOLS_ENV, stdio: 'ignore' })
+    const exited = once(child, 'exit')
+    onTestFinished(() => (child.kill('SIGKILL'), exited.then(release)))
+    const served = await clientAt(port)
+    await eventually(() => served.send('PING')).toBe('+PONG')
+    expect(await runImport(`redis://127.0.0.1:${port}`, ...SCRATCH)).toMatchObject({
+      status: 0,
+      stdout: saying('1 of 1'),
+    })
+    child.kill('SIGINT')
+    await exited
+    expect([statSync(dump).ino, readFileSync(dump)]).toEqual(before)
   })
 
   test('refuses a bucket that cannot be a database, and explains an RDB file', async () => {

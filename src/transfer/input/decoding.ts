@@ -16,7 +16,7 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string])[] = [
   [/^(28b52ffd|fd377a58)/, 'compressed with zstd or xz; unpack it first'],
   [
     /^(5245444953(3\d){4}|56414c4b4559(3\d){3})f[5-9a-f]/,
-    'a Redis snapshot (RDB); serve it with "redis-server --port 6390 --dir FOLDER --dbfilename FILE", and then run "quorate import redis://127.0.0.1:6390"',
+    'a Redis snapshot (RDB); serve it with "redis-server --port 6390 --bind 127.0.0.1 --save \'\' --dir FOLDER --dbfilename FILE", and then run "quorate import redis://127.0.0.1:6390"',
   ],
 ]
 

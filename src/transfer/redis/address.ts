@@ -1,6 +1,7 @@
 // Reads the URL of a Redis. No message repeats the URL, because a mistyped one can have its password in any part.
 
 import { UsageError } from '../../command/exit-status.ts'
+import { type TlsCredentials, type TlsSettings, tlsSettingsOf, tlsSettingsOfNode } from './tls.ts'
 
 export interface RedisAddress {
   readonly host: string
@@ -8,17 +9,19 @@ export interface RedisAddress {
   readonly database: number
   /** The arguments of AUTH, if any. */
   readonly login: readonly Buffer[]
-  /** Null without TLS. `ca` is trusted in addition to the usual certificates. */
-  readonly tls: { readonly ca: string | undefined } | null
+  /** Null without TLS. */
+  readonly tls: TlsSettings | null
+  /** Whether it comes from a cluster instead of the user. */
+  readonly isAnnounced: boolean
 }
 
-export interface RedisCredentials {
+export interface RedisCredentials extends TlsCredentials {
   /** Applies if the URL has none. */
   readonly password: string | undefined
-  readonly ca: string | undefined
 }
 
-export function addressOf(text: string, { password, ca }: RedisCredentials): RedisAddress {
+export function addressOf(text: string, credentials: RedisCredentials): RedisAddress {
+  const { password } = credentials
   const url = /^rediss?:\/\//i.test(text) ? URL.parse(text) : null
   const database = /^\/?(\d{0,9})\/?$/.exec(url?.pathname ?? '')?.[1]
   if (!url?.hostname || database === undefined || /[?#]/.test(text))
@@ -28,13 +31,27 @@ export function addressOf(text: string, { password, ca }: RedisCredentials): Red
   // As in redis-cli, a single word before the "@" is the password, unless one is given apart.
   const words = [url.username, url.password].filter((word) => word !== '').map(percentDecoded)
   if (url.password === '' && password) words.push(Buffer.from(password))
+  const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
   return {
-    host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
+    host,
     port: Number(url.port || 6379),
     database: Number(database),
     login: words,
-    tls: url.protocol === 'rediss:' ? { ca } : null,
+    tls: url.protocol === 'rediss:' ? tlsSettingsOf(host, credentials) : null,
+    isAnnounced: false,
   }
+}
+
+/** A node that the cluster at `seed` announces. Without a host of its own, it has that of `seed`. */
+export function addressOfNode(
+  seed: RedisAddress,
+  announcedHost: string | null | undefined,
+  port: number,
+  hostName: string | undefined,
+): RedisAddress {
+  const host = announcedHost || seed.host
+  if (host === seed.host && port === seed.port) return seed
+  return { ...seed, host, port, tls: seed.tls && tlsSettingsOfNode(seed.tls, host, hostName), isAnnounced: true }
 }
 
 export function nameOf({ host, port }: RedisAddress): string {

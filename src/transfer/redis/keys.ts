@@ -1,6 +1,6 @@
-// Reads the keys of one Redis server as records. A page of SCAN takes four steps: the types, the lengths, the memory of
-// the collections, and the values with their expiries. The middle two spare the source from serializing a huge value,
-// and bound what it has to buffer.
+// Reads the keys of one Redis server as records. A page of SCAN takes five steps: the types, the lengths, the memory of
+// the collections, the values with their expiries, and the expiries of hash fields. The second and third spare the
+// source from serializing a huge value, and bound what it has to buffer.
 //
 // The server keeps running, so a key may vanish or change its type between any two steps. It is then left out, or read
 // again from the first step.
@@ -16,7 +16,13 @@ import { OVERSIZED, type RedisCommand, RedisError, type RedisReply } from './soc
 
 /** `key` is a binary string. */
 export type KeyOutcome = { readonly key: string } & (
-  | { readonly type: 'record'; readonly kind: string; readonly record: KeyRecord }
+  | {
+      readonly type: 'record'
+      readonly kind: string
+      readonly record: KeyRecord
+      /** What the key has and the record lacks. Each completes "the key has". */
+      readonly differences: readonly string[]
+    }
   | { readonly type: 'skipped'; readonly reason: string }
   | { readonly type: 'vanished' | 'changed' }
 )
@@ -69,6 +75,16 @@ const MEMBER_BYTES = { jsonMin: 3, overheadMax: 250 }
 const EXPANSION_MAX = 4
 /** A day less than a node accepts, since its clock may be behind. */
 const TTL_MS_MAX = (TTL_SECONDS_MAX - 86_400) * 1000
+
+const FIELDS_EXPIRE = 'hash fields that expire in Redis and never expire in the copy'
+const FIELDS_UNCHECKED = 'hash fields that never expire in the copy, but may in Redis, which refused HPTTL'
+const EXPIRY_SHORTENED = 'an expiry beyond 100 years, which is shortened to that'
+/** What the errors of a cluster mean for a key that SCAN has returned. */
+const CLUSTER_ERRORS: ReadonlyMap<string, string> = new Map([
+  ['MOVED', 'its slot belongs to another node, as in a resharding or after a failover'],
+  ['ASK', 'its slot is migrating, and it has left its node'],
+  ['CLUSTERDOWN', 'the cluster is down, or no node serves its slot'],
+])
 
 export async function* readKeys(server: RedisServer, options: KeyOptions): AsyncGenerator<KeyOutcome, void> {
   const match = options.match === undefined ? [] : ['MATCH', Buffer.from(options.match).toString('latin1')]
@@ -151,6 +167,12 @@ async function readValues(
   const expiry = server.hasExpireTime ? 'PEXPIRETIME' : 'PTTL'
   const commands = group.flatMap(({ key, kind }) => [kind.read(key), [expiry, key]])
   const replies = await server.ask(commands, EXPANSION_MAX * options.valueBytesMax)
+  const hashes = new Map<string, string[]>()
+  for (const [at, { key, name }] of group.entries()) {
+    const value = replies[2 * at]
+    if (name === 'hash' && Array.isArray(value) && value.length > 0) hashes.set(key, value as string[])
+  }
+  const fieldTtls = await readFieldTtls(server, hashes)
   return group.map(({ key, name, kind }, at): KeyOutcome => {
     const [value, time] = replies.slice(2 * at, 2 * at + 2) as [
       string | string[] | null | RedisError,
@@ -162,18 +184,61 @@ async function readValues(
     if (time === -2 || words.length === 0) return { key, type: time === -2 ? 'vanished' : 'changed' }
     const { bytes, contentType } = kind.encode(words)
     if (bytes.length > options.valueBytesMax) return outcomeOf(key, OVERSIZED, options)
-    const expiresAtMs =
-      time === -1 ? null : Math.min(expiry === 'PTTL' ? askedAtMs + time : time, askedAtMs + TTL_MS_MAX)
+
+    const differences: string[] = []
+    const ttls = fieldTtls.get(key)
+    if (ttls === 'changed') return { key, type: 'changed' }
+    if (ttls === 'some') differences.push(FIELDS_EXPIRE)
+    if (ttls === 'refused') differences.push(FIELDS_UNCHECKED)
+    let expiresAtMs: number | null = null
+    if (time !== -1) {
+      const wantedMs = expiry === 'PTTL' ? askedAtMs + time : time
+      expiresAtMs = Math.min(wantedMs, askedAtMs + TTL_MS_MAX)
+      if (expiresAtMs < wantedMs) differences.push(EXPIRY_SHORTENED)
+    }
     const values = [{ bytes: Buffer.from(bytes), contentType, contentEncoding: null, meta: [], expiresAtMs }]
-    return { key, type: 'record', kind: name, record: { key: storedNameOf(key), values } }
+    return { key, type: 'record', kind: name, record: { key: storedNameOf(key), values }, differences }
   })
+}
+
+/** Which fields of a hash expire. `changed` means that the key has to be read again. */
+type FieldTtls = 'none' | 'some' | 'refused' | 'changed'
+
+/** `hashes` has each key's reply to HGETALL. The result is empty if the server has no fields that expire. */
+async function readFieldTtls(
+  server: RedisServer,
+  hashes: ReadonlyMap<string, readonly string[]>,
+): Promise<Map<string, FieldTtls>> {
+  if (!server.hasFieldExpiry) return new Map()
+  const commands = [...hashes].map(([key, words]) => {
+    const fields = words.filter((_, at) => at % 2 === 0)
+    return ['HPTTL', key, 'FIELDS', fields.length, ...fields]
+  })
+  const replies = await server.ask(commands)
+  const isUnknown = (reply: RedisReply): boolean =>
+    reply instanceof RedisError && /^ERR (?:unknown|unsupported) command/i.test(reply.text)
+  if (!replies.some(isUnknown)) return new Map([...hashes.keys()].map((key, at) => [key, fieldTtlsOf(replies[at])]))
+  server.hasFieldExpiry = false
+  return new Map()
+}
+
+/** HPTTL answers -1 for a field that does not expire, and -2 for one that is gone, perhaps because it has expired. */
+function fieldTtlsOf(reply: RedisReply | undefined): FieldTtls {
+  if (reply instanceof RedisError)
+    return reply.code === 'WRONGTYPE' || CLUSTER_ERRORS.has(reply.code) ? 'changed' : 'refused'
+  if (!Array.isArray(reply) || reply.every((ttl) => ttl === -2)) return 'changed'
+  return reply.every((ttl) => ttl === -1) ? 'none' : 'some'
 }
 
 function outcomeOf(key: string, error: RedisError, { valueBytesMax }: KeyOptions): KeyOutcome {
   if (error === OVERSIZED) return { key, type: 'skipped', reason: `the value would have over ${valueBytesMax} bytes` }
-  if (error.text.startsWith('WRONGTYPE')) return { key, type: 'changed' }
+  if (error.code === 'WRONGTYPE') return { key, type: 'changed' }
   // The rest of the text may name the key, and skipped keys are counted by reason.
-  return { key, type: 'skipped', reason: `Redis answered ${/^[A-Z]{1,20}/.exec(error.text)?.[0] ?? 'an error'}` }
+  return {
+    key,
+    type: 'skipped',
+    reason: CLUSTER_ERRORS.get(error.code) ?? `Redis answered ${error.code || 'an error'}`,
+  }
 }
 
 function storedNameOf(key: string): string {

@@ -3,9 +3,10 @@
 //
 // Words and replies are binary strings: each character stands for one byte.
 
-import { connect, isIP, type Socket } from 'node:net'
-import { connect as connectTls, getCACertificates } from 'node:tls'
+import { connect, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import type { RedisAddress } from './address.ts'
+import { connectionOptionsOf } from './tls.ts'
 
 export class RedisError {
   readonly text: string
@@ -13,10 +14,17 @@ export class RedisError {
   constructor(text: string) {
     this.text = text
   }
+
+  /** The first word, such as WRONGTYPE. Empty if the text has none in capitals. */
+  get code(): string {
+    return /^[A-Z]{1,20}/.exec(this.text)?.[0] ?? ''
+  }
 }
 
 export type RedisReply = string | number | null | RedisError | readonly RedisReply[]
 export type RedisCommand = readonly (string | number)[]
+/** How far a connection has come. Only one with TLS has a handshake. */
+export type Stage = 'connecting' | 'handshake' | 'open'
 
 export const OVERSIZED: RedisError = new RedisError('the reply is too large')
 const SILENCE_MS_MAX = 10_000
@@ -26,14 +34,16 @@ const DEPTH_MAX = 8
 const ELEMENT_BYTES = 4
 
 export class RedisSocket {
+  stage: Stage = 'connecting'
   readonly #socket: Socket
   readonly #chunks: AsyncIterator<string>
   #input = ''
   #bytesLeft = 0
 
   constructor({ host, port, tls }: RedisAddress) {
-    const ca = tls?.ca === undefined ? undefined : [...getCACertificates(), tls.ca]
-    const socket = tls ? connectTls({ host, port, ca, ...(!isIP(host) && { servername: host }) }) : connect(port, host)
+    const socket = tls ? connectTls({ host, port, ...connectionOptionsOf(tls) }) : connect(port, host)
+    socket.once('connect', () => (this.stage = tls ? 'handshake' : 'open'))
+    socket.once('secureConnect', () => (this.stage = 'open'))
     // The iteration reports an error, also one that comes between two pipelines.
     socket.setEncoding('latin1').on('error', () => {})
     socket.on('timeout', () => socket.destroy(new Error(`it sent nothing for ${SILENCE_MS_MAX / 1000} seconds`)))
