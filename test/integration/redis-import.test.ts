@@ -389,7 +389,13 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
         stderr: 'the source is a cluster, so its 2 primaries are read in turn\n',
       })
       expect(await scanAll([await ours(6)])).toEqual(['a', 'b'])
-      expect(await runImport(`redis://reader:s3cret@127.0.0.1:${one.port}`, ...SCRATCH)).toEqual({
+      const asReader = `redis://reader:s3cret@127.0.0.1:${one.port}`
+      expect(await runImport(asReader, ...SCRATCH)).toMatchObject({
+        status: 0,
+        stderr: expect.not.stringContaining('warning') as unknown,
+      })
+      await two.client.pipeline('ACL SETUSER reader resetkeys ~a')
+      expect(await runImport(asReader, ...SCRATCH)).toEqual({
         status: 0,
         stdout: saying('2 of 2'),
         stderr: saying('allow +cluster|nodes'),
@@ -413,6 +419,11 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
         stderr: saying('key "{a}moves" is skipped: its slot belongs to another node'),
       }
       expect(await runImport(old.url, ...SCRATCH)).toEqual(expected)
+      await old.client.pipeline(`${READER} +cluster|slots`)
+      expect(await runImport(`redis://reader:s3cret@127.0.0.1:${old.port}`, ...SCRATCH)).toMatchObject({
+        status: 1,
+        stderr: saying('migrating slot 15495,'),
+      })
       // Now only the new primary knows about the migration.
       await old.client.send('CLUSTER', 'SETSLOT', SLOT_OF_A, 'STABLE')
       expect(await runImport(old.url, ...SCRATCH)).toEqual(expected)

@@ -3,6 +3,7 @@
 import { isIP } from 'node:net'
 import { addressOfNode, nameOf, type RedisAddress } from './address.ts'
 import type { RedisServer } from './server.ts'
+import { RedisError } from './socket.ts'
 
 const SLOTS = 16_384
 const RANGES_SHOWN_MAX = 10
@@ -67,6 +68,35 @@ export function primariesWithoutSlots(
     .map(({ ip, port, hostName }) => addressOfNode(seed, (usesHostNames && hostName) || ip, port, hostName))
     .filter((address) => !owners.some((owner) => nameOf(owner.address) === nameOf(address)))
     .map((address) => ({ address, slots: [] }))
+}
+
+/**
+ * Finds the slots that a primary is migrating, for a user who may not run CLUSTER NODES: in those, it answers ASK for a
+ * key that it lacks. Null if the user may not read every key.
+ */
+export async function probeOpenSlots(server: RedisServer, ranges: readonly SlotRange[]): Promise<number[] | null> {
+  const isOwn = (slot: number): boolean => ranges.some(([first, last]) => first <= slot && slot <= last)
+  const probes = [...unusedKeysBySlot()].filter(([slot]) => isOwn(slot))
+  const replies = await server.ask(probes.map(([, key]) => ['EXISTS', key]))
+  const codes = replies.map((reply) => (reply instanceof RedisError ? reply.code : null))
+  if (codes.includes('NOPERM')) return null
+  return probes.filter((_, at) => codes[at] === 'ASK').map(([slot]) => slot)
+}
+
+function unusedKeysBySlot(): Map<number, string> {
+  const keys = new Map<number, string>()
+  for (let tag = 0; keys.size < SLOTS; tag++) keys.set(crc16(String(tag)) % SLOTS, `quorate-import-probe:{${tag}}`)
+  return keys
+}
+
+/** CRC-16/XMODEM, by which a cluster maps the part of a key in braces to its slot. */
+function crc16(text: string): number {
+  let crc = 0
+  for (const character of text) {
+    crc ^= character.charCodeAt(0) << 8
+    for (let bit = 0; bit < 8; bit++) crc = (crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1) & 0xffff
+  }
+  return crc
 }
 
 /** The slots that are in none of the ranges. */

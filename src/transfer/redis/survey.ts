@@ -1,7 +1,7 @@
 // Finds the servers that hold the keys of a source, and records the state of each. `findings.ts` judges the result.
 
 import { nameOf, type RedisAddress } from './address.ts'
-import { nodesOf, ownersOf, type Primary, primariesWithoutSlots, type SlotRange } from './cluster.ts'
+import { nodesOf, ownersOf, type Primary, primariesWithoutSlots, probeOpenSlots, type SlotRange } from './cluster.ts'
 import { RedisServer, SourceError } from './server.ts'
 
 export interface Survey {
@@ -70,7 +70,7 @@ async function stateOf(server: RedisServer, announcedSlots: readonly SlotRange[]
   const hasKeyspace = typeof general === 'string' && /^# Keyspace/im.test(general)
   const databases = hasKeyspace ? databasesIn(info) : await countDatabases(server)
   databases.delete(server.address.database)
-  const own = server.isCluster ? (await nodesOf(server))?.find(({ flags }) => flags.includes('myself')) : undefined
+  const { slots, openSlots } = server.isCluster ? await slotsOf(server, announcedSlots) : { slots: [], openSlots: [] }
   return {
     address: server.address,
     name: server.name,
@@ -79,9 +79,17 @@ async function stateOf(server: RedisServer, announcedSlots: readonly SlotRange[]
     calls: typeof stats === 'string' && stats !== '' ? callsIn(stats) : null,
     clockLeadMs,
     otherDatabases: databases,
-    slots: own?.slots ?? announcedSlots,
-    openSlots: own?.openSlots ?? null,
+    slots,
+    openSlots,
   }
+}
+
+async function slotsOf(
+  server: RedisServer,
+  announced: readonly SlotRange[],
+): Promise<Pick<ServerState, 'slots' | 'openSlots'>> {
+  const own = (await nodesOf(server))?.find(({ flags }) => flags.includes('myself'))
+  return own ?? { slots: announced, openSlots: await probeOpenSlots(server, announced) }
 }
 
 function fieldsOf(text: string): Map<string, string> {
