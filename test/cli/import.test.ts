@@ -101,8 +101,8 @@ test.each([
     await expect.poll(keysSent, { timeout: WITHIN_MS }).toBe(2)
     if (state === 'is gone') await node.close()
     child.kill(signal)
-    const [[status], stdout, stderr] = await ended
-    expect([status, stderr]).toEqual([1, expect.stringContaining('import interrupted')])
+    const [, stdout, stderr] = await ended
+    expect([child.exitCode, stderr]).toEqual([1, expect.stringContaining('import interrupted')])
     expect(JSON.parse(stdout)).toMatchObject({ complete: false, ...counts })
   },
 )

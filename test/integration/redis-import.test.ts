@@ -22,7 +22,7 @@ const VALUE_BYTES_MAX = 100_000
 const READER = 'ACL SETUSER reader on >s3cret ~* +@read +select'
 /** For imports whose keys no test looks at. */
 const SCRATCH = ['--bucket', 'redis-9']
-const eventually = (read: () => Promise<Wire>) => expect.poll(read, { timeout: 60_000 })
+const PATIENTLY = { timeout: 60_000 }
 const binary = (text: string): Buffer => Buffer.from(text, 'latin1')
 
 let cluster: TestCluster
@@ -313,10 +313,12 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
         600,
       ])
       await primary.client.send('SET', 'k', 'v')
-      await eventually(() => replica.client.send('GET', 'k')).toBe('$v')
+      await expect.poll(() => replica.client.send('GET', 'k'), PATIENTLY).toBe('$v')
       const cutLink = async (): Promise<void> => {
         await primary.stop()
-        await eventually(() => replica.client.send('INFO', 'replication')).toContain('master_link_status:down')
+        await expect
+          .poll(() => replica.client.send('INFO', 'replication'), PATIENTLY)
+          .toContain('master_link_status:down')
       }
       return { primary, replica, cutLink }
     }
@@ -365,8 +367,10 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
         await [one, two][at]?.client.pipeline(`CLUSTER ADDSLOTSRANGE ${range}`)
       await one.client.send('CLUSTER', 'MEET', '127.0.0.1', two.port, two.sparePort)
       for (const { client } of [one, two]) {
-        await eventually(() => client.send('CLUSTER', 'NODES')).toMatch(/^(?:.* (?:myself,)?master .*\n){2}$/)
-        await eventually(() => client.send('CLUSTER', 'INFO')).toContain('cluster_state:ok')
+        await expect
+          .poll(() => client.send('CLUSTER', 'NODES'), PATIENTLY)
+          .toMatch(/^(?:.* (?:myself,)?master .*\n){2}$/)
+        await expect.poll(() => client.send('CLUSTER', 'INFO'), PATIENTLY).toContain('cluster_state:ok')
       }
     }
 
@@ -439,7 +443,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
       })
       const [, proxyPort = ''] = host.split(':')
       await two.client.send('CONFIG', 'SET', 'cluster-announce-port', proxyPort)
-      await eventually(() => one.client.send('CLUSTER', 'NODES')).toContain(`${host}@`)
+      await expect.poll(() => one.client.send('CLUSTER', 'NODES'), PATIENTLY).toContain(`${host}@`)
       expect(await runImport(one.url, ...SCRATCH)).toEqual({
         status: 1,
         stdout: saying(/^0 of 0 .*slots of the cluster changed.*ran (MIGRATE|RESTORE-ASKING)/s),
@@ -451,7 +455,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
       const { client, url } = await start('--cluster-require-full-coverage', 'no')
       expect(await runImport(url, ...SCRATCH)).toMatchObject({ status: 1, stderr: saying('serves slots 0-16383') })
       await client.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16000)
-      await eventually(() => client.send('SET', 'a', 1)).toBe('+OK')
+      await expect.poll(() => client.send('SET', 'a', 1), PATIENTLY).toBe('+OK')
       expect(await runImport(url, ...SCRATCH)).toMatchObject({
         status: 1,
         stdout: saying(/^1 of 1 .*no primary serves slots 0, 16001-16383/s),
@@ -575,7 +579,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
     const exited = once(child, 'exit')
     onTestFinished(() => (child.kill('SIGKILL'), exited.then(release)))
     const served = await clientAt(port)
-    await eventually(() => served.send('PING')).toBe('+PONG')
+    await expect.poll(() => served.send('PING'), PATIENTLY).toBe('+PONG')
     expect(await runImport(`redis://127.0.0.1:${port}`, ...SCRATCH)).toMatchObject({
       status: 0,
       stdout: saying('1 of 1'),
