@@ -1,12 +1,24 @@
-// Extracts a commit from git into a temporary folder, ready to run. The working tree and the repository are not
-// changed.
+// Extracts a commit from git into a temporary folder, ready to run. The repository and the files that it tracks
+// are not changed.
 
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { hash } from 'node:crypto'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempDisposableSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 
 export const PROJECT_ROOT: string = resolve(import.meta.dirname, '../..')
+const MANIFESTS = ['package.json', 'package-lock.json', '.npmrc']
 
 export interface Checkout extends Disposable {
   readonly root: string
@@ -39,8 +51,8 @@ export function featureLevelOf(main: string): number {
   return existsSync(file) ? Number(/FEATURE_LEVEL = (\d+)/.exec(readFileSync(file, 'utf8'))?.[1]) : 0
 }
 
-/** `morePaths` are extracted besides those that running the sources needs. */
-export function checkOut(commit: string, morePaths: readonly string[] = []): Checkout {
+/** With `buildPaths`, which are extracted too, the checkout also gets the development tools and can be built. */
+export function checkOut(commit: string, buildPaths: readonly string[] = []): Checkout {
   const why = whyUnavailable(commit)
   if (why !== null) throw new Error(why)
   const root = mkdtempSync(join(tmpdir(), 'quorate-release-'))
@@ -51,16 +63,41 @@ export function checkOut(commit: string, morePaths: readonly string[] = []): Che
   process.once('exit', remove)
   try {
     const archive = join(root, 'release.tar')
-    const paths = ['src', 'package.json', 'package-lock.json', '.npmrc', ...morePaths]
+    const paths = ['src', ...MANIFESTS, ...buildPaths]
     execFileSync('git', ['archive', '--output', archive, resolveCommit(commit), ...paths], { cwd: PROJECT_ROOT })
     execFileSync('tar', ['-xf', archive, '-C', root])
-    if (hasSameDependencies(root)) symlinkSync(join(PROJECT_ROOT, 'node_modules'), join(root, 'node_modules'))
-    else execFileSync('npm', ['ci', '--omit=dev', '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: root })
+    const scope = buildPaths.length > 0 ? 'all' : 'runtime'
+    const installedIn = hasSameDependencies(root) ? PROJECT_ROOT : installDependencies(root, scope)
+    symlinkSync(join(installedIn, 'node_modules'), join(root, 'node_modules'))
   } catch (error) {
     remove()
     throw error
   }
   return { root, main: join(root, 'src/main.ts'), [Symbol.dispose]: remove }
+}
+
+/**
+ * Returns a folder with the dependencies that the release locked. Many tests check out the same release, so
+ * they are installed once. The folder gets its name only when it is complete, because those tests run concurrently.
+ */
+function installDependencies(root: string, scope: 'runtime' | 'all'): string {
+  const cache = join(PROJECT_ROOT, 'node_modules/.cache/releases')
+  const lockHash = hash('sha256', readFileSync(join(root, 'package-lock.json'))).slice(0, 16)
+  const folder = join(cache, `${scope}-${lockHash}`)
+  if (existsSync(folder)) return folder
+  mkdirSync(cache, { recursive: true })
+  using partial = mkdtempDisposableSync(`${folder}-`)
+  const install = join(partial.path, 'install')
+  for (const file of MANIFESTS) cpSync(join(root, file), join(install, file))
+  const dev = scope === 'all' ? '--include=dev' : '--omit=dev'
+  execFileSync('npm', ['ci', dev, '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: install })
+  try {
+    renameSync(install, folder)
+  } catch (error) {
+    // Another test may have finished first.
+    if (!existsSync(folder)) throw error
+  }
+  return folder
 }
 
 /**

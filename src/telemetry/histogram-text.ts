@@ -1,4 +1,4 @@
-// Formats histograms that were recorded elsewhere as Prometheus text (format 0.0.4); prom-client can export only its
+// Formats histograms that were recorded elsewhere as Prometheus text (format 0.0.4); the client can export only its
 // own.
 // Invariant: buckets are cumulative and end in +Inf, whose value is the count.
 

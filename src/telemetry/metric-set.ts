@@ -1,7 +1,7 @@
 // The metrics of one scrape. The node keeps its own counts, so every scrape builds a new set from them and nothing
 // stale is left behind.
 
-import { Counter, Gauge, Registry } from 'prom-client'
+import { Counter, Gauge, Registry } from '@prometheus-io/client'
 import { histogramText, type LabelledHistogram } from './histogram-text.ts'
 
 export type Sample = readonly [labels: Readonly<Record<string, string | number>>, value: number]
@@ -22,7 +22,7 @@ export class MetricSet {
 
   gauge(name: string, help: string, samples: Samples): void {
     const gauge = new Gauge(this.#options(name, help, samples))
-    // prom-client initializes a metric without labels to 0, which would look like a measurement.
+    // The client initializes a metric without labels to 0, which would look like a measurement.
     if (listOf(samples).length === 0) gauge.remove()
     for (const [labels, value] of listOf(samples)) gauge.set(labels, value)
   }

@@ -3,7 +3,7 @@
 
 import type { RedisCounters } from './traffic.ts'
 import type { Histogram } from 'node:perf_hooks'
-import { Registry } from 'prom-client'
+import { Registry } from '@prometheus-io/client'
 import { QuorateError } from '../errors.ts'
 import type { HintStatus, ProcessMetrics, RepairStatus, RingStatus } from '../schemas/status.ts'
 import { RouteLatency } from './latency.ts'

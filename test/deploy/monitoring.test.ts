@@ -169,7 +169,7 @@ describe('promtool', { timeout: 120_000 }, () => {
   test('check metrics flags only names that have a replacement', (ctx) => {
     if (!isInstalled) ctx.skip(notInstalled)
     const { stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input: scrape, encoding: 'utf8' })
-    // prom-client exports these three sums beside the same gauges without the suffix.
+    // The Prometheus client exports these three sums beside the same gauges without the suffix.
     const fromClient = /^nodejs_active_(?:handles|requests|resources)_total /
     const findings = (stdout + stderr).trim().split('\n')
     expect(findings).toContainEqual(expect.stringMatching(/^quorate_clock_offset_ms /))

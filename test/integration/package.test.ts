@@ -227,7 +227,7 @@ describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
   it('comes with the licences of its libraries', () => {
     const notices = readFileSync(installed('dist/server/licences.txt'), 'utf8')
     expect(notices).toMatch(/^fastify \S+ \(MIT\)\n\nMIT License/m)
-    expect(notices).toMatch(/^prom-client \S+ \(Apache-2.0\)\s+Apache License/m)
+    expect(notices).toMatch(/^@prometheus-io\/client \S+ \(Apache-2.0\)\s+Apache License/m)
   })
 })
 
@@ -318,7 +318,10 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     expect(await run(project, node22, 'main.cjs', process.execPath)).toBe(OUTPUT)
     await expect(run(project, node22, 'main.mjs')).rejects.toThrow('a Quorate node needs Node 24 or newer')
     await expect(run(project, node22, 'node_modules/.bin/quorate', 'start')).rejects.toThrow('needs Node 24 or newer')
-    lend('node')
+    // This stands for the package `node`, which the message recommends.
+    mkdirSync(join(project, 'node_modules/node/bin'), { recursive: true })
+    writeFileSync(join(project, 'node_modules/node/package.json'), JSON.stringify({ version: process.versions.node }))
+    symlinkSync(process.execPath, join(project, 'node_modules/node/bin/node'))
     expect(await run(project, node22, 'main.mjs')).toBe(OUTPUT)
   })
 
@@ -328,7 +331,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     const files = await run(project, process.execPath, 'loaded.mjs', ...entryPoints)
     const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+/g))]
     expect(folders.sort()).toEqual(['adapters', 'client', 'message-pack.js'])
-    expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|prom-client|typebox)\//)
+    expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|@prometheus-io|typebox)\//)
   })
 
   it('run the client example in the README', async () => {

@@ -1,7 +1,10 @@
-// prom-client's gauges of event loop lag report the node's own samples.
+// The Prometheus client's standard metrics are those of the latest release, and report the node's own samples of lag.
 
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { createHistogram } from 'node:perf_hooks'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { recordingOf, releaseOf } from '../../scripts/release/releases.ts'
 import { runtimeMetrics } from '../../src/telemetry/runtime-metrics.ts'
 
 test('the lag gauges cover the samples since the last scrape that had any', async () => {
@@ -13,4 +16,17 @@ test('the lag gauges cover the samples since the last scrape that had any', asyn
   expect(await maximum()).toBeCloseTo(0.25, 2)
   intervals.record(10e6)
   expect(await maximum()).toBeCloseTo(0.01, 3)
+})
+
+test('the client adds no metric to those of the latest release', async () => {
+  const recorded = readFileSync(join(recordingOf(releaseOf().commit), 'metrics.txt'), 'utf8').split('\n')
+  const families = [...(await runtimeMetrics(null)()).matchAll(/^# TYPE (\S+) (\S+)/gm)]
+  expect(families.length).toBeGreaterThan(20)
+  for (const [, name, type] of families) expect(recorded).toContain(`${name} is a ${type}`)
+})
+
+test('the client starts no timer that would wake an idle node', () => {
+  const intervals = vi.spyOn(globalThis, 'setInterval')
+  runtimeMetrics(null)
+  expect(intervals.mock.calls.filter(([, ms = 0]) => ms < 86_400_000)).toEqual([])
 })

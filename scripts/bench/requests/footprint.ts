@@ -2,7 +2,6 @@
 // the nodes run the result as an installed package does, because stripping types in a clone takes time and memory.
 
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BUCKET, HttpDialect } from '../../harness/load/dialects.ts'
@@ -65,8 +64,6 @@ export async function footprintsOf(session: Session, trees: readonly Tree[]): Pr
 function built(root: string): string {
   const run = (command: string, ...args: string[]): unknown =>
     execFileSync(command, args, { cwd: root, stdio: ['ignore', 2, 2] })
-  // A checkout whose dependencies differ from the working tree's has only those that it needs to run.
-  if (!existsSync(join(root, 'node_modules/typescript'))) run('npm', 'ci', '--include=dev', '--ignore-scripts')
   run(process.execPath, 'scripts/build/run.js', '--noCheck')
   return join(root, 'dist/main.js')
 }
