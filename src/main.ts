@@ -20,6 +20,8 @@ if (major < MAJOR_MIN) {
   useCompileCache()
   const { commandOf } = await import('./cli/catalogue.ts')
   const command = commandOf(args) ?? ''
+  if (process.platform === 'win32' && (command === 'start' || command === 'dev'))
+    process.stderr.write("Quorate's server does not support Windows; run it in WSL or in Docker.\n")
   if (command === 'start') reexecAsServer(process.argv[1] ?? '', args)
   else if (['import', 'export', 'backup', 'restore'].includes(command)) {
     const { keepHeapSmall } = await import('./cli/engine-flags.ts')
