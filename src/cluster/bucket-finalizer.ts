@@ -7,9 +7,12 @@
 // - A *rollover* ends the generation and begins the next. Whatever absent members hold stays in the old generation, so
 //   it needs the promises of only a cover (core/quorum/cover.ts). It clears or deletes a bucket, or creates one.
 //
+// A creation that keeps the fixed settings also keeps the keys, and so the generation. It runs as a rollover all the
+// same, because it must exclude every other creation.
+//
 // Invariants:
 // - A member that has promised that it holds no keys does not serve the bucket until it knows the outcome.
-// - At most one rollover ends a generation, because two covers intersect and any refusal aborts.
+// - At most one rollover follows an entry, because two covers intersect and any refusal aborts.
 
 import type { BucketEntry } from '../core/membership/bucket-entries.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -40,6 +43,7 @@ export type FinalizationRefusal =
   | { readonly type: 'contended'; readonly members: readonly string[] }
 
 export interface RolloverPlan {
+  /** Whether it gives the bucket other fixed settings, so that the members must hold no keys. */
   readonly isCreation: boolean
   /** The members that are not asked. Null if every member must promise. */
   readonly absent: readonly string[] | null

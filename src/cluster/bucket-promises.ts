@@ -2,7 +2,8 @@
 // given up. Both are kept in the storage catalog.
 //
 // Invariant: a promise for a rollover ends only with its outcome or a higher generation. A higher revision may come
-// from an absent member, and says nothing about the outcome.
+// from an absent member, and says nothing about the outcome. The exception is a rollover that keeps the generation: it
+// only has to exclude other creations, and a member refuses those anyway once the bucket is configured.
 
 import type { BucketEntry } from '../core/membership/bucket-entries.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -107,5 +108,7 @@ export class BucketPromises {
 
 /** A reservation settles no promise, because the promise may be for a later proposal. */
 function isSettledBy({ rollover }: OpenPromise, { generation, revision }: BucketEntry): boolean {
-  return rollover ? generation > rollover.base.generation : revision > 0
+  if (!rollover) return revision > 0
+  const keepsGeneration = rollover.next.generation === rollover.base.generation
+  return generation > rollover.base.generation || (keepsGeneration && revision > 0)
 }

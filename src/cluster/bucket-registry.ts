@@ -4,10 +4,10 @@
 //
 // Invariant: two nodes serve a key together only if they agree on the generation and the settings of its bucket.
 
-import { GENERATION_MAX, storedNameOf } from '../core/bucket-generation.ts'
+import { GENERATION_MAX } from '../core/bucket-generation.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { hash64 } from '../core/hash64.ts'
-import { type BucketEntry, editsAfter } from '../core/membership/bucket-entries.ts'
+import { type BucketEntry, editsAfter, encodeEntry, isReserved } from '../core/membership/bucket-entries.ts'
 import {
   type BucketSettings,
   cacheSettingIn,
@@ -17,6 +17,7 @@ import {
   whyContradictory,
 } from '../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-view.ts'
+import { invariant } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BucketCatalog, type BucketPrecondition, type BucketState } from './bucket-catalog.ts'
@@ -52,6 +53,8 @@ export interface BucketRegistryDeps
 
 /** From this feature level on, concurrent changes merge by setting. */
 const EDITS_LEVEL = 3
+/** From this feature level on, members take part in a rollover that keeps the generation. */
+const SAME_GENERATION_LEVEL = 4
 const ATTEMPTS_MAX = 16
 const PAUSE_MS_MAX = 400
 const YIELD_MS_MAX = 1500
@@ -77,10 +80,14 @@ export class BucketRegistry extends BucketCatalog {
     this.reservation = new BucketReservation({ ...parts, finalizer: this.#finalizer })
   }
 
+  /** The settings of all configured buckets, after the default ones. */
+  get settingsInUse(): readonly BucketSettings[] {
+    return [this.#deps.defaults(), ...this.configured.values().map(({ settings }) => settings)]
+  }
+
   /** The distinct replication factors of all buckets, the default included. */
   get replicationFactors(): readonly number[] {
-    const configured = [...this.configured.values()].map(({ settings }) => settings.n)
-    return [...new Set([this.#deps.defaults().n, ...configured])]
+    return [...new Set(this.settingsInUse.map(({ n }) => n))]
   }
 
   get hasDeletions(): boolean {
@@ -129,9 +136,9 @@ export class BucketRegistry extends BucketCatalog {
     return table
   }
 
-  /** Learns the changes that these members know. */
-  async exchangeTables(members: readonly string[]): Promise<void> {
-    await this.#peers.exchangeTables(members)
+  /** Learns the changes that these members know, and returns those that did not answer. */
+  exchangeTables(members: readonly string[]): Promise<readonly string[]> {
+    return this.#peers.exchangeTables(members)
   }
 
   tick(): Promise<void> {
@@ -228,14 +235,11 @@ export class BucketRegistry extends BucketCatalog {
           ? { type: 'bucket-fixed', property: fixed }
           : (last ?? { type: 'ok', settings })
       }
-    } else {
-      // Claim a reserved mode first, so that this change outranks the claim by a first write on another member.
-      this.reservation.claim(storedNameOf(bucket, generation))
-      const { clock, membersBelow } = this.#deps
-      const entry = this.entryOf(bucket)
-      const edited = membersBelow(EDITS_LEVEL).length === 0 && { edits: editsAfter(entry, changes, clock.now()) }
-      if (!changesNothing(this.stateOf(bucket), changes))
-        this.mergeEntry(bucket, { ...next, ...edited, revision: entry.revision + 1 })
+    } else if (revision === 0) {
+      const refusal = await this.#createInPlace(bucket, changes)
+      if (refusal) return refusal
+    } else if (!changesNothing(this.stateOf(bucket), changes)) {
+      this.mergeEntry(bucket, this.#edited(this.entryOf(bucket), changes))
     }
     await this.synced()
     const { others } = this.#peers
@@ -244,6 +248,35 @@ export class BucketRegistry extends BucketCatalog {
     // Of two concurrent changes of a setting one wins, and a deletion wins over any. The loser is retried on top of it.
     const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
     return isLost || isDeleted() ? { type: 'contended', members: others } : { type: 'ok', settings: after }
+  }
+
+  #edited(entry: BucketEntry, changes: Partial<BucketSettings>): BucketEntry {
+    const { clock, membersBelow } = this.#deps
+    const { settings, generation, revision } = entry
+    const edited = membersBelow(EDITS_LEVEL).length === 0 && { edits: editsAfter(entry, changes, clock.now()) }
+    return { settings: { ...settings, ...changes }, generation, revision: revision + 1, ...edited }
+  }
+
+  /**
+   * Creates the bucket with the fixed settings that it already has, so its keys stay. It still needs a cover: a node
+   * that is cut off could otherwise lower `w`, and call writes strict that a creation by the others then sets aside.
+   */
+  async #createInPlace(bucket: string, changes: Partial<BucketSettings>): Promise<BucketChange | null> {
+    const peers = this.#peers
+    const base = this.entryOf(bucket)
+    const absent = await peers.exchangeTables(peers.others)
+    if (!encodeEntry(this.entryOf(bucket)).equals(encodeEntry(base)))
+      return { type: 'contended', members: peers.others }
+    if (!peers.isCoverWithout(base.settings, absent)) return { type: 'no-cover', members: absent }
+    // A first write on another member may claim a reserved mode as revision 1, and this change must outrank that.
+    const created = this.#edited(isReserved(base) ? { ...base, revision: 1 } : base, changes)
+    if (this.#deps.membersBelow(SAME_GENERATION_LEVEL).length > 0) {
+      this.mergeEntry(bucket, created)
+      return null
+    }
+    const refusal = await this.#finalizer.finalize(bucket, created, { isCreation: false, absent })
+    invariant(refusal?.type !== 'holds-keys', 'keys stand only in the way of other fixed settings')
+    return refusal
   }
 
   /** Creates the bucket in a new generation, because the absent members may hold keys of the current one. */

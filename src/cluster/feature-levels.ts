@@ -26,9 +26,10 @@ import { type Storage, tryToStore } from '../storage/storage.ts'
  *   It can delete buckets, and list the buckets that it holds keys of.
  *   Its hello says whether it encrypts links and serves HTTPS; encryption is negotiated for each link, at any level.
  * - 2: is release 0.3.0. `scripts/release/README.md` lists what this level adds.
- * - 3: is release 0.4.0 or later. `docs/operations/upgrading.md` lists what this level adds.
+ * - 3: is release 0.4.0.
+ * - 4: is release 0.5.0 or later. `docs/operations/upgrading.md` lists what these two levels add.
  */
-export const FEATURE_LEVEL = 3
+export const FEATURE_LEVEL = 4
 
 export interface FeatureLevelsDeps {
   readonly storage: Pick<Storage, 'catalogText' | 'catalogNames' | 'setCatalog'>

@@ -68,14 +68,19 @@ export class FirstWrites {
         { conflict },
         (now) => !now.configured && buckets.generationOf(bucket) === generation,
       )
-    if (stored.has(storedNameOf(bucket, generation))) return this.#outcomeOf(await put('siblings'))
+    // A bucket with keys can take the write even if too few members are there to configure it.
+    const keepMode = async (): Promise<FirstWriteOutcome> => {
+      const outcome = await put('siblings')
+      return outcome.type === 'no-cover' ? READY : this.#outcomeOf(outcome)
+    }
+    if (stored.has(storedNameOf(bucket, generation))) return keepMode()
     if (mode === null)
       return readersOverlapWrites(clusterView().ring, bucketDefaults(membership), missing)
         ? { type: 'no-such-bucket' }
         : { type: 'no-cover', members: missing }
     if (buckets.configured.size >= CREATED_BUCKETS_MAX) return { type: 'no-such-bucket', limit: CREATED_BUCKETS_MAX }
     const outcome = await put(mode)
-    return this.#outcomeOf(outcome.type === 'bucket-fixed' ? await put('siblings') : outcome)
+    return outcome.type === 'bucket-fixed' ? keepMode() : this.#outcomeOf(outcome)
   }
 
   #outcomeOf(outcome: BucketOutcome): FirstWriteOutcome {

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import type { BucketOutcome } from '../../../src/node/api.ts'
-import { nodeOf, Scenario } from './scenario.ts'
+import { configure, nodeOf, Scenario } from './scenario.ts'
 
 test('a write through a node with outdated settings must meet the new W', async () => {
   const scenario = await Scenario.begin({ bucket: { sloppy: false, r: 'all', w: 'one' } })
@@ -63,6 +63,7 @@ test('when two nodes configure one bucket at once, equal settings both succeed a
 test('changes on both sides of a partition all survive, and the later change of one setting wins', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', ttlSeconds: 86_400 } })
   const { r0, r2, cluster } = scenario
+  await cluster.time.runToCompletion(nodeOf(r0).putBucket('new', { sloppy: false }))
   await scenario.cutOff(r2)
   for (const [host, changes] of [
     [r2, { r: 'one', w: 'all' }],
@@ -86,6 +87,52 @@ test('changes on both sides of a partition all survive, and the later change of 
       ttlJitter: 0.2,
     })
   await scenario.write(r2, 'v', { w: 'all' })
+})
+
+const isMissing = ({ configured }: { configured: boolean }) => !configured
+
+test.each([4, 3])(
+  'at feature level %i, a node that is cut off creates no bucket in the default mode',
+  async (level) => {
+    const scenario = await Scenario.begin({ nodes: 3 })
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.write(r0, 'kept')
+    await scenario.kill(r1)
+    configure(r1, { featureLevel: level })
+    await scenario.restart(r1)
+    await scenario.cutOff(r2)
+    for (const precondition of [isMissing, undefined]) {
+      const outcome = nodeOf(r2).putBucket('kitchen', { w: 'one', r: 'all' }, precondition)
+      expect(await cluster.time.runToCompletion(outcome)).toMatchObject({ type: 'no-cover' })
+    }
+    expect(nodeOf(r2).getBucket('kitchen').configured).toBe(false)
+    const created = nodeOf(r0).putBucket('kitchen', { ttlJitter: 0.5 }, isMissing)
+    expect((await cluster.time.runToCompletion(created)).type).toBe('ok')
+    await scenario.reunite()
+    await scenario.until(() => nodeOf(r2).getBucket('kitchen').configured)
+    expect(await scenario.shows(r2, { r: 'all' })).toEqual(['kept'])
+  },
+)
+
+test('wherever a cut interrupts a creation in the default mode, at most one of two succeeds', async () => {
+  const firstOutcomes = new Set<string>()
+  for (let cutAfterMs = 0; cutAfterMs < 8; cutAfterMs += 0.4) {
+    const scenario = await Scenario.begin({ nodes: 3 })
+    const { r0, r2, cluster } = scenario
+    const first = nodeOf(r2).putBucket('kitchen', { w: 'one', r: 'all' }, isMissing)
+    await cluster.time.runFor(cutAfterMs)
+    await scenario.cutOff(r2)
+    const second = nodeOf(r0).putBucket('kitchen', { conflict: 'lww' }, isMissing)
+    const outcomes = await cluster.time.runToCompletion(Promise.all([first, second]))
+    expect(outcomes.filter(({ type }) => type === 'ok').length).toBeLessThan(2)
+    firstOutcomes.add(outcomes[0].type)
+    const write = await scenario.put(r2, 'paid')
+    await scenario.reunite()
+    await scenario.until(() => new Set(cluster.hosts.map(({ node }) => node!.components!.buckets.digest)).size === 1)
+    if (write.type === 'stored' && write.receipt.guarantee === 'strict')
+      expect(await scenario.shows(r0)).toEqual(['paid'])
+  }
+  expect([...firstOutcomes]).toEqual(expect.arrayContaining(['ok', 'no-cover']))
 })
 
 test('of two changes under one precondition exactly one takes effect, also with a member down', async () => {
