@@ -3,6 +3,7 @@
 // Invariant: of two processes under one name at most one is admitted, the one that is already known.
 
 import { MalformedBytes } from '../core/bytes.ts'
+import { CANCELLATION_LEVEL } from '../core/membership/changes.ts'
 import type { Identity } from '../core/membership/identity.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
 import type { PeerAdmission } from '../link/settings.ts'
@@ -46,13 +47,19 @@ export function admission(hello: HelloFrame, known: Known): PeerAdmission {
 }
 
 /**
- * Keeps a node of feature level 0 from joining, or from replacing a member, once the buckets need a higher level. The
- * reason is `unknown-member` because that makes such a node print the detail and exit.
+ * Keeps a node from joining, or from replacing a member, once the buckets or the member table need a higher feature
+ * level than it has. The reason is `unknown-member` because that makes such a node print the detail and exit.
  */
 export function refusalOfOlderNode(
   { clusterId, featureLevel = 0 }: HelloFrame,
   buckets: { readonly newerFeature: string | undefined },
+  table: MemberTable | null,
 ): PeerAdmission | null {
+  if (featureLevel < CANCELLATION_LEVEL && table?.transitions.hasCancellations)
+    return refused(
+      'unknown-member',
+      'the cluster has cancelled a replacement, which needs feature level 4; upgrade this node',
+    )
   const feature = clusterId === null && featureLevel === 0 ? buckets.newerFeature : undefined
   if (feature === undefined) return null
   return refused('unknown-member', `the cluster has ${feature}, which needs feature level 1; upgrade this node`)

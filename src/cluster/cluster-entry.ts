@@ -118,10 +118,11 @@ export class ClusterEntry {
 
   /** What this node is waiting for, as text for operators; null if nothing. */
   get waitingFor(): string | null {
-    if (this.#cluster)
-      return this.#cluster.member(this.#deps.self.name)
-        ? 'the cluster lists this name with another storage; replacing it'
-        : 'asking to join the cluster'
+    if (this.#cluster?.member(this.#deps.self.name))
+      return 'the cluster lists this name with another storage; replacing it'
+    if (this.#cluster?.transitions.hasWaitingRemoval)
+      return 'asking to join the cluster, which has a pending replacement; if this lasts, "quorate cluster" shows why'
+    if (this.#cluster) return 'asking to join the cluster'
     if (!this.#formation) return 'no member of the cluster has answered yet'
     const { status } = this.#formation
     if (status.state === 'formed') return null

@@ -1,47 +1,148 @@
-// Remembers the highest durable LSN that each member has reported. A member that restarts with a lower one runs on an
-// older copy of its disk (a backup or snapshot). It must be refused: it would resurrect deleted values, and strict
-// reads would miss writes that it acknowledged.
+// Detects a member that runs on an older copy of its disk, such as a restored snapshot. It must be refused: it would
+// resurrect deleted values, and strict reads would miss writes that it acknowledged.
 //
-// The watermarks are deliberately not persisted, so that a cluster whose nodes are all restored from backups can start.
+// The length of a log does not show that, because a copy's log grows with every start. So a member's *watermark* is the
+// last run of it that this node has seen, with the highest durable LSN that the run reported. A directory descends from
+// the watermark only if its history (`disk-history.ts`) has that run, ending no earlier. No clock takes part.
+//
+// Watermarks are kept in memory, so that a cluster whose nodes are all restored from snapshots can start. But a
+// watermark that has refused a directory becomes a *verdict*. It is stored and told to all members, because a
+// supervisor may restore the same copy again, at a time when its first judge has restarted or is down.
+//
+// A node below feature level 4 has no history, and can be judged only by the length of its log.
 
+import { reportIfBug } from '../errors.ts'
 import { incarnationOf } from '../link/handshake.ts'
+import type { DiskVerdict, RunPosition } from '../protocol/history-messages.ts'
 import type { HelloFrame } from '../protocol/messages.ts'
+import { type Storage, tryToStore } from '../storage/storage.ts'
 
-interface DiskWatermark {
-  /** The storage identity. */
+export const DISK_HISTORY_LEVEL = 4
+
+/** Followed by the member's name; the value is the verdict as JSON. */
+const CATALOG_PREFIX = 'disk-verdict/'
+/** The run number of a process that keeps no history. */
+const UNNUMBERED = 0
+
+/** What a process says about its data directory. */
+export interface DiskClaim {
+  readonly name: string
   readonly storage: string
-  /** The incarnation of the process that reported the LSN. Later incarnations sort higher. */
+  /** The incarnation of the process. */
   readonly run: string
-  /** The highest durable LSN reported. A WAL only grows, so this never legitimately decreases. */
-  synced: number
+  /** The length of the log at its start; null if it reports none. */
+  readonly recovered: number | null
+  /** Undefined if it keeps no history. */
+  readonly endedRuns: readonly RunPosition[] | undefined
+}
+
+interface DiskWatermark extends RunPosition {
+  readonly storage: string
+}
+
+export interface DiskWatermarksDeps {
+  readonly storage: Pick<Storage, 'catalogNames' | 'catalogText' | 'setCatalog' | 'synced'>
+  /** The member's current storage identity; undefined if it is not a member, or the members are not known yet. */
+  readonly storageOf: (member: string) => string | undefined
+  /** A verdict is new or has changed. */
+  readonly onVerdict: () => void
 }
 
 export class DiskWatermarks {
-  readonly #known = new Map<string, DiskWatermark>()
+  readonly #deps: DiskWatermarksDeps
+  readonly #watermarks = new Map<string, DiskWatermark>()
+  readonly #verdicts = new Map<string, DiskVerdict>()
 
-  /**
-   * Whether a newer process has started with a shorter WAL than was reported before. An older process is merely
-   * reconnecting.
-   */
-  isOutdated(hello: HelloFrame): boolean {
-    const known = this.#known.get(hello.name)
-    if (known?.storage !== hello.storage || incarnationOf(hello) <= known.run) return false
-    return typeof hello.recovered === 'number' && hello.recovered < known.synced
+  constructor(deps: DiskWatermarksDeps) {
+    this.#deps = deps
+    for (const key of deps.storage.catalogNames(CATALOG_PREFIX)) {
+      const verdict = JSON.parse(deps.storage.catalogText(key) ?? '') as DiskVerdict
+      this.#verdicts.set(verdict.member, verdict)
+    }
   }
 
-  /**
-   * Records an admitted peer. The watermark of any other process is discarded, because it may have come from a clone.
-   */
-  meet(hello: HelloFrame): void {
-    const { name, storage, recovered } = hello
-    const run = incarnationOf(hello)
-    const known = this.#known.get(name)
-    if (known?.storage !== storage || known.run !== run) this.#known.set(name, { storage, run, synced: recovered ?? 0 })
+  /** The verdicts on the members' current storages. */
+  get verdicts(): readonly DiskVerdict[] {
+    return [...this.#verdicts.values()].filter(({ member, storage }) => this.#deps.storageOf(member) === storage)
   }
 
-  /** Records an LSN reported by the process that sent `hello`. */
-  note(hello: HelloFrame, synced: number): void {
-    const known = this.#known.get(hello.name)
-    if (known && synced > known.synced && known.run === incarnationOf(hello)) known.synced = synced
+  /** Whether the directory is an old copy. If a watermark shows that, it becomes a verdict. */
+  refuses(claim: DiskClaim): boolean {
+    const watermark = this.#watermarks.get(claim.name)
+    if (watermark?.storage === claim.storage && isBehindWatermark(claim, watermark)) {
+      this.adopt({ ...watermark, member: claim.name, isOutlived: false })
+      return true
+    }
+    const verdict = this.#verdicts.get(claim.name)
+    return verdict?.storage === claim.storage && isBehindVerdict(claim, verdict)
   }
+
+  /** Records a verdict of this node or of a peer. Of two on one storage, the one that has seen more stays. */
+  adopt(verdict: DiskVerdict): void {
+    const { storage, storageOf, onVerdict } = this.#deps
+    const known = this.#verdicts.get(verdict.member)
+    if (storageOf(verdict.member) !== verdict.storage) return
+    if (known?.storage === verdict.storage && compareVerdicts(verdict, known) <= 0) return
+    this.#verdicts.set(verdict.member, verdict)
+    tryToStore(() => {
+      const lsn = storage.setCatalog(CATALOG_PREFIX + verdict.member, Buffer.from(JSON.stringify(verdict)))
+      storage.synced(lsn).catch(reportIfBug)
+    })
+    onVerdict()
+  }
+
+  /** Records an admitted peer. A process with a history counts only once it reports, because it may be a clone. */
+  meet({ name, storage, run, recovered, endedRuns }: DiskClaim): void {
+    const known = this.#watermarks.get(name)
+    if (known?.storage === storage && known.run === run) return
+    const position = endedRuns ? endedRuns.at(-1) : { number: UNNUMBERED, run, lsn: recovered ?? 0 }
+    if (position) this.#watermarks.set(name, { ...position, storage })
+  }
+
+  /** Records a durable LSN that an admitted process has reported; 0 stands for no report. */
+  note({ name, storage, run, endedRuns }: DiskClaim, lsn: number): void {
+    if (lsn === 0) return
+    const number = endedRuns ? (endedRuns.at(-1)?.number ?? 0) + 1 : UNNUMBERED
+    const known = this.#watermarks.get(name)
+    const isLater = known?.run === run ? lsn > known.lsn : number > (known?.number ?? UNNUMBERED)
+    if (known?.storage !== storage || isLater) this.#watermarks.set(name, { storage, number, run, lsn })
+    const verdict = this.#verdicts.get(name)
+    const descendsForCertain = verdict?.run === run || (endedRuns !== undefined && verdict?.number !== UNNUMBERED)
+    if (verdict?.storage === storage && descendsForCertain) this.adopt({ ...verdict, isOutlived: true })
+  }
+}
+
+export function claimIn(hello: HelloFrame): DiskClaim {
+  const { name, storage, recovered = null, endedRuns } = hello
+  return { name, storage, run: incarnationOf(hello), recovered, endedRuns }
+}
+
+function isBehindWatermark(claim: DiskClaim, watermark: RunPosition): boolean {
+  // Between two processes without a history, only the clocks tell an original that reconnects from a copy.
+  const isOriginal = claim.endedRuns === undefined && watermark.number === UNNUMBERED && claim.run < watermark.run
+  return !isOriginal && (isBehindByHistory(claim, watermark) ?? isShorter(claim, watermark))
+}
+
+/**
+ * Without histories, a copy whose log has grown looks like the true directory. Both are refused, unless the true one has
+ * run since the verdict.
+ */
+function isBehindVerdict(claim: DiskClaim, verdict: DiskVerdict): boolean {
+  return isBehindByHistory(claim, verdict) ?? (!verdict.isOutlived || isShorter(claim, verdict))
+}
+
+/** Null if one of the two has no history. */
+function isBehindByHistory({ run, endedRuns }: DiskClaim, seen: RunPosition): boolean | null {
+  if (run === seen.run) return false
+  if (endedRuns === undefined || seen.number === UNNUMBERED) return null
+  const isForgotten = seen.number < (endedRuns[0]?.number ?? 0)
+  return !isForgotten && !endedRuns.some((ended) => ended.run === seen.run && ended.lsn >= seen.lsn)
+}
+
+function isShorter({ recovered }: DiskClaim, seen: RunPosition): boolean {
+  return recovered !== null && recovered < seen.lsn
+}
+
+function compareVerdicts(a: DiskVerdict, b: DiskVerdict): number {
+  return a.number - b.number || a.lsn - b.lsn || Number(a.isOutlived) - Number(b.isOutlived)
 }

@@ -6,9 +6,9 @@ import { LogRateLimiter } from '../link/log-rate-limiter.ts'
 import type { LocalHello } from '../link/settings.ts'
 import type { Clock } from '../ports/clock.ts'
 import { PROTOCOL_VERSION } from '../protocol/messages.ts'
-import type { Storage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { refusalOfOlderNode } from './admission.ts'
+import { claimIn } from './disk-watermarks.ts'
 import type { ClusterParts } from './parts.ts'
 
 export interface LinkHookDeps extends ClusterParts {
@@ -18,13 +18,12 @@ export interface LinkHookDeps extends ClusterParts {
   readonly advertisedPeerAddress: string | null
   readonly clock: Clock
   readonly logger: Logger
-  readonly storage: Storage
   readonly handler: RequestHandler
   readonly serving: () => boolean
 }
 
 export function attachToLinks(deps: LinkHookDeps): void {
-  const { clock, logger, storage, membership, featureLevels, diskWatermarks, buckets } = deps
+  const { clock, logger, membership, featureLevels, diskHistory, diskWatermarks, buckets } = deps
   const { links, pushPull, gossip, reachability, peerClocks } = deps
   const logLimiter = new LogRateLimiter(() => clock.monotonic())
   links.attach({
@@ -35,9 +34,9 @@ export function attachToLinks(deps: LinkHookDeps): void {
       clusterId: membership.table?.clusterId ?? null,
       table: membership.encoded,
     }),
-    admit: (hello) => refusalOfOlderNode(hello, buckets) ?? membership.admit(hello),
+    admit: (hello) => refusalOfOlderNode(hello, buckets, membership.table) ?? membership.admit(hello),
     onHello: (hello) => {
-      diskWatermarks.meet(hello)
+      diskWatermarks.meet(claimIn(hello))
       featureLevels.observe(hello)
       membership.onHello(hello)
     },
@@ -48,15 +47,16 @@ export function attachToLinks(deps: LinkHookDeps): void {
       if (reason === 'name-taken' && peer === deps.hello.name && links.members.length > 0 && deps.serving()) return
       if ((reason === 'wrong-cluster' || reason === 'bad-secret') && logLimiter.isDue(peer, reason))
         logger.error({ peer, reason, detail }, 'a peer refuses this node')
-      membership.onGoodbye(peer, reason, detail)
+      if (reason === 'outdated') diskHistory.stopAsOldCopy()
+      else membership.onGoodbye(peer, reason, detail)
     },
     handler: deps.handler,
     onClockSample: peerClocks.sample,
     hybridTime: peerClocks.hybridNow,
     observeTime: peerClocks.observe,
     digests: () => ({ members: membership.revision, settings: buckets.digest }),
-    synced: () => storage.syncedLsn,
-    onSynced: (hello, synced) => diskWatermarks.note(hello, synced),
+    synced: () => diskHistory.reportedLsn,
+    onSynced: (hello, synced) => diskWatermarks.note(claimIn(hello), synced),
     onHeartbeatDigests: (member, members, settings) => {
       pushPull.noteDigests(member, members, settings)
       gossip.receiveRevision(member, members)
@@ -67,7 +67,10 @@ export function attachToLinks(deps: LinkHookDeps): void {
     members: () => membership.peers,
   })
   links.onChange((member, reachable) => {
-    if (reachable) membership.onLinked(member)
-    else reachability.miss(member)
+    if (!reachable) return reachability.miss(member)
+    membership.onLinked(member)
+    diskHistory.recordRunIfDue()
+    deps.verdictGossip.tell([member])
+    deps.removedMembers.noteReturns()
   })
 }

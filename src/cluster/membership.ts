@@ -21,6 +21,7 @@ import type { Logger } from '../telemetry/log.ts'
 import { admission, type PeerPresence, type Known } from './admission.ts'
 import { Departure } from './departure.ts'
 import { ClusterEntry, type ClusterEntryDeps } from './cluster-entry.ts'
+import { HeldChanges } from './held-changes.ts'
 import { isHostZone, zonesToAdd } from './host-zones.ts'
 import { PlacementCache } from './placement-cache.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
@@ -34,6 +35,8 @@ export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Kno
   readonly onFirstEntry: () => void
   /** A linked peer has a table that does not merge with this node's. */
   readonly onForeignTable: (peer: string, table: MemberTable) => void
+  /** Whether this node waits for a sync with a member that is being removed (`removed-members.ts`). */
+  readonly needsRemoved: (member: string) => boolean
 }
 
 const TABLE = 'members'
@@ -43,6 +46,7 @@ const ATTRIBUTES = 'traits'
 const OWNER = 'owner'
 
 export class Membership {
+  readonly held: HeldChanges = new HeldChanges()
   readonly #deps: MembershipDeps
   readonly #self: Identity
   #entry: ClusterEntry | null
@@ -225,7 +229,6 @@ export class Membership {
         : `this node may not join: ${reason} (${peer === null ? '' : `${peer}: `}${detail})`,
     )
     if (reason === 'replaced') onFatal(refused)
-    if (reason === 'outdated') onFatal(new QuorateError('cluster', outdated(this.#self.name)))
     if (reason === 'name-taken' && this.#nameTaken.refuse(monotonic(), peer)) onFatal(refused)
     if (
       reason === 'unknown-member' &&
@@ -248,10 +251,26 @@ export class Membership {
     if (!this.#table) return this.#entry?.find(theirs.table)
     // Ignore the table of a member that is being removed: it may hold agreements that are obsolete. That member learns
     // of its removal from the others.
-    if (this.#table.transitions.isBeingRemoved(from)) return
+    if (this.#table.transitions.isBeingRemoved(from)) {
+      if (this.#deps.needsRemoved(from))
+        this.#publishInBackground((table) => this.#withNewsOfRemoved(table, theirs.table))
+      return
+    }
     const merged = this.#table.merge(theirs.table)
     if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)
     else if (merged !== this.#table) this.#keep(merged)
+  }
+
+  /**
+   * A removed member serves a sync only under the same table, so what it alone knows must be taken over. This node
+   * publishes that as its own proposal, provided that it may still make one and that it includes no agreement.
+   */
+  #withNewsOfRemoved(table: MemberTable, theirs: MemberTable): MemberTable {
+    const merged = table.merge(theirs)
+    if (merged === 'foreign-cluster' || merged.syncDigest === table.syncDigest) return table
+    const me = this.#self.name
+    const isSameTransition = merged.transitions.layouts.length === table.transitions.layouts.length
+    return isSameTransition && table.transitions.mayExtend(me) && merged.transitions.mayExtend(me) ? merged : table
   }
 
   #receiveView(author: Identity, view: FormationView): void {
@@ -281,11 +300,36 @@ export class Membership {
     const { name, weight, zone } = joiningNode
     const change = { type: 'join', name, weight, zone } as const
     const me = this.#self.name
-    this.#publishInBackground((table) =>
-      table.member(name) || !table.transitions.mayPropose(me)
-        ? table
-        : this.#withZones(table.invite(me, joiningNode, change), change),
-    )
+    const isDue = (table: MemberTable): boolean => !table.member(name) && table.transitions.mayPropose(me)
+    const invite = (table: MemberTable): MemberTable => this.#withZones(table.invite(me, joiningNode, change), change)
+    this.#proposeUnlessHeld(change, (table) => (isDue(table) ? invite(table) : table)).catch(reportIfBug)
+  }
+
+  /**
+   * Proposes a change that no operator has requested, or holds it for the guard if it would set off a removal. Calls
+   * `onProposed` once it is durable.
+   */
+  async #proposeUnlessHeld(
+    change: Change,
+    withChange: (table: MemberTable) => MemberTable,
+    onProposed: () => void = () => {},
+  ): Promise<void> {
+    const propose = async (approvedDigest: string | null): Promise<void> => {
+      let isHeld = false
+      await this.#publish((table) => {
+        const after = withChange(table)
+        isHeld = after !== table && table.transitions.hasWaitingRemoval && table.digest !== approvedDigest
+        if (isHeld) this.held.hold({ change, propose })
+        return isHeld ? table : after
+      })
+      if (!isHeld) onProposed()
+    }
+    await propose(null)
+  }
+
+  /** Cancels the member's replacement of this round, if this node may. Resolves once that is durable. */
+  cancelReplacement(name: string, round: number): Promise<void> {
+    return this.#publish((table) => table.moved(table.transitions.cancel(this.#self.name, name, round)))
   }
 
   /** Proposes a change of the ring layout. Resolves once the proposal is durable on this node. */
@@ -430,10 +474,11 @@ export class Membership {
       !this.#mustDefer(this.#table, attributes)
     ) {
       this.#attributes = null
-      this.#publish((table) => this.#withZones(this.#with(table, attributes), attributes)).then(
+      this.#proposeUnlessHeld(
+        attributes,
+        (table) => this.#withZones(this.#with(table, attributes), attributes),
         () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
-        reportIfBug,
-      )
+      ).catch(reportIfBug)
     }
     for (const removal of this.#table?.transitions.overdueRemovals ?? [])
       this.#publishInBackground((table) => {
@@ -461,10 +506,6 @@ function readable(bytes: Uint8Array): MemberTable {
     const what = 'this data directory was written by a version that places keys differently; start with an empty one'
     throw new QuorateError('cluster', what, { cause: error })
   }
-}
-
-function outdated(name: string): string {
-  return `this data directory is an older copy of that of ${name}: other members have seen later writes from it. Start ${name} with an empty directory and it will be rebuilt`
 }
 
 function ringOf({ transitions, params }: MemberTable): Ring {

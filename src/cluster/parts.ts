@@ -3,6 +3,7 @@
 import type { FailureDetector } from '../core/membership/failure-detector.ts'
 import type { PeerLinks } from '../link/links.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
+import type { DiskHistory } from './disk-history.ts'
 import type { DiskWatermarks } from './disk-watermarks.ts'
 import type { FeatureLevels } from './feature-levels.ts'
 import type { Gossip } from './gossip.ts'
@@ -12,13 +13,17 @@ import type { Membership } from './membership.ts'
 import type { PeerClocks } from './peer-clocks.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
 import type { Reachability } from './reachability.ts'
+import type { RemovedMembers } from './removed-members.ts'
+import type { VerdictGossip } from './verdict-gossip.ts'
 
 export interface ClusterParts {
   readonly links: PeerLinks
   readonly peerClocks: PeerClocks
   readonly detector: FailureDetector
   readonly reachability: Reachability
+  readonly diskHistory: DiskHistory
   readonly diskWatermarks: DiskWatermarks
+  readonly verdictGossip: VerdictGossip
   readonly featureLevels: FeatureLevels
   readonly lostCluster: LostCluster
   readonly membership: Membership
@@ -26,4 +31,5 @@ export interface ClusterParts {
   readonly buckets: BucketRegistry
   readonly pushPull: PushPullSync
   readonly gossip: Gossip
+  readonly removedMembers: RemovedMembers
 }

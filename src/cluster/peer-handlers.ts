@@ -18,7 +18,7 @@ export function registerClusterHandlers(
   parts: ClusterParts,
   { isRebuilding, isResyncing }: ReplicaCondition,
 ): void {
-  const { membership, buckets, reachability, intents, featureLevels } = parts
+  const { membership, buckets, reachability, intents, featureLevels, verdictGossip } = parts
   requests.register('members', (from, { table }) => {
     membership.receive(from.name, decodeTable(table))
     return { type: 'members', table: membership.encoded }
@@ -39,4 +39,12 @@ export function registerClusterHandlers(
   }))
   requests.register('level', (_from, { storage }) => ({ type: 'level', level: featureLevels.ofStorage(storage) }))
   requests.register('intent', (from, request) => ({ type: 'intent', others: intents.answer(from.name, request) }))
+  requests.register('cancel', async (_from, { member, round }) => {
+    await membership.cancelReplacement(member, round)
+    return { type: 'cancel' }
+  })
+  requests.register('verdicts', (_from, { verdicts }) => {
+    verdictGossip.receive(verdicts)
+    return { type: 'verdicts' }
+  })
 }

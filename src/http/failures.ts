@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome, UpgradeRequired, WrongBucketMode } from '../coordinator/operations.ts'
-import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
+import type { BucketOutcome, CancelOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
 import { OVERLOADED } from '../service/admission.ts'
 import type { ChangesFailure, FirstWriteRefusal, LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
@@ -385,18 +385,46 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
         detail: `the change of ${quoted(outcome.name)} is not valid: a member needs a valid name, zone and weight, and cannot replace itself`,
       }
     case 'quorum-at-risk': {
-      const { partitions, stays, away } = outcome
+      const { partitions, stays, away, pending } = outcome
       const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
       const why =
         stays === null
           ? `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes${away.length > 0 ? others : ''}`
           : `too few members would be left without ${stays}`
-      return {
-        code: 'quorum-at-risk',
-        detail: `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`,
-        fields: { partitions },
-      }
+      const detail =
+        pending.length > 0
+          ? `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or remove the member by force if it is gone for good`
+          : `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`
+      return { code: 'quorum-at-risk', detail, fields: { partitions } }
     }
+    case 'not-serving':
+      return notReady(outcome.detail)
+  }
+}
+
+export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type: 'cancelled' }>): Problem {
+  switch (outcome.type) {
+    case 'unknown-member':
+      return unknownMember(outcome.name)
+    case 'no-replacement':
+      return { code: outcome.type, detail: `${outcome.name} has no pending replacement, so there is nothing to cancel` }
+    case 'replacement-begun':
+      return {
+        code: outcome.type,
+        detail: `the replacement of ${outcome.name} has begun to move data, so it cannot be cancelled; when it has finished, ${outcome.name} can join again with an empty directory`,
+      }
+    case 'members-unreachable': {
+      const { members } = outcome
+      const fields = { members, outcome: outcome.outcome }
+      if (outcome.outcome === 'unknown') {
+        const detail = `the replacement may have been cancelled, but these members have not confirmed it: ${members.join(', ')}; GET /v1/cluster shows whether it is still pending`
+        return { code: outcome.type, detail, fields }
+      }
+      const detail = `cancelling a replacement needs all other members, and these did not answer: ${members.join(', ')}; nothing was cancelled`
+      return { code: outcome.type, detail, fields, headers: RETRY }
+    }
+    case 'upgrade-required':
+      return upgradeRequired(outcome)
     case 'not-serving':
       return notReady(outcome.detail)
   }

@@ -31,6 +31,8 @@ export const PROBLEMS = {
   'upgrade-required': { status: 409, title: 'Some members run a version without this feature' },
   'quorum-at-risk': { status: 409, title: 'The change would lose quorums' },
   'unknown-member': { status: 404, title: 'No such member' },
+  'no-replacement': { status: 404, title: 'The member has no pending replacement' },
+  'replacement-begun': { status: 409, title: 'The replacement has begun to move data' },
   'member-exists': { status: 409, title: 'The replacement is already a member' },
   'context-too-large': { status: 409, title: 'The causal context would exceed 4 KiB' },
   'too-many-siblings': { status: 409, title: 'The key has too many siblings' },

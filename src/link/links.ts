@@ -264,6 +264,11 @@ export class PeerLinks implements Peers {
     return () => this.#listeners.delete(listener)
   }
 
+  /** Identifies this run of the process, as `incarnationOf` gives it to peers. */
+  get incarnation(): string {
+    return Buffer.from(this.#incarnation).toString('hex')
+  }
+
   /** Closes the links to a storage that has been replaced, and sends the reason. */
   dismiss(member: string, storage: string, detail: string): void {
     for (const link of [...this.#all])

@@ -32,6 +32,17 @@ export interface NotServing {
 
 export type MembersOverview = Pick<Overview, 'cluster' | 'reports' | 'events'>
 
+export type CancelOutcome =
+  | { readonly type: 'cancelled' }
+  | { readonly type: 'unknown-member' | 'no-replacement' | 'replacement-begun'; readonly name: string }
+  | {
+      readonly type: 'members-unreachable'
+      readonly members: readonly string[]
+      readonly outcome: 'not-applied' | 'unknown'
+    }
+  | { readonly type: 'upgrade-required'; readonly feature: string; readonly members: readonly string[] }
+  | { readonly type: 'not-serving'; readonly detail: string }
+
 export type MembersOutcome =
   | { readonly type: 'ok'; readonly plan: MemberPlan }
   | { readonly type: 'unknown-member'; readonly name: string }
@@ -39,13 +50,15 @@ export type MembersOutcome =
   | { readonly type: 'bad-change'; readonly name: string }
   /**
    * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
-   * primaries, counting the other members in `away`.
+   * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
+   * would set off, if that is the cause.
    */
   | {
       readonly type: 'quorum-at-risk'
       readonly partitions: number
       readonly stays: string | null
       readonly away: readonly string[]
+      readonly pending: readonly string[]
     }
   | NotServing
 
@@ -146,6 +159,8 @@ export interface NodeApi {
   generationOf(bucket: string): number
   /** Predicts the effect of membership changes, and starts them if `isMade`. */
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
+  /** Withdraws the member's pending replacement. */
+  cancelReplacement(member: string): Promise<CancelOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
   putBucket(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketOutcome>
   /** Configures an unconfigured bucket: as `siblings` if it has keys, and otherwise with `mode`, unless that is null. */

@@ -9,9 +9,9 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import { Ring } from '../core/ring/ring.ts'
 import type { MemberPlan, Removal } from '../schemas/status.ts'
 import { REMOVALS_LEVEL } from './absences.ts'
-import { guardedChange, pollConditions, settingsInUse } from './change-guard.ts'
+import { guardedChange, pollConditions } from './change-guard.ts'
 import type { Components } from './components.ts'
-import { planOf, type Prediction } from './member-changes.ts'
+import { planOf, type Prediction, withSetOff } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
 import { poll } from './poll.ts'
 import { hostsDespite, obstacleAmongMembers, obstacleInPlan, type Survey } from './removal-obstacles.ts'
@@ -82,16 +82,16 @@ export class AutoRemoval {
     ])
     const hosts = hostsDespite(gone, table.members)
     const outdated = this.#parts.featureLevels.membersBelow(REMOVALS_LEVEL)
-    const nMax = Math.max(...settingsInUse(this.#parts).map(({ n }) => n))
+    const nMax = Math.max(...this.#parts.buckets.replicationFactors)
     return { table, hosts, gone, outdated, replies, conditions, hostsMin: this.#policy.hostsMin, nMax }
   }
 
   async #obstacleInPlan(survey: Survey, changes: readonly Change[]): Promise<string | null> {
     const { table, conditions } = survey
-    const settings = settingsInUse(this.#parts)
+    const settings = this.#parts.buckets.settingsInUse
     const inputs = JSON.stringify([table.revision, changes, settings, [...conditions]])
     if (this.#planned?.inputs !== inputs) {
-      const plan = await planOf(table, changes, settings, conditions, this.#options.clock)
+      const plan = await planOf(table, withSetOff(table, changes), settings, conditions, this.#options.clock)
       this.#planned = { inputs, plan, ring: new Ring(table.transitions.layouts, table.params.partitions) }
     }
     const { plan, ring } = this.#planned
@@ -108,7 +108,7 @@ export class AutoRemoval {
     // During the guard's polls, the host may return or this process may be paused.
     const isStillDue = (plan: MemberPlan): boolean =>
       plan.unsynced.length === 0 && this.#parts.absences.silentMs(gone) >= this.#policy.afterMs
-    const outcome = await guardedChange(this.#parts, this.#options, table, changes, true, isStillDue)
+    const outcome = await guardedChange(this.#parts, this.#options, table, changes, true, { isStillWanted: isStillDue })
     return outcome?.type === 'ok' ? null : 'The members changed during the last check. It is repeated in a moment.'
   }
 }

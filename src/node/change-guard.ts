@@ -1,19 +1,25 @@
 // Carries out a request for a membership change, unless it could discard the last copy of a strict write.
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
-// that other members are making at the same moment.
+// that other members are making at the same moment, and those that waited for a replacement and that the change sets off.
 
-import { bucketDefaults } from '../cluster/cluster-view.ts'
-import type { BucketSettings } from '../core/membership/bucket-settings.ts'
-import { type Change, isChange } from '../core/membership/changes.ts'
+import { type Change, isChange, replacementOf } from '../core/membership/changes.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
+import { REMOVED_SYNC_LEVEL } from '../cluster/removed-members.ts'
 import type { MemberPlan } from '../schemas/status.ts'
 import type { MembersOutcome } from './api.ts'
 import type { Components } from './components.ts'
-import { type MemberCondition, memberThatMustStay, planOf, unknownIn } from './member-changes.ts'
+import { type MemberCondition, memberThatMustStay, planOf, setOffBy, unknownIn, withSetOff } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
 import { poll } from './poll.ts'
 import { unsyncedWithout } from './survivor-sync.ts'
 import { waitsOf } from './waits.ts'
+
+export interface GuardHooks {
+  /** Asked last, just before the change is proposed. */
+  readonly isStillWanted?: (plan: MemberPlan) => boolean
+  /** Replaces the plain proposal of the changes. */
+  readonly propose?: () => Promise<void>
+}
 
 /** Without `isMade`, it only plans. Resolves with null if the members changed meanwhile, so that the caller tries again. */
 export async function guardedChange(
@@ -22,42 +28,76 @@ export async function guardedChange(
   table: MemberTable,
   changes: readonly Change[],
   isMade: boolean,
-  isStillWanted: (plan: MemberPlan) => boolean = () => true,
+  { isStillWanted = () => true, propose = () => proposeAll(components, table, changes) }: GuardHooks = {},
 ): Promise<MembersOutcome | null> {
-  const { membership, intents } = components
+  const { membership, intents, buckets, removedMembers } = components
   const unknown = unknownIn(table, changes)
   if (unknown !== null) return { type: 'unknown-member', name: unknown }
   const odd = changes.find((change) => !isChange(change))
   if (odd) return { type: 'bad-change', name: odd.name }
 
-  const removals = changes.filter((change) => change.type === 'remove')
+  const requested = changes.filter((change) => change.type === 'remove')
+  const setOff = setOffBy(table, changes)
+  const setOffRemovals = setOff.filter((change) => change.type === 'remove')
+  const unforcedSetOff = setOffRemovals.filter((change) => !removedMembers.isForced(change))
+  const isGuarded = requested.length > 0 ? requested.some(({ isForced }) => !isForced) : unforcedSetOff.length > 0
+  const gone = [...requested, ...setOffRemovals].map(({ name }) => name)
+
   // A name can join again, so a removal is announced by its storage.
   const subjectOf = (name: string): string => `remove ${table.storageOf(name)}`
-  const { others, withdraw } = await intents.announce(isMade ? removals.map(({ name }) => subjectOf(name)) : [])
-  const isGuarded = removals.some(({ isForced }) => !isForced)
-  const gone = removals.map(({ name }) => name)
-  const isRepeated = gone.every((name) => table.transitions.removed.has(name))
+  const { others, withdraw } = await intents.announce(isMade ? requested.map(({ name }) => subjectOf(name)) : [])
+  const isRepeated = gone.every((name) => table.transitions.removed.has(name)) && !table.transitions.hasWaitingRemoval
   const waitMs = isMade && isGuarded && !isRepeated ? options.timings.repairBudgetMs : 0
   const unsynced = gone.length > 0 ? await unsyncedWithout(components, options, gone, waitMs) : []
   const conditions = await pollConditions(components, options, table)
   for (const name of table.names) if (others.has(subjectOf(name))) conditions.set(name, 'removed')
-  const plan = { ...(await planOf(table, changes, settingsInUse(components), conditions, options.clock)), unsynced }
+
+  const all = withSetOff(table, changes)
+  const prediction = await planOf(table, all, buckets.settingsInUse, conditions, options.clock)
+  const stays = memberThatMustStay(table, all)
+  const isAtRisk =
+    prediction.quorumsAtRisk > 0 && isGuarded && !handsOver(components, changes, unforcedSetOff, conditions)
+  const plan: MemberPlan = {
+    ...prediction,
+    needsForce: requested.length > 0 ? prediction.needsForce : isAtRisk || stays !== null,
+    unsynced,
+    setsOff: setOff.map((change) => ({ member: change.name, with: change.replacement ?? '', change: change.type })),
+  }
   if (!isMade) return { type: 'ok', plan }
 
   const isOutdated = membership.table?.digest !== table.digest || !isStillWanted(plan)
-  const stays = memberThatMustStay(table, changes)
-  if (isOutdated || stays !== null || (plan.quorumsAtRisk > 0 && isGuarded)) {
+  if (isOutdated || stays !== null || isAtRisk) {
     await withdraw()
+    if (isOutdated) return null
     const away = plan.away.filter((member) => !gone.includes(member))
-    return isOutdated ? null : { type: 'quorum-at-risk', partitions: plan.quorumsAtRisk, stays, away }
+    const pending = requested.length > 0 ? [] : setOffRemovals.map(({ name }) => name)
+    return { type: 'quorum-at-risk', partitions: plan.quorumsAtRisk, stays, away, pending }
   }
-  for (const change of changes) await membership.propose(change)
+  await propose()
   const warnings = waitsOf(components)
   return { type: 'ok', plan: warnings.length > 0 ? { ...plan, warnings } : plan }
 }
 
-export function settingsInUse({ membership, buckets }: Components): BucketSettings[] {
-  return [bucketDefaults(membership), ...buckets.configured.values().map(({ settings }) => settings)]
+async function proposeAll({ membership }: Components, table: MemberTable, changes: readonly Change[]): Promise<void> {
+  for (const change of changes) await membership.propose(table.transitions.asNewRequest(change))
+}
+
+/**
+ * Whether the changes are the joins that these removals have waited for, and their members have returned. If no other
+ * member is away, that risks nothing, because all will sync with the removed ones (cluster/removed-members.ts).
+ */
+function handsOver(
+  { featureLevels, links }: Components,
+  changes: readonly Change[],
+  removals: readonly Change[],
+  conditions: ReadonlyMap<string, MemberCondition>,
+): boolean {
+  const isAwaitedJoin = ({ type, name }: Change): boolean =>
+    type === 'join' && removals.some((removal) => replacementOf(removal) === name)
+  const isOlder = ({ name }: Change): boolean =>
+    links.reachable(name) && featureLevels.advertisedBy(name) < REMOVED_SYNC_LEVEL
+  const areUpgraded = featureLevels.cluster >= REMOVED_SYNC_LEVEL && !changes.some(isOlder)
+  return changes.every(isAwaitedJoin) && areUpgraded && conditions.values().every((one) => one === 'complete')
 }
 
 export async function pollConditions(

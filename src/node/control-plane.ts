@@ -5,7 +5,8 @@ import { BucketRegistry } from '../cluster/bucket-registry.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { ClusterParts } from '../cluster/parts.ts'
 import { PushPullSync } from '../cluster/push-pull-sync.ts'
-import { DiskWatermarks } from '../cluster/disk-watermarks.ts'
+import { DiskHistory } from '../cluster/disk-history.ts'
+import { claimIn, DiskWatermarks } from '../cluster/disk-watermarks.ts'
 import { FEATURE_LEVEL, FeatureLevels } from '../cluster/feature-levels.ts'
 import { Gossip } from '../cluster/gossip.ts'
 import { Intents } from '../cluster/intents.ts'
@@ -16,7 +17,9 @@ import { MembershipChanges } from '../cluster/membership-changes.ts'
 import { PeerClocks } from '../cluster/peer-clocks.ts'
 import { registerClusterHandlers } from '../cluster/peer-handlers.ts'
 import { Reachability } from '../cluster/reachability.ts'
+import { RemovedMembers } from '../cluster/removed-members.ts'
 import { newIdentity, rebuildIdOf } from '../cluster/storage-identity.ts'
+import { VerdictGossip } from '../cluster/verdict-gossip.ts'
 import { type BucketSettings, DEFAULT_BUCKET, externalSettings } from '../core/membership/bucket-settings.ts'
 import { FailureDetector } from '../core/membership/failure-detector.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
@@ -43,7 +46,7 @@ export interface ControlPlane extends ClusterParts {
 export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleState, below: StorageLayer): ControlPlane {
   const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, repairBudgetMs: budgetMs } = options.timings
-  const { storage, identity, clusterViewCache, bootstrap, writes } = below
+  const { storage, identity, clusterViewCache, bootstrap, writes, recoveredLsn, endedRuns } = below
   const { hybrid, clockWatch, serving, fail: onFatal } = lifecycle
   const background = lifecycle.background.own
   const table = (): MemberTable | null => clusterViewCache.table
@@ -76,8 +79,33 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     background,
     giveUp: (member) => links.giveUp(member),
   })
-  const diskWatermarks = new DiskWatermarks()
+  const closeLinks = (): void => background(links.close())
   const featureLevels = new FeatureLevels({ storage, self, ownLevel, table })
+  const advertisedLevel = (member: string): number => featureLevels.advertisedBy(member)
+  const diskHistory = new DiskHistory({
+    storage,
+    endedRuns,
+    self,
+    clusterName,
+    run: links.incarnation,
+    isServingWithPeers: () => serving() && links.members.length > 0,
+    onRecorded: () => links.members.forEach((member) => links.probe(member)),
+    closeLinks,
+    onFatal,
+  })
+  const diskWatermarks = new DiskWatermarks({
+    storage,
+    storageOf: (member) => table()?.storageOf(member),
+    onVerdict: () => verdictGossip.tell(links.members),
+  })
+  const verdictGossip: VerdictGossip = new VerdictGossip({
+    peers: links,
+    watermarks: diskWatermarks,
+    history: diskHistory,
+    ownClaim: { name: self, storage: identity, run: links.incarnation, recovered: recoveredLsn, endedRuns },
+    advertisedLevel,
+    budgetMs,
+  })
   const lostCluster = new LostCluster({
     storage,
     logger,
@@ -85,10 +113,10 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     clusterName,
     table,
     nowMs: () => clock.now(),
-    closeLinks: () => background(links.close()),
+    closeLinks,
     onFatal,
   })
-  const membership = new Membership({
+  const membership: Membership = new Membership({
     storage,
     logger,
     self: {
@@ -106,7 +134,8 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     debounceMs: heartbeatMs / 2,
     linkedStorageOf: (member) => (links.reachable(member) ? links.storageOf(member) : null),
     indirectStorageOf: (member) => reachability.storageElsewhere(member),
-    isOutdated: (hello) => diskWatermarks.isOutdated(hello),
+    isOutdated: (hello) => diskWatermarks.refuses(claimIn(hello)),
+    needsRemoved: (member) => removedMembers.needed.includes(member),
     isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
     onFatal,
     onFirstEntry: () => lostCluster.noteFirstMembership(),
@@ -131,7 +160,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     budgetMs,
     membersBelow: featureLevels.membersBelow,
     reservedMode: options.reservedMode,
-    advertisedLevel: (member) => featureLevels.advertisedBy(member),
+    advertisedLevel,
   })
   const pushPull = new PushPullSync({ peers: links, membership, buckets, background, budgetMs })
   const gossip = new Gossip({
@@ -146,13 +175,16 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
+  const removedMembers = new RemovedMembers({ self, storage, peers: links, membership, buckets, pushPull })
   const requests = new PeerRequests({ serving, membership, buckets })
   const built = {
     links,
     peerClocks,
     detector,
     reachability,
+    diskHistory,
     diskWatermarks,
+    verdictGossip,
     featureLevels,
     lostCluster,
     membership,
@@ -160,11 +192,14 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     buckets,
     pushPull,
     gossip,
+    removedMembers,
   }
 
   const membershipChanges = new MembershipChanges({ ...built, clusterViewCache })
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
+    removedMembers.noteReturns()
+    background(removedMembers.check())
   })
   buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket has begun a new generation'))
   const setAside = new SetAside({ storage, clock, buckets })
@@ -180,12 +215,13 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     clientAddress,
     clusterName,
     software: options.version,
-    recovered: below.recoveredLsn,
+    recovered: recoveredLsn,
+    endedRuns,
     featureLevel: ownLevel,
     ...(options.clientTls === true && { clientTls: true }),
   }
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
-  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, storage, handler, serving })
+  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving })
   const sharedHosts = watchSharedHosts(
     () =>
       membership.table && membership.ring && [membership.ring, membership.table.members, buckets.replicationFactors],

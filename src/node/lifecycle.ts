@@ -18,6 +18,7 @@ import { LatencyRecorder } from '../telemetry/latency.ts'
 import type { Readiness } from './api.ts'
 import { AutoRemoval } from './auto-removal.ts'
 import { Background } from './background.ts'
+import { reviewHeldChanges } from './held-change-review.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
@@ -96,6 +97,7 @@ export class NodeLifecycle implements LifecycleState {
     }
     this.#throwIfStopped()
     components.lostCluster.load()
+    components.diskHistory.load()
     components.membership.load()
     await components.links.start()
     await components.membership.entry?.start()
@@ -125,20 +127,22 @@ export class NodeLifecycle implements LifecycleState {
     const stableAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
     if (!storage.recovery.isNew && clock.monotonic() < stableAt) await sleep(clock, stableAt - clock.monotonic())
     while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
-    for (; components.lostCluster.reason !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
     this.#throwIfStopped()
     await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
     components.buckets.reservation.withdrawBroken()
     // Reserving the mode needs all members. Do it before reporting ready, so that the cluster can lose a member right
     // afterwards.
     if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
+    for (; this.#whyDirectoryIsRefused !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
     this.#throwIfStopped()
     this.#state = 'serving'
+    components.diskHistory.recordRunIfDue()
     this.pauses.start()
     components.repairScheduler.begin()
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
+      this.background.own(components.removedMembers.check())
       components.sharedHosts()
       components.reachability.tick()
       components.absences.tick()
@@ -153,6 +157,7 @@ export class NodeLifecycle implements LifecycleState {
       await this.#reserveMode(components)
       await components.atomic.learnMissingFloors(signal)
     })
+    this.background.every('held changes', timings.heartbeatMs, () => reviewHeldChanges(components, this.#options))
     if (this.#options.autoRemoval) {
       const removal = new AutoRemoval(components, this.#options, this.#options.autoRemoval)
       this.background.every('removal', timings.heartbeatMs, async () => (this.isReady() ? removal.pass() : undefined))
@@ -283,7 +288,7 @@ export class NodeLifecycle implements LifecycleState {
   readonly whyNotServing = (): string | null => {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
-    if (this.#components?.lostCluster.reason) return this.#components.lostCluster.reason
+    if (this.#whyDirectoryIsRefused !== null) return this.#whyDirectoryIsRefused
     if (this.#components?.membership.table?.transitions.isLeaving(this.#options.name))
       return 'this node is leaving the cluster'
     if (this.#isRemoved) return 'another node runs under this name'
@@ -291,6 +296,11 @@ export class NodeLifecycle implements LifecycleState {
     if (this.clockWatch.isOff)
       return `this node's clock is ${Math.round(this.clockWatch.offsetMs)} ms away from its peers'`
     return null
+  }
+
+  /** Null unless a peer has shown that the data directory belongs to another cluster, or is an old copy. */
+  get #whyDirectoryIsRefused(): string | null {
+    return this.#components?.lostCluster.reason ?? this.#components?.diskHistory.reason ?? null
   }
 
   /**

@@ -5,7 +5,7 @@
 // placement code.
 
 import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
-import { type Change, replacementOf, removedBy, layoutAfter } from '../core/membership/changes.ts'
+import { type Change, type Departure, replacementOf, removedBy, layoutAfter } from '../core/membership/changes.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { partitionId } from '../core/ring/partition.ts'
@@ -16,7 +16,7 @@ import type { MemberPlan } from '../schemas/status.ts'
 /** A member is `away` if it does not answer or is rebuilding a lost storage, but not if it only receives partitions. */
 export type MemberCondition = 'complete' | 'resyncing' | 'away' | 'removed'
 
-export type Prediction = Omit<MemberPlan, 'unsynced'>
+export type Prediction = Omit<MemberPlan, 'unsynced' | 'setsOff'>
 
 /** Sums the plans for all replication factors in use, yielding to the event loop between them. */
 export async function planOf(
@@ -71,14 +71,15 @@ function planOfFactor(
     ...transitions.removed,
     ...changes.flatMap(({ type, name }) => (type === 'remove' ? [name] : [])),
   ])
-  // A joining node that has not received all its data can be removed without risk.
+  // A joining node that has not received all its data holds no only copy, so its absence is no risk.
   const isNeeded = (primary: string): boolean =>
     step !== 'streaming' || transitions.mayPropose(primary) || transitions.hasAllData(primary)
   // A crash loses acknowledged writes only with `memory` durability, and a cache may lose any value.
   const needsResync = buckets.some(({ durability, eviction }) => durability === 'memory' && !eviction)
   const isAway = (primary: string): boolean => {
     const condition = conditions.get(primary)
-    if (gone.has(primary) || condition === 'removed') return isNeeded(primary)
+    if (!isNeeded(primary)) return false
+    if (gone.has(primary) || condition === 'removed') return true
     return condition === 'resyncing' ? needsResync : condition !== 'complete'
   }
   const partitions = Array.from({ length: params.partitions }, (_, partition) => partitionId(partition, n))
@@ -121,6 +122,31 @@ function riskThreshold(levels: readonly Level[], primaries: number): number {
   )
 }
 
+/**
+ * The pending replacements that the changes carry out although they do not name them: every removal, and each leave whose
+ * replacement joins (see `readyChanges`).
+ */
+export function setOffBy(table: MemberTable, changes: readonly Change[]): readonly Departure[] {
+  if (changes.length === 0) return []
+  const isRequested = ({ name }: Change): boolean => changes.some((one) => one.type === 'remove' && one.name === name)
+  return table.transitions.pendingReplacements.filter((pending) =>
+    pending.type === 'remove' ? !isRequested(pending) : joins(withReplacements(table, changes), pending.replacement),
+  )
+}
+
+/** Adds the departures that the changes set off. A member whose replacement does not join departs without one. */
+export function withSetOff(table: MemberTable, changes: readonly Change[]): readonly Change[] {
+  const setOff = setOffBy(table, changes).map((pending): Change => {
+    const { replacement, round: _, ...alone } = pending
+    return joins(withReplacements(table, changes), replacement) ? pending : alone
+  })
+  return [...changes, ...setOff]
+}
+
+function joins(changes: readonly Change[], node: string | null | undefined): boolean {
+  return changes.some(({ type, name }) => type === 'join' && name === node)
+}
+
 /** Adds a join for each replacement node, with the attributes of the member that it replaces. */
 function withReplacements({ transitions: { next } }: MemberTable, changes: readonly Change[]): readonly Change[] {
   const joining = changes.flatMap((change) => {
@@ -128,7 +154,7 @@ function withReplacements({ transitions: { next } }: MemberTable, changes: reado
       replacementOf(change),
       next.ringMembers.find((ringMember) => ringMember.name === change.name),
     ]
-    return name !== null && place ? [{ ...place, type: 'join', name } as const] : []
+    return name !== null && place && !joins(changes, name) ? [{ ...place, type: 'join', name } as const] : []
   })
   return [...joining, ...changes]
 }

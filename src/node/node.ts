@@ -33,6 +33,7 @@ import type {
   AllBuckets,
   BucketOutcome,
   BucketState,
+  CancelOutcome,
   ChangesOptions,
   ChangesOutcome,
   DeleteBucketOutcome,
@@ -61,6 +62,7 @@ import type { NodeOptions } from './options.ts'
 import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
 import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
+import { cancelReplacement } from './replacement-cancel.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, keyPlacement, ringStatus } from './status.ts'
@@ -246,6 +248,12 @@ export class QuorateNode implements NodeApi {
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
     const outcome = await guardedChange(this.#opened(), this.#options, table, changes, isMade)
     return outcome ?? this.changeMembers(changes, isMade)
+  }
+
+  async cancelReplacement(member: string): Promise<CancelOutcome> {
+    const why = this.lifecycle.whyNotServing()
+    if (why !== null) return { type: 'not-serving', detail: why }
+    return cancelReplacement(this.#opened(), this.#options, member)
   }
 
   /**

@@ -60,6 +60,7 @@ export function buildRepairLayer(
     bootstrap,
     clusterView,
     isClockRight: below.peerClocks.mayHoldData,
+    awaitedRemoved: () => below.removedMembers.awaited,
     onHasAllData: (digest) => membership.hasAllData(digest),
   })
   const antiEntropy = new AntiEntropy({

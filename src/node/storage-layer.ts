@@ -1,9 +1,11 @@
 // Builds the first layer of a node: the recovered storage and the local replica on top of it.
 
 import { ClusterViewCache } from '../cluster/cluster-view.ts'
+import { endLastRun } from '../cluster/disk-history.ts'
 import { identityOf, rebuildIdOf } from '../cluster/storage-identity.ts'
 import { WritesInProgress } from '../coordinator/writes-in-progress.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { RunPosition } from '../protocol/history-messages.ts'
 import { BootstrapState } from '../replica/bootstrap-state.ts'
 import { PartitionIndexes } from '../replica/partition-index.ts'
 import { Replica } from '../replica/replica.ts'
@@ -18,6 +20,8 @@ export interface StorageLayer {
   readonly identity: string
   /** The end of the WAL as recovered, before this process appended anything. */
   readonly recoveredLsn: number
+  /** The earlier runs of the data directory. */
+  readonly endedRuns: readonly RunPosition[]
   /** Empty until the control plane knows the cluster. */
   readonly clusterViewCache: ClusterViewCache
   /** Throws a `cluster` error until the node has joined a cluster. */
@@ -36,6 +40,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
   const storage = await Storage.open({ disk, clock, random, logger, processMemory, collectGarbage, ...limits })
   const recoveredLsn = storage.lastLsn
   storage.onFailed((error) => lifecycle.onStorageFailed(error))
+  const endedRuns = endLastRun(storage)
   const identity = await identityOf(storage, random)
   const clusterViewCache = new ClusterViewCache(options.name)
   const clusterView = clusterViewCache.required
@@ -70,5 +75,17 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     await replica.rebuildAfterCorruption(rebuildIdOf(identity))
   }
   const writes = new WritesInProgress()
-  return { storage, identity, recoveredLsn, clusterViewCache, clusterView, indexes, bootstrap, resync, replica, writes }
+  return {
+    storage,
+    identity,
+    recoveredLsn,
+    endedRuns,
+    clusterViewCache,
+    clusterView,
+    indexes,
+    bootstrap,
+    resync,
+    replica,
+    writes,
+  }
 }

@@ -1,16 +1,17 @@
-// Describes the work on this node that waits for an unreachable member. As in `stalls.ts`, the first sentence says what
+// Describes the work on this node that waits for an unreachable member or for the operator. As in `stalls.ts`, the first sentence says what
 // is wrong, and the rest what to do.
 
+import type { Change } from '../core/membership/changes.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 const NAMES_MAX = 3
 
 export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
-  const { clusterViewCache, links, reachability, bootstrap, resync, buckets } = parts
+  const { clusterViewCache, links, reachability, bootstrap, resync, buckets, membership, removedMembers } = parts
   const self = clusterViewCache.current()?.self
   if (self === undefined || !clusterViewCache.table) return []
-  const { step, participants, waitingFor } = clusterViewCache.table.transitions
+  const { step, participants, waitingFor, pendingReplacements } = clusterViewCache.table.transitions
   const wait = (work: string, awaited: readonly string[], removal: string): string[] => {
     const away = awaited.filter((name) => name !== self && !links.reachable(name))
     const dead = away.filter((name) => reachability.from(name) !== 'others')
@@ -27,8 +28,20 @@ export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
   return [
     // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.
     ...wait('A membership change', step === 'streaming' && bootstrap.isActive ? participants : waitingFor, ''),
+    ...wait('A removal that could lose writes', bootstrap.isActive ? removedMembers.needed : [], ' with --force'),
+    ...membership.held.refused.flatMap((change) => describeHeld(change, pendingReplacements)),
     ...wait(`The rebuild of ${self}`, bootstrap.isOfStorage ? participants : [], risky),
     ...wait(`The resync of ${self}`, needsResync ? resync.awaited : [], risky),
+  ]
+}
+
+function describeHeld({ type, name }: Change, pendingReplacements: readonly Change[]): string[] {
+  const removed = pendingReplacements.find((change) => change.type === 'remove')?.name
+  if (removed === undefined) return []
+  const what = type === 'join' ? `The join of ${name}` : `The new weight or zone of ${name}`
+  return [
+    `${what} is waiting, because it would carry out the pending removal of ${removed}, which could lose writes. ` +
+      'Start the members that are down, or run "quorate cluster cancel" for that member, or "quorate cluster remove --force".',
   ]
 }
 

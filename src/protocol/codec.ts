@@ -25,6 +25,7 @@ import {
   reject,
 } from './fields.ts'
 import type { Fields } from './fields.ts'
+import { ENDED_RUNS } from './history-messages.ts'
 import { REPLIES, REQUESTS } from './message-table.ts'
 
 const HELLO = 1
@@ -163,6 +164,7 @@ function frameFields(frame: Frame): readonly unknown[] {
         frame.recovered ?? null,
         frame.featureLevel ?? 0,
         (frame.encryptsLinks ? ENCRYPTS_LINKS : 0) | (frame.clientTls ? CLIENT_TLS : 0),
+        ...(frame.endedRuns ? [ENDED_RUNS.pack?.(frame.endedRuns)] : []),
       ]
       // Its names and addresses come from the operator.
       parseHello(hello)
@@ -246,5 +248,6 @@ function parseHello(fields: Fields): HelloFrame {
     featureLevel: fields.length > 13 ? integer(fields, 13, 0xffff) : 0,
     ...((flags & ENCRYPTS_LINKS) !== 0 && { encryptsLinks: true }),
     ...((flags & CLIENT_TLS) !== 0 && { clientTls: true }),
+    ...(fields.length > 15 && { endedRuns: ENDED_RUNS.parse(fields, 15) }),
   }
 }

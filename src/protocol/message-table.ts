@@ -4,6 +4,7 @@
 
 import { ACCEPT, COMMAND, FLOOR, OPTIONAL_BALLOT, PREPARE } from './atomic-formats.ts'
 import type { AtomicBatchReply, AtomicBatchRequest } from './batch-messages.ts'
+import { VERDICTS } from './history-messages.ts'
 import { INCREMENT } from './increment-messages.ts'
 import {
   arrayOf,
@@ -41,7 +42,7 @@ import {
 } from './layout.ts'
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
-import { ABSENCE, REMOVALS } from './removal-messages.ts'
+import { ABSENCE, CANCEL, REMOVALS } from './removal-messages.ts'
 import { REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
 import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
@@ -205,6 +206,8 @@ const MESSAGES: Table = {
   stalls: { code: 65, request: {}, reply: { warnings: listOf(textOf(3 * REASON_CHARS_MAX)) } },
   'write-batch': { code: 66, ...WRITE_BATCH },
   'read-batch': { code: 67, ...READ_BATCH },
+  cancel: { code: 68, ...CANCEL },
+  verdicts: { code: 69, ...VERDICTS },
   prepare: { code: 70, ...PREPARE },
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },

@@ -24,10 +24,18 @@ import type {
   WriteBatchRequest,
   BatchType,
 } from './batch-messages.ts'
+import type { RunPosition, VerdictsReply, VerdictsRequest } from './history-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
 import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
-import type { AbsenceReply, AbsenceRequest, RemovalsReply, RemovalsRequest } from './removal-messages.ts'
+import type {
+  AbsenceReply,
+  AbsenceRequest,
+  CancelReply,
+  CancelRequest,
+  RemovalsReply,
+  RemovalsRequest,
+} from './removal-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 import type {
   ChangesReply,
@@ -253,6 +261,8 @@ export type Request =
   | SentinelRequest
   | AbsenceRequest
   | RemovalsRequest
+  | CancelRequest
+  | VerdictsRequest
   | RatesRequest
   | SizeRequest
   | ScriptRequest
@@ -454,6 +464,8 @@ export type Reply =
   | SentinelReply
   | AbsenceReply
   | RemovalsReply
+  | CancelReply
+  | VerdictsReply
   | RatesReply
   | SizeReply
   | ScriptReply
@@ -505,6 +517,8 @@ export interface HelloFrame {
   readonly encryptsLinks?: boolean
   /** Whether the sender serves HTTPS at `clientAddress`. Absent: false. */
   readonly clientTls?: boolean
+  /** The earlier runs of the sender's data directory (cluster/disk-history.ts). Absent below feature level 4. */
+  readonly endedRuns?: readonly RunPosition[]
 }
 
 /** The second frame in both directions: an HMAC-SHA256 over both hellos, or empty if no secret is set. */

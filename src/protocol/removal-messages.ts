@@ -1,8 +1,8 @@
-// The messages that prepare the removal of members that are gone. Feature level 3.
+// The messages that prepare the removal of members that are gone, or withdraw it. Feature level 3.
 
 import type { Removal } from '../schemas/status.ts'
 import { NAME_BYTES_MAX } from './fields.ts'
-import { AMOUNT, BOOLEAN, type Layouts, listOf, nullable, oneOf, textOf, tuple } from './layout.ts'
+import { AMOUNT, BOOLEAN, INTEGER, type Layouts, listOf, nullable, oneOf, textOf, tuple } from './layout.ts'
 import { REASON_CHARS_MAX } from './vitals-messages.ts'
 
 /** Asks a member whether it could do without `members`. */
@@ -40,6 +40,19 @@ export interface RemovalsReply {
   readonly type: 'removals'
 }
 
+/** Asks the receiver to cancel a pending replacement, because the sender may not. Feature level 4. */
+export interface CancelRequest {
+  readonly type: 'cancel'
+  readonly member: string
+  /** Names the request for the replacement (core/membership/changes.ts). */
+  readonly round: number
+}
+
+/** The member table shows the outcome. */
+export interface CancelReply {
+  readonly type: 'cancel'
+}
+
 const NAME = textOf(NAME_BYTES_MAX, 1)
 const ROOM = tuple<Room>({ dataBytes: AMOUNT, freeBytes: AMOUNT })
 const REMOVAL = tuple<Removal>({
@@ -56,3 +69,5 @@ export const ABSENCE: Layouts<AbsenceRequest, AbsenceReply> = {
 }
 
 export const REMOVALS: Layouts<RemovalsRequest, RemovalsReply> = { request: { removals: listOf(REMOVAL) }, reply: {} }
+
+export const CANCEL: Layouts<CancelRequest, CancelReply> = { request: { member: NAME, round: INTEGER }, reply: {} }

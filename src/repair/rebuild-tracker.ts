@@ -23,6 +23,8 @@ export interface RebuildTrackerDeps {
   readonly clusterView: () => ClusterView
   /** Whether this node's clock agrees with its peers'. A joining node must not take over data until it does. */
   readonly isClockRight: () => boolean
+  /** The members that are being removed, but may hold the only copies of writes (cluster/removed-members.ts). */
+  readonly awaitedRemoved: () => readonly string[]
   /** Called during a membership change, once this node has all the data that the new ring layout assigns to it. */
   readonly onHasAllData: (membersDigest: string) => Promise<void>
 }
@@ -118,8 +120,9 @@ export class RebuildTracker {
     }
     await Promise.all(markers)
     const clusterView = this.#deps.clusterView()
-    const { ring, self, participants } = clusterView
-    const peers = ring.members.filter((member) => member !== self && participants.includes(member))
+    const { ring, self } = clusterView
+    const sources = [...clusterView.participants, ...this.#deps.awaitedRemoved()]
+    const peers = ring.members.filter((member) => member !== self && sources.includes(member))
     if (!peers.every((peer) => this.#compared.get(peer) === clusterView.storageOf(peer))) return
     // A partition that returns to this node while it is being dropped can be completed only after the drop.
     const isRemoving = [...bootstrap.leaving].some((partition) => ring.isPrimary(partition, self))

@@ -121,6 +121,10 @@ export const MemberPlanJson = Type.Object({
   unsynced: texts(
     'For a removal, the members that are not known to have synced with the others since the removed one was last heard from. Unless it is empty, a disk that is lost during the removal can take the last copy of a write.',
   ),
+  setsOff: rows(
+    { member: text(), with: text(), change: oneOf(['leave', 'remove']) },
+    'The pending replacements that the change carries out as well. Any change sets off a pending `remove`, even if its replacement has not joined. All figures include them.',
+  ),
   warnings: optional(texts('Present if the change was accepted, but waits for an unreachable member.')),
   needsForce: flag('Whether the change is refused with `quorum-at-risk` unless `force` is set.'),
   members: rows({ name: text(), before: count(), after: count() }),

@@ -33,6 +33,7 @@ function membershipOf(self: Identity, storage: Storage, deps: Partial<Membership
     linkedStorageOf: () => null,
     indirectStorageOf: () => null,
     isOutdated: () => false,
+    needsRemoved: () => false,
     isFree: () => true,
     onFirstEntry: () => {},
     onForeignTable: () => {},

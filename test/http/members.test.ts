@@ -27,7 +27,7 @@ beforeEach(() => {
 })
 
 async function ask(
-  method: 'POST' | 'PATCH',
+  method: 'POST' | 'PATCH' | 'DELETE',
   url: string,
   payload?: object,
 ): Promise<[number, Record<string, unknown>]> {
@@ -159,4 +159,20 @@ test('names, zones and weights are accepted exactly where the flags accept them'
     ]
     expect(new Set(results), JSON.stringify(name)).toEqual(new Set([flagAccepts('name', name)]))
   }
+})
+
+test.each([
+  [{ type: 'cancelled' }, 200, { homesMoved: 0, setsOff: [] }],
+  [{ type: 'no-replacement', name: 'node-2' }, 404, { code: 'no-replacement' }],
+  [{ type: 'replacement-begun', name: 'node-2' }, 409, { code: 'replacement-begun' }],
+  [{ type: 'upgrade-required', feature: 'cancelling', members: ['node-1'] }, 409, { code: 'upgrade-required' }],
+  [
+    { type: 'members-unreachable', members: ['node-1'], outcome: 'unknown' },
+    503,
+    { code: 'members-unreachable', members: ['node-1'], outcome: 'unknown' },
+  ],
+] as const)('the cancellation of a replacement that ends as %j gets %i', async (outcome, status, body) => {
+  const cancel = vi.spyOn(node, 'cancelReplacement').mockResolvedValue(outcome)
+  expect(await ask('DELETE', '/members/node-2/replace')).toMatchObject([status, body])
+  expect(cancel).toHaveBeenLastCalledWith('node-2')
 })

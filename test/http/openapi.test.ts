@@ -77,7 +77,7 @@ test('every route and request header is documented', async () => {
     '/v1/cluster/members/{member} patch',
     '/v1/cluster/members/{member}/leave post',
     '/v1/cluster/members/{member}/remove post',
-    '/v1/cluster/members/{member}/replace post',
+    '/v1/cluster/members/{member}/replace delete,post',
     '/v1/cluster/plan post',
     '/v1/dev/links get,put',
     '/v1/dev/relay/{member} post',

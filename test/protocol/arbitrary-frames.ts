@@ -12,6 +12,7 @@ const amount = fc.oneof(fc.nat(), fc.double({ min: 0, max: Number.MAX_SAFE_INTEG
 const label = fc.string({ unit: 'binary', maxLength: 20 }).filter((text) => text.isWellFormed())
 const bootstrapping = fc.constantFrom(false, true, 'resyncing' as const)
 const bucket = label.filter((text) => text !== '')
+const runPosition = { number: fc.nat(), run: bucket, lsn: amount }
 const key = fc.oneof(bucket, fc.constant('ключ'.repeat(100)))
 const hash = fc.bigInt(0n, 2n ** 64n - 1n).map((value) => value.toString(16).padStart(16, '0'))
 const orNull = <T>(arbitrary: Arbitrary<T>): Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
@@ -286,6 +287,11 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
   fc.record({ type: fc.constant('attempt' as const), attempt: label }),
   fc.record({ type: fc.constant('level' as const), storage: label }),
+  fc.record({ type: fc.constant('cancel' as const), member: bucket, round: fc.nat() }),
+  fc.record({
+    type: fc.constant('verdicts' as const),
+    verdicts: fc.array(fc.record({ member: bucket, storage: bucket, ...runPosition, isOutlived: fc.boolean() })),
+  }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
   fc.record({
@@ -432,6 +438,8 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     disk: orNull(room),
   }),
   fc.record({ type: fc.constant('removals' as const) }),
+  fc.record({ type: fc.constant('cancel' as const) }),
+  fc.record({ type: fc.constant('verdicts' as const) }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({
     type: fc.constant('read-batch' as const),
@@ -524,6 +532,7 @@ export const frame: Arbitrary<Frame> = fc.oneof(
     software: orNull(label),
     recovered: orNull(amount),
     featureLevel: fc.nat(0xffff),
+    endedRuns: fc.array(fc.record(runPosition), { maxLength: 3 }),
   }),
   fc.record({ type: fc.constant('proof' as const), proof: binary }),
   fc

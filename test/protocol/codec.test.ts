@@ -174,7 +174,7 @@ describe('hostile bytes', () => {
     expect(reported()).toBeNull()
     expect(reported(null)).toBeNull()
     expect(reported('1.2.3')).toBe('1.2.3')
-    expect(reported('1.2.3', 5, 1, 0, 'of a later version')).toBe('1.2.3')
+    expect(reported('1.2.3', 5, 1, 0, [], 'of a later version')).toBe('1.2.3')
     expect(reported('1'.repeat(513))).toBe('refused')
     expect(reported(3)).toBe('refused')
     expect(reported('1.2.3', -1)).toBe('refused')

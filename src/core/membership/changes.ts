@@ -11,22 +11,39 @@ export type Change =
   | { readonly type: 'join'; readonly name: string; readonly weight: number; readonly zone: string }
   | { readonly type: 'set'; readonly name: string; readonly weight: number; readonly zone: string }
   /** The member hands off its data before it goes. */
-  | { readonly type: 'leave'; readonly name: string; readonly replacement?: string }
+  | ({ readonly type: 'leave'; readonly name: string } & Succession)
   /**
    * The member and its data are gone, so its acknowledgement is not awaited. Removing half or more of the members
    * requires `isForced` from an operator who knows that they are dead; otherwise the two sides of a network partition
    * could remove each other.
    */
-  | { readonly type: 'remove'; readonly name: string; readonly isForced: boolean; readonly replacement?: string }
+  | ({ readonly type: 'remove'; readonly name: string; readonly isForced: boolean } & Succession)
+
+export type Departure = Extract<Change, { readonly type: 'leave' | 'remove' }>
+export type MemberRemoval = Extract<Change, { readonly type: 'remove' }>
+
+interface Succession {
+  readonly replacement?: string
+  /**
+   * How many times a replacement of this member had been cancelled when this one was requested; absent for 0. It tells a
+   * new request from a cancelled one that names the same replacement.
+   */
+  readonly round?: number
+}
+
+/** From this feature level on, a member table may hold cancellations. */
+export const CANCELLATION_LEVEL = 4
+
+export function isDeparture(change: Change): change is Departure {
+  return change.type === 'leave' || change.type === 'remove'
+}
 
 /**
  * A departing member may name a replacement, and then departs only once the replacement has joined. If both happen in
  * one transition, the replacement takes over its partitions and no other data moves.
  */
 export function replacementOf(change: Change): string | null {
-  return (change.type === 'leave' || change.type === 'remove') && change.replacement !== undefined
-    ? change.replacement
-    : null
+  return isDeparture(change) ? (change.replacement ?? null) : null
 }
 
 /** Changes are applied in this order, so a `leave` overrides any other change to the same member. */
@@ -38,7 +55,8 @@ export const textOf: (change: Change) => string = memoByIdentity((change: Change
   const { type, name } = change
   if (change.type === 'join' || change.type === 'set') return JSON.stringify([type, name, change.weight, change.zone])
   const replacement = change.replacement === undefined ? [] : [change.replacement]
-  return JSON.stringify([type, name, ...replacement, ...(change.type === 'remove' ? [change.isForced] : [])])
+  const round = change.round === undefined ? [] : [change.round]
+  return JSON.stringify([type, name, ...replacement, ...round, ...(change.type === 'remove' ? [change.isForced] : [])])
 })
 
 /** Whether both lists have the same changes in the same order. */
@@ -62,7 +80,8 @@ export const changeOf: (text: string) => Change = memoByText(CHANGES_REMEMBERED,
   }
   const [type, name, ...values] = Array.isArray(fields) ? (fields as readonly unknown[]) : []
   const [last] = values.slice(-1)
-  const replacement = typeof values[0] === 'string' && { replacement: values[0] }
+  const round = typeof values[1] === 'number' && { round: values[1] }
+  const replacement = typeof values[0] === 'string' && { replacement: values[0], ...round }
   const change =
     type === 'leave'
       ? { type, name, ...replacement }
@@ -82,9 +101,17 @@ export function isChange(change: Change): boolean {
 function isValid(change: Change): boolean {
   const replacement = replacementOf(change)
   if (replacement !== null && (!isMemberName(replacement) || replacement === change.name)) return false
+  if (isDeparture(change) && change.round !== undefined && (replacement === null || !isRound(change.round)))
+    return false
   if (change.type === 'leave') return true
   if (change.type === 'remove') return typeof change.isForced === 'boolean'
   return isWeight(change.weight) && isZone(change.zone)
+}
+
+const ROUND_MAX = 2 ** 32 - 1
+
+export function isRound(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= ROUND_MAX
 }
 
 /**

@@ -3,8 +3,8 @@
 
 import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { RingLayout } from '../ring/placement.ts'
-import { type Change, changeOf, textOf } from './changes.ts'
-import { sortedByName } from './identity.ts'
+import { type Change, changeOf, isRound, textOf } from './changes.ts'
+import { isMemberName, sortedByName } from './identity.ts'
 
 export interface ProposedChange {
   /** The number of the transition that it belongs to, starting at 1. */
@@ -31,18 +31,32 @@ export interface Facts {
   /** Changes for transitions that are not agreed yet. */
   readonly proposals: readonly ProposedChange[]
   readonly acks: ReadonlyMap<string, StepAck>
+  /** By member, how many times its replacement was cancelled. The requests of those rounds are void. */
+  readonly cancellations: ReadonlyMap<string, number>
 }
 
-export function encodeFacts({ initialMembers, agreed, committed, proposals, acks }: Facts): Buffer {
+/**
+ * Cancellations are encoded among the proposals, under this transition number, so that a table without any keeps the
+ * format of feature level 3.
+ */
+const CANCELLATION = 0
+
+export function encodeFacts({ initialMembers, agreed, committed, proposals, acks, cancellations }: Facts): Buffer {
   const writer = new ByteWriter(1024)
   const writeChange = (change: Change): void => writer.text(textOf(change))
   writer.list(initialMembers.ringMembers, ({ name, weight, zone }) => writeChange({ type: 'set', name, weight, zone }))
   writer.list(agreed, (changes) => writer.list(changes, writeChange))
   writer.varint(committed)
-  writer.list(proposals, ({ transition, change }) => {
+  writer.varint(cancellations.size + proposals.length)
+  for (const [name, count] of sortedByName(cancellations)) {
+    writer.varint(CANCELLATION)
+    writer.text(name)
+    writer.varint(count)
+  }
+  for (const { transition, change } of proposals) {
     writer.varint(transition)
     writeChange(change)
-  })
+  }
   writer.list(sortedByName(acks), ([name, { transition, step, of, revision }]) => {
     writer.text(name)
     writer.varint(transition)
@@ -65,7 +79,13 @@ export function readFacts(reader: ByteReader): Facts {
     throw new MalformedBytes('an initial member is listed twice')
   const agreed = reader.list(1, () => reader.list(1, () => changeOf(reader.text())))
   const committed = reader.varint()
-  const proposals = reader.list(1, () => ({ transition: reader.varint(), change: changeOf(reader.text()) }))
+  const proposals: ProposedChange[] = []
+  const cancellations = new Map<string, number>()
+  for (let left = reader.count(1); left > 0; left--) {
+    const transition = reader.varint()
+    if (transition === CANCELLATION) cancellations.set(...readCancellation(reader))
+    else proposals.push({ transition, change: changeOf(reader.text()) })
+  }
   const acks = reader.list(1, (): readonly [string, StepAck] => [
     reader.text(),
     {
@@ -77,5 +97,12 @@ export function readFacts(reader: ByteReader): Facts {
   ])
   if (ringMembers.length === 0 || committed > agreed.length || agreed.length > committed + 1)
     throw new MalformedBytes('invalid membership history')
-  return { initialMembers: { ringMembers }, agreed, committed, proposals, acks: new Map(acks) }
+  return { initialMembers: { ringMembers }, agreed, committed, proposals, acks: new Map(acks), cancellations }
+}
+
+function readCancellation(reader: ByteReader): [name: string, count: number] {
+  const name = reader.text()
+  const count = reader.varint()
+  if (!isMemberName(name) || !isRound(count)) throw new MalformedBytes('invalid cancellation')
+  return [name, count]
 }

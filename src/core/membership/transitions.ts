@@ -15,16 +15,24 @@
 // acknowledgement and agreed on the set. If the member had acknowledged, its removal goes into the next transition and
 // it is no longer awaited.
 //
+// A replacement that is in no set yet can be cancelled. If it enters a set elsewhere at the same moment, the set shrinks
+// again. That is safe for the same reason as growth: the member that cancels never acknowledges the larger set, and the
+// cancellation changes the digest, so that all members acknowledge again.
+//
 // Invariants: `merge` is commutative, associative and idempotent, and an agreed set never changes.
 
 import { invariant } from '../../errors.ts'
 import type { ByteReader, ByteWriter } from '../bytes.ts'
+import { hashOfFields, hexOf } from '../hash64.ts'
 import { memoByIdentity } from '../memo.ts'
 import type { RingLayout } from '../ring/placement.ts'
 import type { RingMember } from '../ring/shares.ts'
 import {
   areSame,
   type Change,
+  type Departure,
+  isDeparture,
+  type MemberRemoval,
   replacementOf,
   inOrder,
   removedBy,
@@ -32,6 +40,7 @@ import {
   layoutAfter,
   textOf,
 } from './changes.ts'
+import { sortedByName } from './identity.ts'
 import { LayoutHistory, type TransitionStep } from './layout-history.ts'
 import { encodeFacts, type Facts, type ProposedChange, readFacts, type StepAck } from './transition-facts.ts'
 
@@ -90,7 +99,14 @@ export class Transitions {
   }
 
   static formed(initialMembers: RingLayout): Transitions {
-    return new Transitions({ initialMembers, agreed: [], committed: 0, proposals: [], acks: new Map() })
+    return new Transitions({
+      initialMembers,
+      agreed: [],
+      committed: 0,
+      proposals: [],
+      acks: new Map(),
+      cancellations: new Map(),
+    })
   }
 
   /**
@@ -131,9 +147,61 @@ export class Transitions {
     return this.#facts.proposals.filter(isOverdue).map(({ change }) => change)
   }
 
+  /** The current and pending removals. */
+  get removals(): readonly MemberRemoval[] {
+    return this.#upcomingChanges.filter((change) => change.type === 'remove')
+  }
+
   /** The members that current or pending changes remove. */
   get removed(): ReadonlySet<string> {
-    return new Set(this.#upcomingChanges.flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
+    return new Set(this.removals.map(({ name }) => name))
+  }
+
+  /** The requests for a replacement that are in no transition yet. */
+  get pendingReplacements(): readonly Departure[] {
+    const current = new Set(this.changes.map(textOf))
+    const isPending = (change: Departure): boolean => change.replacement !== undefined && !current.has(textOf(change))
+    return this.#upcomingChanges.filter(isDeparture).filter(isPending)
+  }
+
+  /** Whether any further change would set off a removal, which does not wait for its replacement then. */
+  get hasWaitingRemoval(): boolean {
+    return this.pendingReplacements.some(({ type }) => type === 'remove')
+  }
+
+  /** Whether the current transition carries out a request to replace the member. */
+  isBeingReplaced(name: string): boolean {
+    return this.changes.some((change) => change.name === name && replacementOf(change) !== null)
+  }
+
+  get hasCancellations(): boolean {
+    return this.#facts.cancellations.size > 0
+  }
+
+  cancellationsOf(name: string): number {
+    return this.#facts.cancellations.get(name) ?? 0
+  }
+
+  /** The change as a new request, which no earlier cancellation applies to. */
+  asNewRequest(change: Change): Change {
+    const round = this.cancellationsOf(change.name)
+    return isDeparture(change) && change.replacement !== undefined && round > 0 ? { ...change, round } : change
+  }
+
+  /** Only a member whose acknowledgement every set needs may cancel. */
+  mayCancel(name: string): boolean {
+    return this.mayPropose(name) && !this.removed.has(name)
+  }
+
+  /** Cancels the requests of this round to replace the member, unless one has begun or `by` may not cancel. */
+  cancel(by: string, name: string, round: number): Transitions {
+    if (!this.mayCancel(by) || this.isBeingReplaced(name) || round !== this.cancellationsOf(name)) return this
+    return this.#with({ cancellations: new Map(this.#facts.cancellations).set(name, round + 1) })
+  }
+
+  /** Whether the member may add any change to the set that is streaming. */
+  mayExtend(name: string): boolean {
+    return this.step === 'streaming' && this.mayCancel(name) && this.#ackOf(name) === null
   }
 
   /** Whether the transition now streaming removes `name` and does not wait for it. */
@@ -195,7 +263,10 @@ export class Transitions {
   }
 
   #digestIn(step: TransitionStep): string {
-    return this.#layoutHistory.digestWith(step, this.changes)
+    const digest = this.#layoutHistory.digestWith(step, this.changes)
+    const { cancellations } = this.#facts
+    if (cancellations.size === 0) return digest
+    return hexOf(hashOfFields([digest, JSON.stringify(sortedByName(cancellations))]))
   }
 
   /**
@@ -276,7 +347,10 @@ export class Transitions {
       facts.committed === committed || proposals.length === 0
         ? proposals
         : new Transitions(normal({ ...facts, agreed, committed, proposals })).#withoutMootChanges().#facts.proposals
-    return this.#with({ agreed, committed, proposals: [...openOf(mine), ...openOf(theirs)], acks })
+    const cancellations = new Map(mine.cancellations)
+    for (const [name, count] of theirs.cancellations)
+      if (count > this.cancellationsOf(name)) cancellations.set(name, count)
+    return this.#with({ agreed, committed, proposals: [...openOf(mine), ...openOf(theirs)], acks, cancellations })
   }
 
   /** A delta without the acknowledgements that `older` already has. Merging it into `older` yields this value. */
@@ -350,13 +424,17 @@ function isReplacedBy(one: Change, other: Change): boolean {
   return one.type === 'set' && other.type === 'set' && one.name === other.name && textOf(one) !== textOf(other)
 }
 
-/** Drops completed proposals, moves late ones to the next transition, and deduplicates and sorts the rest. */
+/** Drops completed and cancelled proposals, moves late ones to the next transition, and deduplicates and sorts the rest. */
 function normal(facts: Facts): Facts {
-  const { agreed } = facts
+  const { agreed, cancellations } = facts
+  const isCancelled = (change: Change): boolean =>
+    isDeparture(change) &&
+    change.replacement !== undefined &&
+    (change.round ?? 0) < (cancellations.get(change.name) ?? 0)
   const textsOf = memoByIdentity((changes: readonly Change[]) => new Set(changes.map(textOf)))
   const open = facts.proposals.flatMap(({ transition, change }) => {
     const isDone = agreed.slice(transition - 1).some((changes) => textsOf(changes).has(textOf(change)))
-    return isDone ? [] : [{ transition: Math.max(transition, agreed.length + 1), change }]
+    return isDone || isCancelled(change) ? [] : [{ transition: Math.max(transition, agreed.length + 1), change }]
   })
   const distinct = new Map(open.map((proposal) => [`${proposal.transition} ${textOf(proposal.change)}`, proposal]))
   const proposals = [...distinct].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, proposal]) => proposal)

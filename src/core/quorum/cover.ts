@@ -37,3 +37,17 @@ function replicaSets(ring: Ring, n: number): (readonly string[])[] {
 function partitionsOf(ring: Ring, n: number): Primaries[] {
   return Array.from({ length: ring.partitions }, (_, partition) => ring.quorumsOf(partitionId(partition, n)))
 }
+
+/** Those of `members` that, together with others of them, can be all the primary replicas that acknowledge a write. */
+export function holdersOfOnlyCopies(
+  ring: Ring,
+  buckets: readonly BucketSettings[],
+  members: readonly string[],
+): readonly string[] {
+  const holders = new Set<string>()
+  const distinct = new Map(buckets.map((settings) => [`${settings.n} ${settings.w}`, settings]))
+  for (const { n, w } of distinct.values())
+    for (const { readers } of partitionsOf(ring, n))
+      if (!overlaps(readers, w, members)) for (const replica of readers) holders.add(replica)
+  return members.filter((member) => holders.has(member))
+}

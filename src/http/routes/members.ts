@@ -1,5 +1,5 @@
 // The routes that plan or start a membership change: leave, remove, replace, and a change of weight or zone. Except for
-// a plan, a 200 means that the change has started and will run to completion.
+// a plan, a 200 means that the change is recorded. Only a replacement that waits for its new node can be cancelled.
 
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { type Static, type TSchema, Type } from 'typebox'
@@ -8,7 +8,7 @@ import type { NodeApi } from '../../node/api.ts'
 import { optional, text, flag, orNull, only } from '../../schemas/parts.ts'
 import { MemberPlanJson } from '../../schemas/status.ts'
 import { jsonDoc } from '../docs.ts'
-import { problemOfMembers, unknownMember } from '../failures.ts'
+import { problemOfCancel, problemOfMembers, unknownMember } from '../failures.ts'
 import { jsonRoutes } from '../json-routes.ts'
 import { Refusal, sendProblem } from '../problems.ts'
 import { quoted } from '../wording.ts'
@@ -171,11 +171,25 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     handler: ({ params: { member }, body }, reply) =>
       change(reply, [replacing(member, body.with, body.force === true)], true),
   })
+  route<OfMember>('DELETE', '/v1/cluster/members/:member/replace', {
+    permission: 'admin',
+    operationId: 'cancelReplacement',
+    summary: 'Withdraws a replacement that has not begun to move data',
+    description:
+      'All other members must be reachable and have feature level 4. Afterwards the cluster cannot be rolled back to a lower level.',
+    problems: ['unknown-member', 'no-replacement', 'replacement-begun', 'members-unreachable', 'upgrade-required'],
+    params: MemberPath,
+    answer: jsonDoc('The partition replicas of each member, none of which move.', MemberPlanJson),
+    handler: async ({ params: { member } }, reply) => {
+      const outcome = await node.cancelReplacement(member)
+      return outcome.type === 'cancelled' ? change(reply, [], false) : sendProblem(reply, problemOfCancel(outcome))
+    },
+  })
   route<OfMember & { Body: Static<typeof attributesBody> }>('PATCH', '/v1/cluster/members/:member', {
     ...CHANGING,
     operationId: 'setMember',
     summary: 'Changes a member’s weight or zone',
-    problems: ['unknown-member'],
+    problems: ['unknown-member', 'quorum-at-risk'],
     params: MemberPath,
     body: attributesBody,
     handler: ({ params: { member }, body }, reply) => change(reply, [setting(member, body)], true),

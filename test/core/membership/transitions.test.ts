@@ -1,5 +1,6 @@
 // Tests individual transition steps. `transitions.model.test.ts` checks that no data is lost.
 
+import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
@@ -167,4 +168,47 @@ test('a node that joins and leaves in one transition is awaited at cutover', () 
   expect(now.waitingFor).toEqual(['d'])
   now = now.acknowledge('d')
   expect([now.step, now.names.has('d')]).toEqual(['committed', false])
+})
+
+const replaceC: Change = { type: 'remove', name: 'c', isForced: false, replacement: 'd' }
+
+function encoded(transitions: Transitions): Buffer {
+  const writer = new ByteWriter()
+  transitions.write(writer)
+  return writer.finish()
+}
+
+test('a cancellation voids one request, survives encoding, and leaves the next request alone', () => {
+  const requested = formed('a', 'b', 'c').propose('a', replaceC)
+  const cancelled = requested.cancel('b', 'c', 0)
+  expect(requested.merge(cancelled).pendingReplacements).toEqual([])
+  expect(cancelled.merge(requested).pendingReplacements).toEqual([])
+  const again = cancelled.propose('a', cancelled.asNewRequest(replaceC))
+  const decoded = Transitions.read(new ByteReader(encoded(again)))
+  expect(decoded.merge(cancelled).cancel('b', 'c', 0).pendingReplacements).toEqual([{ ...replaceC, round: 1 }])
+  expect(committed(decoded.propose('a', join)).names).toEqual(new Set(['a', 'b', 'd']))
+})
+
+test('however a cancellation races the join of the replacement, all members agree, and an accepted one holds', () => {
+  const names = ['a', 'b', 'c', 'd']
+  const name = fc.constantFrom(...names)
+  const step = fc.tuple(fc.constantFrom('join', 'cancel', 'acknowledge', 'acknowledge', 'gossip', 'gossip'), name, name)
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 20, maxLength: 60 }), (steps) => {
+      const requested = formed('a', 'b', 'c').propose('a', replaceC)
+      const views = new Map(names.map((member) => [member, requested]))
+      for (const [action, member, other] of steps) {
+        const view = views.get(member)!
+        expect(view.hasSameOrigin(views.get(other)!)).toBe(true)
+        if (action === 'gossip') views.set(member, view.merge(views.get(other)!))
+        if (action === 'acknowledge') views.set(member, view.acknowledge(member))
+        if (action === 'cancel' && view.names.has('c')) views.set(member, view.cancel(member, 'c', 0))
+        if (action === 'join' && view.mayPropose(member) && !view.names.has('d'))
+          views.set(member, view.propose(member, join))
+      }
+      const last = committed([...views.values()].reduce((a, b) => a.merge(b)))
+      expect(last.names.has('c')).toBe(last.hasCancellations || !last.names.has('d'))
+    }),
+    { numRuns: 500 },
+  )
 })
