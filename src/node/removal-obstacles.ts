@@ -38,7 +38,11 @@ export function hostsDespite(gone: readonly string[], members: MemberTable['memb
 export function obstacleAmongMembers(survey: Survey, members: readonly string[]): string | null {
   const { table, hosts, gone, outdated, replies, conditions, hostsMin, nMax } = survey
   const { transitions } = table
-  const others = table.names.filter((name) => !members.includes(name))
+  // Nothing waits for an unreachable member that is being removed already, and one that is still joining has no data.
+  const isJoining = (name: string): boolean => transitions.step === 'streaming' && !transitions.mayPropose(name)
+  const isWrittenOff = (name: string): boolean =>
+    gone.includes(name) && (transitions.removed.has(name) || isJoining(name))
+  const others = table.names.filter((name) => !members.includes(name) && !isWrittenOff(name))
   const unreachableFrom = (name: string): readonly string[] => replies.get(name)?.unreachable ?? []
   // A new node that has taken over the address of a dead host is not a part of it.
   const sharesHost = (name: string, member: string): boolean =>

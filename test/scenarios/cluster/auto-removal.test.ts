@@ -96,6 +96,21 @@ test.each([
   expect(cluster.time.now - startedAt).toBeLessThan(AFTER_MS)
 })
 
+test.each(['before', 'after'])(
+  'a new host that dies %s the removal of the first begins is removed too',
+  async (when) => {
+    const { scenario, cluster, a, c } = await begin({ nodes: 3 })
+    await scenario.kill(c)
+    if (when === 'after') await expectBlocked(scenario, '--hosts-min is 3')
+    const unlucky = cluster.add()
+    cluster.start(unlucky)
+    await scenario.until(() => nodeOf(a).cluster().change?.leaving.length === (when === 'after' ? 1 : 0))
+    cluster.destroy(unlucky)
+    cluster.start(cluster.add())
+    await expectRemoved(scenario, c, unlucky)
+  },
+)
+
 test('a new host may have the address of the dead one', async () => {
   const { scenario, cluster, e } = await begin({ hostsMin: 5 })
   await scenario.kill(e)
