@@ -27,6 +27,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --data-types   run the short workload of counters, sets and maps instead, and check it against the clients' ledger
   --buckets      run the short workload that creates, clears and deletes buckets with members absent instead
   --transactions run the short workload of transactions instead, and check that it is strictly serializable
+  --operator     run the short workload of a careless operator instead, and check that no command loses a strict write
   --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
   --followers    of any workload's seeds, run only those with ordered listings, watchers and feed consumers, about a third
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
@@ -52,7 +53,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --point NAME    replay one crash point, by the name that a failure prints
 `
 
-const SHORT_WORKLOADS = ['atomic', 'data-types', 'buckets', 'transactions'] as const
+const SHORT_WORKLOADS = ['atomic', 'data-types', 'buckets', 'transactions', 'operator'] as const
 const MANY = [...SHORT_WORKLOADS, 'verify', 'jobs', 'stop-first', 'stop-at', 'json']
 
 /**
@@ -92,6 +93,7 @@ async function main(): Promise<number> {
         'data-types': { type: 'boolean' },
         buckets: { type: 'boolean' },
         transactions: { type: 'boolean' },
+        operator: { type: 'boolean' },
         'on-disk': { type: 'boolean' },
         followers: { type: 'boolean' },
         shrink: { type: 'boolean' },

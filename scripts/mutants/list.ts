@@ -4,6 +4,7 @@
 import { ATOMIC_MUTANTS } from './atomic.ts'
 import { BUCKET_MUTANTS } from './buckets.ts'
 import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
+import { OPERATOR_MUTANTS } from './operator.ts'
 import { TRANSACTION_MUTANTS } from './transactions.ts'
 import { VALUE_MUTANTS } from './values.ts'
 import { WATCH_MUTANTS } from './watch.ts'
@@ -641,6 +642,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
   },
   ...BUCKET_MUTANTS,
+  ...OPERATOR_MUTANTS,
   ...ATOMIC_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...VALUE_MUTANTS,

@@ -4,6 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 import type { FaultKind, SeedPlan } from '../../src/simulator/seed-plan.ts'
+import type { Workload } from '../../src/simulator/workloads.ts'
 
 export interface Edit {
   readonly file: string
@@ -16,6 +17,8 @@ export interface Mutant {
   readonly name: string
   /** The guarantees that it breaks, separated by commas. */
   readonly guarantee: string
+  /** The workload that catches it, if that does not follow from the guarantee. */
+  readonly workload?: Workload
   /** Saves the search from seeds that can hardly catch the mutant. */
   readonly needs?: (plan: SeedPlan) => boolean
   readonly edits: readonly Edit[]

@@ -5,6 +5,7 @@ import { atomicPlanOf } from '../../src/simulator/atomic/plan.ts'
 import { bucketPlanOf } from '../../src/simulator/buckets/plan.ts'
 import { dataTypePlanOf } from '../../src/simulator/data-types/plan.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
+import { operatorPlanOf } from '../../src/simulator/operator/plan.ts'
 import { transactionPlanOf } from '../../src/simulator/transactions/plan.ts'
 import type { Workload } from '../../src/simulator/workloads.ts'
 import { seedPool, type SeedTask } from '../seed-worker.ts'
@@ -17,6 +18,7 @@ const PLANS = {
   'data-types': dataTypePlanOf,
   buckets: bucketPlanOf,
   transactions: transactionPlanOf,
+  operator: operatorPlanOf,
 }
 /** The guarantees that are checked by workloads of their own. */
 const WORKLOADS: Readonly<Record<string, Workload>> = {
@@ -58,7 +60,7 @@ export class Search {
     this.#mutant = mutant
     this.#options = options
     this.#broken = mutant.guarantee.split(', ')
-    this.#workload = this.#broken.map((one) => WORKLOADS[one]).find(Boolean) ?? 'ordinary'
+    this.#workload = mutant.workload ?? this.#broken.map((one) => WORKLOADS[one]).find(Boolean) ?? 'ordinary'
     const { needs = () => true } = mutant
     this.#seeds = options.seeds
       .values()

@@ -133,6 +133,7 @@ class SeedRun {
         )
       return settings
     }
+    const { removesDeadHosts = plan.faults.includes('remove') } = plan
     const cluster: SimulatedCluster = new SimulatedCluster({
       seed: plan.seed,
       nodes: plan.nodes,
@@ -143,7 +144,7 @@ class SeedRun {
       secrets: plan.secrets,
       repairOptions: plan.repairOptions,
       timings: plan.timings,
-      ...(plan.faults.includes('remove') && { autoRemoval: { afterMs: REMOVE_AFTER_MS.idle, hostsMin: 3 } }),
+      ...(removesDeadHosts && { autoRemoval: { afterMs: REMOVE_AFTER_MS.idle, hostsMin: 3 } }),
       limits: {
         hintBytesMax: plan.hintBytesMax,
         bytesMax: plan.bytesMax,

@@ -204,6 +204,8 @@ export interface SeedPlan {
   /** How many disks, or diskless processes, may be lost at a time. */
   readonly lossesMax: number
   /** The largest offset of a wall clock from true time, in either direction. */
+  /** Whether the nodes run with `--remove-after`. By default they do if a fault removes members. */
+  readonly removesDeadHosts?: boolean
   readonly clockOffsetMsMax: number
   /** Replaces the bound on the replies that a node awaits from one peer (G14). */
   readonly inFlightMax?: number

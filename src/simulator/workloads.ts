@@ -3,10 +3,11 @@
 import { runAtomicSeed } from './atomic/run.ts'
 import { runBucketSeed } from './buckets/run.ts'
 import { runDataTypeSeed } from './data-types/run.ts'
+import { runOperatorSeed } from './operator/run.ts'
 import { type RunOptions, runSeed, type SeedResult } from './run.ts'
 import { runTransactionSeed } from './transactions/run.ts'
 
-export type Workload = 'ordinary' | 'atomic' | 'data-types' | 'buckets' | 'transactions'
+export type Workload = 'ordinary' | 'atomic' | 'data-types' | 'buckets' | 'transactions' | 'operator'
 
 export const WORKLOADS: Readonly<Record<Workload, (seed: number, options?: RunOptions) => Promise<SeedResult>>> = {
   ordinary: runSeed,
@@ -14,6 +15,7 @@ export const WORKLOADS: Readonly<Record<Workload, (seed: number, options?: RunOp
   'data-types': runDataTypeSeed,
   buckets: runBucketSeed,
   transactions: runTransactionSeed,
+  operator: runOperatorSeed,
 }
 
 export function flagsOf(workload: Workload): readonly string[] {

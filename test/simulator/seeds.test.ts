@@ -44,6 +44,15 @@ test('buckets are created, cleared and deleted with members absent', LIMIT, asyn
     expect(kinds).toContain(`${kind} with members absent`)
 })
 
+test('a careless operator loses no strict write', LIMIT, async () => {
+  const results = await passing('operator', 24, 1)
+  const kinds = results.flatMap(({ operations, verdicts }) => Object.keys({ ...operations, ...verdicts }))
+  for (const kind of ['remove ok', 'remove quorum-at-risk', 'cancel cancelled', 'create no-cover'])
+    expect(kinds).toContain(kind)
+  for (const judged of ['G4 old copies', 'G5 automatic removals', 'G24 writes'])
+    expect(kinds).toContain(`${judged}: judged`)
+})
+
 test('atomic seeds are linearizable', LIMIT, async () => {
   const kinds = (await passing('atomic', 24, 20)).flatMap(({ operations }) => Object.keys(operations))
   expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))

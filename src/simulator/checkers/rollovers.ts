@@ -2,6 +2,7 @@
 //
 // - No generation has two modes, in the members' tables or in the writes that were acknowledged.
 // - When a clear or deletion is acknowledged, the members that have not heard of it hold no key's majority.
+// - Of the conditional creations that found a bucket missing in the same generation, at most one succeeds.
 // - A creation ends no generation that has a strict write. Every other write of that generation is in a file.
 // - At the end no promise is open, and every bucket is writable and has the strict writes of its last generation.
 
@@ -42,6 +43,8 @@ export class RolloverLedger {
   readonly #sightings = new Map<string, Sighting[]>()
   readonly #buckets = new Set<string>()
   readonly #writes: Write[] = []
+  /** By stored name, the node whose conditional creation found the bucket missing and succeeded. */
+  readonly #creators = new Map<string, string>()
 
   /** `isUntouched` says whether no copy has ever been destroyed. */
   constructor(world: World, isUntouched: () => boolean) {
@@ -96,6 +99,15 @@ export class RolloverLedger {
     const isStrict = ['strict', 'linearizable'].includes(outcome.receipt.guarantee)
     const settings = node.generationOf(bucket) === generation ? node.getBucket(bucket).settings : null
     this.#writes.push({ bucket, key, generation, isStrict, settings })
+  }
+
+  /** A conditional creation, which found the bucket missing in `generation`, has just been acknowledged. */
+  noteCreation(node: QuorateNode, bucket: string, generation: number): void {
+    const stored = storedNameOf(bucket, generation)
+    const earlier = this.#creators.get(stored)
+    if (this.#judges('creations') && earlier !== undefined)
+      this.#report(`both ${earlier} and ${node.name} created ${bucket} on the condition that it was missing`)
+    this.#creators.set(stored, node.name)
   }
 
   /** A clear or deletion that began in `generation` has just been acknowledged. */

@@ -1,0 +1,58 @@
+// Deliberate bugs that need a careless operator, supervisor or autoscaler. See `list.ts`.
+
+import { edit, type Mutant } from './mutant.ts'
+
+const NO_SYNC_WITH_REMOVED = edit('repair/rebuild-tracker.ts', ', ...this.#deps.awaitedRemoved()]', ']')
+
+const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
+  {
+    name: 'old-copy-is-not-marked',
+    guarantee: 'G4',
+    edits: [edit('cluster/disk-history.ts', 'if (storage.catalog(OLD_COPY_PREFIX + clusterName))', 'if (false)')],
+  },
+  {
+    name: 'verdict-is-not-stored',
+    guarantee: 'G4',
+    edits: [edit('cluster/disk-watermarks.ts', 'deps.storage.catalogNames(CATALOG_PREFIX)', '[]')],
+  },
+  {
+    name: 'verdict-is-not-told',
+    guarantee: 'G4',
+    edits: [edit('cluster/verdict-gossip.ts', 'if (verdicts.length === 0) return', 'return')],
+  },
+  {
+    name: 'clock-orders-runs',
+    guarantee: 'G4',
+    edits: [
+      edit('cluster/disk-watermarks.ts', 'claim.endedRuns === undefined && watermark.number === UNNUMBERED && ', ''),
+    ],
+  },
+  {
+    name: 'waiting-removal-is-unguarded',
+    guarantee: 'G24',
+    edits: [edit('node/change-guard.ts', 'unforcedSetOff.length > 0', 'false'), NO_SYNC_WITH_REMOVED],
+  },
+  { name: 'late-removal-skips-its-member', guarantee: 'G24', edits: [NO_SYNC_WITH_REMOVED] },
+  {
+    name: 'removed-host-blocks-removal',
+    guarantee: 'G5',
+    edits: [edit('node/removal-obstacles.ts', 'transitions.removed.has(name) || isJoining(name)', 'isJoining(name)')],
+  },
+  {
+    name: 'dead-joining-host-blocks-removal',
+    guarantee: 'G5',
+    edits: [edit('node/removal-obstacles.ts', ' || isJoining(name))', ')')],
+  },
+  {
+    name: 'cut-off-node-creates-bucket',
+    guarantee: 'G24',
+    edits: [edit('cluster/bucket-registry.ts', '} else if (revision === 0) {', '} else if (false) {')],
+  },
+  {
+    name: 'creation-without-promises',
+    guarantee: 'G24',
+    edits: [edit('cluster/bucket-registry.ts', 'this.#deps.membersBelow(SAME_GENERATION_LEVEL).length > 0', 'true')],
+  },
+]
+
+export const OPERATOR_MUTANTS: readonly Mutant[] = MUTANTS.map((mutant) => ({ ...mutant, workload: 'operator' }))

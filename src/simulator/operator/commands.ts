@@ -1,0 +1,228 @@
+// An operator who gives any command in any state, and relies on the cluster to refuse those that could lose data. No
+// member that holds data is ever removed by force, so every strict write must survive (G24).
+
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import type { Change } from '../../core/membership/changes.ts'
+import type { MembersOutcome } from '../../node/api.ts'
+import { between } from '../faults/network-shapes.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { DETECTION_MS, type OperatorDesk, transitionsAt } from './desk.ts'
+
+const HOSTS_MAX = 6
+const TIDYING_ROUNDS_MAX = 60
+const POLL_MS = 0.5
+const PROPOSAL_MS_MAX = 2000
+
+/** In these buckets, a strict write can be on a single member. */
+const FRAGILE: readonly Partial<BucketSettings>[] = [{ n: 1 }, { w: 'one', r: 'all' }]
+const STURDY: readonly Partial<BucketSettings>[] = [{ conflict: 'lww' }, { ttlJitter: 0.5 }]
+
+type Command = () => Promise<unknown> | void
+
+export class CarelessOperator {
+  readonly #desk: OperatorDesk
+  /** The hosts that the operator has stopped, with their disks intact. */
+  readonly #stopped = new Set<Host>()
+  /** The hosts that were named as replacements and have not been started. */
+  readonly #promised: Host[] = []
+  /** Each command is listed as often as its weight. */
+  readonly #commands: readonly Command[]
+
+  constructor(desk: OperatorDesk) {
+    this.#desk = desk
+    const weighted: readonly (readonly [Command, number])[] = [
+      [() => this.#stopAny(), 3],
+      [() => this.#startStopped(), 3],
+      [() => this.#giveUp(), 3],
+      [() => this.#replace(), 1],
+      [() => this.#cancel(), 1],
+      [() => this.#leave(), 1],
+      [() => this.#reweigh(), 2],
+      [() => this.#restartWithOtherWeight(), 1],
+      [() => this.#join(), 2],
+      [() => this.#createBucket(), 2],
+      [() => this.#createOnBothSides(), 1],
+      [() => desk.writeToAllBuckets(), 3],
+    ]
+    this.#commands = weighted.flatMap(([command, weight]) => Array.from({ length: weight }, () => command))
+  }
+
+  async giveCommand(): Promise<void> {
+    const { random } = this.#desk
+    await random.pick(this.#commands)()
+    await this.#desk.wait(random.exponential(200))
+  }
+
+  /** Starts every stopped host, and clears away those that cannot be members, until the cluster has settled. */
+  async tidyUp(): Promise<void> {
+    const desk = this.#desk
+    const { cluster } = desk.world
+    await this.#startStopped()
+    for (let round = 0; round < TIDYING_ROUNDS_MAX && !desk.isSettled; round++) {
+      for (const host of cluster.hosts) {
+        if (host.fatal?.includes('unknown-member')) cluster.destroy(host)
+        else desk.stage.faults.operator.bringBack(host)
+      }
+      // These died before they had any data.
+      for (const name of desk.deadMembers) await this.#change({ type: 'remove', name, isForced: true })
+      // A pending removal may keep new nodes from joining.
+      for (const { name } of transitionsAt(desk.anyServing())?.pendingReplacements ?? [])
+        await this.#cancelReplacementOf(name)
+      await desk.wait(DETECTION_MS)
+    }
+  }
+
+  async #stopAny(): Promise<void> {
+    const host = this.#desk.anyServing()
+    if (host && this.#stopped.size < 2) await this.#stop(host)
+  }
+
+  async #stop(host: Host): Promise<void> {
+    this.#crash(host)
+    await this.#desk.wait(DETECTION_MS)
+  }
+
+  #crash(host: Host): void {
+    const { world, stage } = this.#desk
+    stage.faults.operator.keepDown(host)
+    world.cluster.crash(host, 'reset', true)
+    this.#stopped.add(host)
+  }
+
+  async #startStopped(): Promise<void> {
+    const hosts = [...this.#stopped]
+    for (const host of hosts) await this.#start(host)
+  }
+
+  async #start(host: Host): Promise<void> {
+    this.#stopped.delete(host)
+    await this.#desk.stage.faults.operator.backAfter(host, 0)
+    await this.#desk.until(() => host.serving || host.fatal !== null, 3 * DETECTION_MS)
+  }
+
+  /**
+   * Asks for the removal or replacement of a member that is down. Often the member then returns, and takes writes that
+   * no other has.
+   */
+  async #giveUp(): Promise<void> {
+    const desk = this.#desk
+    const { random } = desk
+    const host = random.shuffle([...this.#stopped])[0] ?? desk.anyServing()
+    if (!host) return
+    if (!this.#stopped.has(host) && random.chance(0.8)) await this.#stop(host)
+    const replacement = random.chance(0.6) && { replacement: this.#promiseHost().name }
+    const removal: Change = { type: 'remove', name: host.name, isForced: false, ...replacement }
+    await (random.chance(0.4) ? this.#changeUnheard(removal) : this.#change(removal))
+    if (random.chance(0.3)) return
+    await this.#start(host)
+    await this.#createBucket()
+    if (random.chance(0.5)) await this.#stop(host)
+  }
+
+  async #replace(): Promise<void> {
+    const host = this.#desk.anyServing()
+    if (host) await this.#change({ type: 'leave', name: host.name, replacement: this.#promiseHost().name })
+  }
+
+  /** Cancels any pending replacement, often just as its new node starts. */
+  async #cancel(): Promise<void> {
+    const desk = this.#desk
+    const [pending] = desk.random.shuffle(transitionsAt(desk.anyServing())?.pendingReplacements ?? [])
+    if (!pending) return
+    const joined = desk.random.chance(0.5) ? this.#join() : undefined
+    await desk.wait(desk.random.exponential(300))
+    await Promise.all([joined, this.#cancelReplacementOf(pending.name)])
+  }
+
+  async #cancelReplacementOf(name: string): Promise<void> {
+    await this.#desk.ask(this.#desk.anyServing(), `cancel ${name}`, (_front, node) => node.cancelReplacement(name))
+  }
+
+  #promiseHost(): Host {
+    const { cluster } = this.#desk.world
+    const host = cluster.add()
+    cluster.destroy(host)
+    this.#promised.push(host)
+    return host
+  }
+
+  async #leave(): Promise<void> {
+    const host = this.#desk.anyServing()
+    if (host) await this.#change({ type: 'leave', name: host.name })
+  }
+
+  async #reweigh(): Promise<void> {
+    const { random, world } = this.#desk
+    const { name } = random.pick(world.cluster.hosts)
+    await this.#change({ type: 'set', name, weight: random.integer(1, 4), zone: '' })
+  }
+
+  async #restartWithOtherWeight(): Promise<void> {
+    const host = this.#desk.anyServing()
+    if (!host) return
+    this.#crash(host)
+    host.attributes = { ...host.attributes, weight: 1 + (host.attributes.weight % 3) }
+    await this.#start(host)
+  }
+
+  /** Starts a promised replacement or a node that nobody expects. Either may die while it joins. */
+  async #join(): Promise<void> {
+    const { random, world } = this.#desk
+    const { cluster } = world
+    if (cluster.hosts.length >= HOSTS_MAX) return
+    const promised = random.chance(0.7) ? this.#promised.pop() : undefined
+    if (promised) cluster.addAgain(promised)
+    const host = promised ?? cluster.add()
+    if (random.chance(0.3)) await this.#desk.joinAndDie(host)
+    else cluster.start(host)
+  }
+
+  async #createBucket(): Promise<void> {
+    const desk = this.#desk
+    const bucket = desk.newBucketName()
+    await desk.create(desk.anyServing(), bucket, desk.random.pick([...FRAGILE, ...FRAGILE, ...STURDY]))
+    await desk.write(bucket)
+  }
+
+  /** Creates one bucket on both sides of a network partition, which may also begin during the first creation. */
+  async #createOnBothSides(): Promise<void> {
+    const desk = this.#desk
+    const { random, world, stage } = desk
+    const [alone, other] = random.shuffle(world.cluster.serving)
+    if (!alone || !other) return
+    const bucket = desk.newBucketName()
+    const rest = world.cluster.hosts.filter((host) => host !== alone).map(({ name }) => name)
+    const cut = (): Promise<void> => stage.faults.network.cut('isolate', () => between([alone.name], rest), 3000)
+    const createAlone = async (): Promise<void> => {
+      const settings = random.pick([{ w: 'one', r: 'all' }, { ttlJitter: 0.1 }] as const)
+      if (random.chance(0.7)) await desk.create(alone, bucket, settings)
+      else await desk.ask(alone, `configure ${bucket}`, (_front, node) => node.putBucket(bucket, settings))
+      await desk.write(bucket, alone)
+    }
+    const isCutFirst = random.chance(0.5)
+    const healed = desk.wait(isCutFirst ? 0 : random.exponential(10)).then(cut)
+    const first = desk.wait(isCutFirst ? DETECTION_MS : 0).then(createAlone)
+    await desk.wait(1.5 * DETECTION_MS)
+    await desk.create(other, bucket, random.pick(STURDY))
+    await Promise.all([first, healed])
+  }
+
+  #change(change: Change, through: Host | undefined = this.#desk.anyServing()): Promise<MembersOutcome | null> {
+    const what = `${change.type} ${JSON.stringify(change)}`
+    return this.#desk.ask(through, what, (_front, node) => node.changeMembers([change], true))
+  }
+
+  /** The node that takes the request stops before it has told the others, and tells them only when it returns. */
+  async #changeUnheard(removal: Change): Promise<void> {
+    const desk = this.#desk
+    const through = desk.anyServing()
+    if (!through) return
+    let isAnswered = false
+    const answered = this.#change(removal, through).finally(() => (isAnswered = true))
+    const isProposed = (): boolean => transitionsAt(through)?.removed.has(removal.name) === true
+    for (let leftMs = PROPOSAL_MS_MAX; leftMs > 0 && !isAnswered && !isProposed(); leftMs -= POLL_MS)
+      await desk.wait(POLL_MS)
+    if (isProposed()) await this.#stop(through)
+    await answered
+  }
+}

@@ -1,0 +1,34 @@
+// The plan of a seed with a careless operator. Its faults destroy no disk and change no member, so only the operator's
+// commands can lose a write.
+
+import { atomicPlanOf } from '../atomic/plan.ts'
+import type { FaultKind, SeedPlan } from '../seed-plan.ts'
+import { SeededRandom } from '../seeded-random.ts'
+
+const FAULTS: readonly FaultKind[] = [
+  'kill',
+  'power-cut',
+  'graceful-stop',
+  'restart-all',
+  'pause',
+  'isolate',
+  'split',
+  'one-way',
+  'slow-link',
+  'lossy-network',
+  'slow-disk',
+]
+
+export function operatorPlanOf(seed: number): SeedPlan {
+  const random = new SeededRandom(`operator plan ${seed}`)
+  return {
+    ...atomicPlanOf(seed),
+    nodes: random.pick([3, 3, 4, 5]),
+    memory: false,
+    buckets: [],
+    faults: random.shuffle(FAULTS).slice(0, 4),
+    meanFaultIntervalMs: random.pick([1000, 3000, 10_000]),
+    lossesMax: 0,
+    removesDeadHosts: true,
+  }
+}
