@@ -1,8 +1,8 @@
 // Looks up buckets and their settings, and chooses the level at which they are read.
 
 import { bucketPath } from '../client/http.ts'
-import { expectJson, jsonBody } from '../command/answers.ts'
-import { CommandError, UsageError } from '../command/exit-status.ts'
+import { expectJson, failure, jsonBody } from '../command/answers.ts'
+import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import {
   flagAt,
   jsonObject,
@@ -100,6 +100,10 @@ export async function allBuckets(
     new CommandError(`a backup could miss buckets, because ${why}; ${advice} with --bucket`)
   const path = `/v1/buckets?all=true${isSalvage ? '&salvage=true' : ''}`
   const answer = await connection.ask({ method: 'GET', path })
+  if (textAt(jsonObject(jsonBody(answer)), 'code') === 'members-unreachable') {
+    const advice = 'too few members answer to list all buckets; bring them back, or save what is left with --r 1'
+    throw new CommandError(`${failure(answer).message}\n${advice}`, EXIT.quorumNotMet)
+  }
   const listing = answer.status === 409 ? null : expectJson(answer, 'buckets')
   // An older node ignores the parameter, and its answer has no `more`.
   if (listing?.has('more') !== true)

@@ -129,6 +129,14 @@ test.each([
   expect((await cli(`restore --verify ${file}`)).stdout).toContain('some keys are missing')
 })
 
+test('a backup of all buckets exits with 4 if too few members answer to list them', async () => {
+  await node.close()
+  node = await fakeNode(({ url }) =>
+    url.includes('all=true') ? problem(503, 'members-unreachable') : { status: 200, body: { id: 'c', members: [] } },
+  )
+  expect(await cli(`backup ${join(scratchDirectory(), 'out')}`)).toMatchObject({ status: 4, stderr: saying('--r 1') })
+})
+
 test('a closed pipe fails a backup or an export, and ends a listing', async () => {
   const piped = (line: string): Promise<Ran> =>
     runCli([...line.split(' '), '--url', node.url], { stdoutIsClosed: true })
