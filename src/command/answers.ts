@@ -58,7 +58,7 @@ export function failure(answer: Answer, json = false): CommandError {
 }
 
 function exitStatus(status: number, code: string): number {
-  if (code === 'not-found' || code === 'unknown-member') return EXIT.notFound
+  if (code === 'not-found' || code === 'unknown-member' || code === 'no-replacement') return EXIT.notFound
   if (code === 'quorum-not-met' || code === 'context-not-reached') return EXIT.quorumNotMet
   // Exit with `usage` for the errors that a node returns only for invalid user input.
   return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed

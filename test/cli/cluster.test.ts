@@ -214,6 +214,31 @@ test('replace fails if the replacement is already a member', async () => {
   expect([status, stderr]).toEqual([1, expect.stringContaining('member-exists')])
 })
 
+test('status names the command that cancels a replacement, and a plan names what it sets off', async () => {
+  const replacements = [{ member: 'a', with: 'd' }]
+  const setsOff = [{ member: 'a', with: 'd', change: 'remove' }]
+  node = await fakeNode(() => ({ status: 200, body: { ...plan, replacements, setsOff } }))
+  expect((await runCli(['cluster', '--url', node.url])).stderr).toContain('"quorate cluster cancel a"')
+  for (const line of ['plan --weigh b=2', 'set b --weight 2'])
+    expect((await runCli(['cluster', ...line.split(' '), '--url', node.url])).stderr).toContain(
+      'sets off the pending replacement of a by d: a is removed without a handover',
+    )
+})
+
+test.for<[Reply, number, string]>([
+  [{ status: 200, body: plan }, 0, 'is cancelled'],
+  [problem(404, 'no-replacement'), 3, 'no-replacement'],
+  [problem(409, 'replacement-begun'), 1, 'replacement-begun'],
+])('cancel ends with the status that its answer calls for (%#)', async ([reply, status, message]) => {
+  node = await fakeNode(() => reply)
+  expect(await runCli(['cluster', 'cancel', 'a', '--url', node.url])).toEqual({
+    status,
+    stdout: '',
+    stderr: saying(message),
+  })
+  expect(node.seen).toMatchObject([{ method: 'DELETE', url: '/v1/cluster/members/a/replace' }])
+})
+
 test('status --wait shows the change in progress and waits for it', async () => {
   node = await fakeNode(({ url }) => ({
     status: 200,

@@ -85,6 +85,19 @@ test('replace --wait succeeds when it replaces the only node that it knows', asy
   expect(await membersAt(url)).toEqual(['node-1'])
 })
 
+test('replace --wait fails when its replacement is cancelled', async () => {
+  const [url] = (await clusterOf(3)).urls
+  const cli = (line: string) => runCli([...line.split(' '), '--url', url])
+  const replace = quorate('cluster replace node-2 --with node-9 --wait', url)
+  await replace.says('waiting for node-9')
+  expect((await cli('cluster')).stderr).toContain('quorate cluster cancel node-2')
+  expect((await cli('cluster plan --join node-9')).stderr).toContain('sets off the pending replacement of node-2')
+  expect(await cli('cluster cancel node-2')).toMatchObject({ status: 0 })
+  expect(await replace.ended).toEqual({ status: 1, output: saying('was cancelled') })
+  expect(await cli('cluster cancel node-2')).toMatchObject({ status: 3 })
+  expect(await membersAt(url)).toContain('node-2')
+})
+
 test('neither a closed pipe nor a signal makes a command succeed early', async () => {
   const cluster = await clusterOf(1)
   const [url] = cluster.urls

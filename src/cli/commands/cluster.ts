@@ -6,7 +6,7 @@ import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } fro
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { unquote } from '../../config/units.ts'
 import type { Goal } from '../change-goal.ts'
-import { printStatus, warn, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { formatAge, printTable, type Cell } from '../display.ts'
 import { findMember, isReachable } from '../members.ts'
@@ -102,6 +102,15 @@ export function register(command: Command, io: CommandIo): void {
         await awaitGoal(context, { type: 'replace', member, replacement: given.with })
       }),
     )
+  subcommand('cancel', 'withdraw a replacement that has not begun to move data')
+    .argument('<member>', 'the member that was to be replaced')
+    .action((member: string, _flags: unknown, cancel: Command) =>
+      withNode(nodeFlags(cancel), io, async (node) => {
+        const plan = await node.askJson('DELETE', `${memberPath(member)}/replace`, 'members')
+        if (node.isJson) await printJson(io, Object.fromEntries(plan))
+        printStatus(io, `the replacement of ${member} is cancelled, and it stays a member`)
+      }),
+    )
   subcommand('set', 'change how much data a member holds, or its zone')
     .argument('<member>')
     .option('--weight <number>', "the member's relative share of the data: twice the weight, twice the data")
@@ -174,11 +183,12 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
   for (const removal of objectsAt(cluster, 'removals')) printStatus(io, removalInWords(removal))
   const pending = cluster.get('change')
   if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
-  for (const replacement of objectsAt(cluster, 'replacements'))
-    printStatus(
-      io,
-      `${textAt(replacement, 'member')} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join`,
-    )
+  for (const replacement of objectsAt(cluster, 'replacements')) printStatus(io, replacementInWords(replacement))
+}
+
+function replacementInWords(replacement: JsonObject): string {
+  const member = textAt(replacement, 'member')
+  return `${member} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join, or withdraw the request with "quorate cluster cancel ${member}"`
 }
 
 function removalInWords(removal: JsonObject): string {
@@ -252,7 +262,8 @@ async function requestLeave(context: Context, named: readonly string[]): Promise
 /** Behind a load balancer, a request without a name may have reached another member than the one that was asked first. */
 function leavingIn(plan: JsonObject, cluster: JsonObject): string[] {
   const asked = askedIn(cluster)
-  const rows = objectsAt(plan, 'members')
+  const setOff = objectsAt(plan, 'setsOff').map((pending) => textAt(pending, 'member'))
+  const rows = objectsAt(plan, 'members').filter((row) => !setOff.includes(nameOf(row)))
   const emptied = rows.filter((row) => numberAt(row, 'after') === 0).map(nameOf)
   if (asked === undefined) return emptied
   const stays = rows.some((row) => nameOf(row) === nameOf(asked)) && !emptied.includes(nameOf(asked))
@@ -295,9 +306,17 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
     io,
     `${moved} of ${primaries} partition replicas move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
   )
+  for (const pending of objectsAt(plan, 'setsOff')) printStatus(io, setOffInWords(pending))
   const unsynced = textsAt(plan, 'unsynced').join(', ')
   if (unsynced !== '')
     printStatus(io, `not yet synced: ${unsynced}; until then, the latest writes may be left with only one copy`)
+}
+
+function setOffInWords(pending: JsonObject): string {
+  const [member, replacement] = [textAt(pending, 'member'), textAt(pending, 'with')]
+  const effect =
+    textAt(pending, 'change') === 'remove' ? 'is removed without a handover' : 'hands over its data and leaves'
+  return `this also sets off the pending replacement of ${member} by ${replacement}: ${member} ${effect}`
 }
 
 function memberPath(member: string): string {
