@@ -11,7 +11,7 @@ import { createClient } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { runCli } from '../cli/fake-node.ts'
-import { CLOSED, RawClient, type Wire } from '../resp/raw-client.ts'
+import { RawClient, type Wire } from '../resp/raw-client.ts'
 import { findPython, NO_REDIS_PY } from '../resp/tools.ts'
 
 const SOON = { timeout: 60_000, interval: 200 }
@@ -147,8 +147,10 @@ describe('the Sentinel port', { timeout: 300_000 }, () => {
     expect(await resp2.next()).toEqual(['*3', '$message', '$+switch-master', switchTo('shop', 1)])
     expect(await resp3.next()).toEqual(['>4', '$pmessage', '$*', '$+switch-master', switchTo('blog', 2)])
     expect(await resp3.send('PING')).toBe('+PONG')
-    if (fault === 'SIGTERM') expect((await own.next()).at(-1)).toBeOneOf([switchTo('shop', 1), switchTo('shop', 2)])
-    expect(await own.next()).toBe(CLOSED)
+    // The failed node's own subscriber loses its connection, and only a drain can tell it where to go first.
+    await own.closed
+    const isTold = [1, 2].some((index) => own.input.includes(switchTo('shop', index).slice(1)))
+    expect(isTold).toBe(fault === 'SIGTERM')
     await (fault === 'a partition' ? cluster.heal() : cluster.restart(0))
   })
 
