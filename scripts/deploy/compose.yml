@@ -14,13 +14,14 @@ x-node: &node
   restart: unless-stopped
   # Longer than a node takes to drain.
   stop_grace_period: 30s
-  # The image's own check passes before the cluster has formed, as Swarm needs, so `up --wait` would return too early.
+  # The image's own check passes before the node has reached its peers, as Swarm needs, so `up --wait` would return too early. Compose
+  # neither restarts an unhealthy node nor hides it from DNS.
   healthcheck:
     test:
       - CMD
       - node
       - -e
-      - fetch('http://127.0.0.1:' + (process.env.QUORATE_PORT ?? 7480) + '/readyz').then(({ ok }) => process.exit(Number(!ok)))
+      - fetch('http://127.0.0.1:' + (process.env.QUORATE_PORT ?? 7480) + '/readyz?joined=true').then(({ ok }) => process.exit(Number(!ok)))
   networks:
     quorate:
       aliases: [quorate, tasks.quorate]

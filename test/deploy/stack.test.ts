@@ -102,16 +102,21 @@ test('with Compose three nodes with different names form a cluster', () => {
 test.each([
   [503, 1],
   [200, 0],
-])('with Compose, the health check of a live node whose /readyz answers %i exits with %i', async (status, code) => {
-  await using server = createServer(({ url }, answer) => answer.writeHead(url === '/readyz' ? status : 200).end())
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const env = { QUORATE_PORT: String((server.address() as AddressInfo).port) }
-  for (const { healthcheck } of servicesOf('compose.yml')) {
-    const [form, command, ...args] = healthcheck?.test ?? []
-    expect([form, command]).toEqual(['CMD', 'node'])
-    expect(await once(spawn(process.execPath, args, { env }), 'exit')).toEqual([code, null])
-  }
-})
+])(
+  'with Compose, the health check of a live node whose check for joining answers %i exits with %i',
+  async (status, code) => {
+    await using server = createServer(({ url }, answer) =>
+      answer.writeHead(url === '/readyz?joined=true' ? status : 200).end(),
+    )
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const env = { QUORATE_PORT: String((server.address() as AddressInfo).port) }
+    for (const { healthcheck } of servicesOf('compose.yml')) {
+      const [form, command, ...args] = healthcheck?.test ?? []
+      expect([form, command]).toEqual(['CMD', 'node'])
+      expect(await once(spawn(process.execPath, args, { env }), 'exit')).toEqual([code, null])
+    }
+  },
+)
 
 test('a node refuses writes before the kernel kills it', () => {
   for (const service of [...servicesOf('swarm/stack.yml'), ...servicesOf('compose.yml')]) {
