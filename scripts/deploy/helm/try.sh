@@ -56,6 +56,7 @@ section Install
 start_writing
 section Grow
 section Upgrade
+section 'Change the peer secret'
 section 'Replace a lost volume'
 section Shrink
 admin cluster

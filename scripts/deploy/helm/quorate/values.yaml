@@ -34,7 +34,10 @@ redis:
   # Also answers as a Redis Sentinel on port 26379.
   sentinel: true
 
-# Further settings as environment variables, such as QUORATE_RESP_DATABASES: 0=cache,1=locks.
+# Listens on IPv6 as well as IPv4. Set it if the pods' first or only address is an IPv6 address.
+ipv6: false
+
+# Further settings as environment variables, such as QUORATE_RESP_DATABASES: 0=cache,1=locks. The pods' grace period follows QUORATE_DRAIN_MS.
 settings: {}
 
 # Kubernetes does not let an upgrade change these.

@@ -43,6 +43,11 @@ QUORATE_JOIN: {{ $cluster }}-peers.{{ $domain }}
 QUORATE_ADVERTISE: $(QUORATE_NAME).{{ $cluster }}-peers.{{ $domain }}
 # The node ignores QUORATE_URL and QUORATE_TLS_CA. They are for commands that are run in the pod.
 QUORATE_URL: {{ ternary "http" "https" (empty .Values.secrets.tls) }}://$(QUORATE_NAME).{{ $cluster }}-peers.{{ $domain }}:7480
+{{- if .Values.ipv6 }}
+# These also accept IPv4, which the startup probe uses on loopback. They are no default, because a kernel without IPv6 refuses them.
+QUORATE_HOST: '::'
+QUORATE_PEER_HOST: '::'
+{{- end }}
 {{- with .Values.zone }}
 QUORATE_ZONE: {{ quote . }}
 {{- end }}
@@ -64,4 +69,22 @@ QUORATE_TLS_CERT: /etc/quorate/tls/tls.crt
 QUORATE_TLS_KEY: /etc/quorate/tls/tls.key
 QUORATE_TLS_CA: /etc/quorate/tls/ca.crt
 {{- end }}
+{{- end -}}
+
+{{/* The drain time in whole seconds, from a map of settings. It reads a duration as the node does. */}}
+{{- define "quorate.drainSeconds" -}}
+{{- $given := .QUORATE_DRAIN_MS -}}
+{{- $text := kindIs "string" $given | ternary $given (toJson $given) | trim | trimAll "\"'" | trim | lower -}}
+{{- if or (kindIs "invalid" $given) (empty $text) -}}
+{{- /* The chart cannot read a file that may set it, so it then allows for the longest time that a node accepts. */ -}}
+{{- $text = or .QUORATE_DRAIN_MS_FILE .QUORATE_CONFIG | empty | ternary "10s" "10m" -}}
+{{- end -}}
+{{- $units := dict "(ms|msec|milliseconds?)?" 1 "s|secs?|seconds?" 1000 "m|mins?|minutes?" 60000 "h|hrs?|hours?" 3600000 "d|days?" 86400000 -}}
+{{- $seconds := "" -}}
+{{- range $spellings, $unitMs := $units -}}
+{{- if regexMatch (printf `^\d+(\.\d+)?\s*(%s)$` $spellings) $text -}}
+{{- $seconds = divf (mulf (regexFind `^[\d.]+` $text) $unitMs) 1000 | ceil | int | toString -}}
+{{- end -}}
+{{- end -}}
+{{- required (printf "settings.QUORATE_DRAIN_MS must be a duration, such as 45000 or 45s (got %q)." $text) $seconds -}}
 {{- end -}}

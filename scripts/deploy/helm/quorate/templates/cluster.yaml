@@ -23,7 +23,7 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   clusterIP: None
-  # A pod is ready only once the cluster has formed, and the cluster forms only once the pods have found each other.
+  # A pod is ready only once it has had a quorum, and for that the pods must find each other first.
   publishNotReadyAddresses: true
   selector: {{- include "quorate.members" . | nindent 4 }}
   ports:

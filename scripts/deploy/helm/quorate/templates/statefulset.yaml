@@ -27,7 +27,8 @@ metadata:
 spec:
   serviceName: {{ $cluster }}-peers
   replicas: {{ .Values.replicas }}
-  # In order, the second pod would wait for the first to be ready, which waits for the second to form the cluster.
+  # In order, the second pod would wait for the first to be ready, which waits for the second: to form the cluster, or for a quorum
+  # after a power cut.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "quorate.labels" . | nindent 6 }}
@@ -40,8 +41,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than the pause before the signal and the default QUORATE_DRAIN_MS together.
-      terminationGracePeriodSeconds: 30
+      # The drain time, the pause of 5 seconds before the signal, and 15 seconds for a slow machine.
+      terminationGracePeriodSeconds: {{ add (include "quorate.drainSeconds" $settings) 5 15 }}
       securityContext:
         # The image names its user, and Kubernetes can only verify a number.
         runAsUser: 1000
@@ -106,10 +107,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # "complete" keeps a rollout or a drain from stopping a second replica during a rebuild. "quorum" is left out, because it can fail
-          # on every pod at once, while they could still serve with fallbacks.
+          # "joined" stops a rollout at a pod that reaches no majority, and "complete" keeps a rollout or a drain from stopping a second replica
+          # during a rebuild. "quorum" is left out, because it can fail on every pod at once, while they could still serve with fallbacks.
+          # An image ignores a check that it does not know.
           readinessProbe:
-            httpGet: { path: '/readyz?complete=true', port: 7480, scheme: {{ $scheme }} }
+            httpGet: { path: '/readyz?joined=true&complete=true', port: 7480, scheme: {{ $scheme }} }
             periodSeconds: 5
             timeoutSeconds: 5
             # Time to rejoin and receive hints before the next pod stops. A Parallel rollout does not wait for minReadySeconds in every
