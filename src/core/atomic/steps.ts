@@ -6,6 +6,7 @@
 // so the lists are append-only. An operation's name is also hashed into the fingerprint of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'
+import { appendedBytes } from './appended-bytes.ts'
 import { COLLECTION_TYPES, collectionTypeOf } from './collections.ts'
 
 export const OPS = [
@@ -150,7 +151,7 @@ const CHANGES: Readonly<Record<Op, Change>> = {
   append: (value, step, at) => {
     const [head, tail] = [value?.content ?? EMPTY, step.content ?? EMPTY]
     if (head.bytes.length + tail.bytes.length > (step.by ?? 0n)) return 'overflow'
-    const content = value === null ? tail : { ...head, bytes: Buffer.concat([head.bytes, tail.bytes]) }
+    const content = value === null ? tail : { ...head, bytes: appendedBytes(head.bytes, tail.bytes) }
     return written(content, value?.expiresAtMs ?? null, at)
   },
   strlen: (value) => value ?? 'absent',
