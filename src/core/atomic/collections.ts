@@ -11,7 +11,7 @@
 
 import { valueLengthOf } from '../causality/value-ref.ts'
 import { type Content, NO_META } from '../causality/version.ts'
-import { DecodedValues } from './decoded-values.ts'
+import { DecodedValues, VALUE_BYTES_MIN } from './decoded-values.ts'
 
 /** The fields of a hash are its members. */
 export type Entry<Value> = readonly [member: string, value: Value]
@@ -43,7 +43,10 @@ export const HASH: CollectionType<string> = {
 export const SET: CollectionType<true> = {
   name: 'set',
   contentType: 'application/vnd.quorate.set+json',
-  entryOf: (json) => pairOf([json, true], () => true),
+  entryOf: (json) => {
+    const member = bytesOf(json)
+    return member === null ? null : [member, true]
+  },
   jsonOf: ([member]) => jsonOf(member),
 }
 
@@ -58,13 +61,32 @@ export const SORTED_SET: CollectionType<number> = {
 /** A position in this list travels in the result of a step, so the list is append-only. */
 export const COLLECTION_TYPES: readonly CollectionType<unknown>[] = [HASH, SET, SORTED_SET]
 
+/** Up to this length, a loop is faster than a regular expression. */
+const SHORT_CHARS_MAX = 16
+
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const decoded = new DecodedValues<Collection<unknown> | null>((collection) => collection?.values.size ?? 0)
 
 /** Null if the content is a string. */
 export function collectionTypeOf(content: Content): CollectionType<unknown> | null {
-  for (const type of COLLECTION_TYPES) if (decodeCollection(type, content)) return type
+  return countMembers(content) > 0 ? collectionTypeNamedBy(content) : null
+}
+
+/** The type that the content has unless it is malformed. */
+export function collectionTypeNamedBy({ contentType }: Content): CollectionType<unknown> | null {
+  for (const type of COLLECTION_TYPES) if (type.contentType === contentType) return type
   return null
+}
+
+/** Whether `collectionTypeOf` may have to decode a large value. */
+export function isTypeCostly(content: Content): boolean {
+  return collectionTypeNamedBy(content) !== null && content.bytes.length >= VALUE_BYTES_MIN
+}
+
+/** 0 if the content is a string. */
+export function countMembers(content: Content): number {
+  const type = collectionTypeNamedBy(content)
+  return type === null ? 0 : decoded.countMembers(content, () => parse(type, content.bytes))
 }
 
 /** Whether both values are collections of one type and the first is smaller, as after `HDEL`. */
@@ -111,7 +133,9 @@ export function compareScored(a: Entry<number>, b: Entry<number>): number {
 }
 
 export function isAscii(text: string): boolean {
-  return !/[\x80-\uffff]/.test(text)
+  if (text.length > SHORT_CHARS_MAX) return !/[\x80-\uffff]/.test(text)
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) >= 0x80) return false
+  return true
 }
 
 /** Without `compare`, `values` must be in order already. The members are listed only if a command needs them. */
@@ -136,15 +160,24 @@ function parse<Value>(type: CollectionType<Value>, bytes: Uint8Array): Collectio
     return null
   }
   if (!Array.isArray(json) || json.length === 0) return null
-  const entries = json.map((element) => type.entryOf(element))
-  if (!entries.every((entry) => entry !== null)) return null
-  const values = new Map(type.compare ? entries.sort(type.compare) : entries)
-  return values.size === entries.length ? collectionOf(values) : null
+  const values = new Map<string, Value>()
+  let previous: Entry<Value> | null = null
+  let isInOrder = true
+  for (const element of json) {
+    const entry = type.entryOf(element)
+    if (entry === null) return null
+    values.set(entry[0], entry[1])
+    if (type.compare && previous !== null && type.compare(previous, entry) > 0) isInOrder = false
+    previous = entry
+  }
+  if (values.size < json.length) return null
+  return collectionOf(isInOrder ? values : new Map([...values].sort(type.compare)))
 }
 
 function pairOf<Value>(json: unknown, valueOf: (json: unknown) => Value | null): Entry<Value> | null {
   if (!Array.isArray(json) || json.length !== 2) return null
-  const [member, value] = [bytesOf(json[0]), valueOf(json[1])]
+  const member = bytesOf(json[0])
+  const value = valueOf(json[1])
   return member === null || value === null ? null : [member, value]
 }
 

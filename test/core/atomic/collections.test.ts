@@ -76,3 +76,11 @@ test('the least recently read value is forgotten when the decoded values reach t
   }
   expect([1, 2, 1, 3, 1, 2].map(isDecoded)).toEqual([true, true, false, true, false, true])
 })
+
+test('the number of members is remembered for longer than the members', () => {
+  const values = new DecodedValues<number>((count) => count)
+  const decode = vi.fn(() => DECODED_BYTES_MAX)
+  for (const fill of [1, 2, 1, 2, 1])
+    expect(values.countMembers(contentOf('', Buffer.alloc(10_000, fill)), decode)).toBe(DECODED_BYTES_MAX)
+  expect(decode).toHaveBeenCalledTimes(2)
+})
