@@ -8,15 +8,24 @@ import { type Admission, OVERLOADED } from '../service/admission.ts'
 import type { QueuedReader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
 import type { ClientState, Shared } from './commands/command.ts'
+import { CostlyWork } from './costly-work.ts'
 import { type Job, jobOf } from './execution.ts'
 import { errorOfRejected, isFailure } from './failures.ts'
 import { KeyQueues } from './key-queues.ts'
-import { REPLY_BYTES_MAX, WINDOW_BYTES, WINDOW_OPERATIONS, WORD_HEAP_BYTES } from './limits.ts'
+import {
+  REPLY_BYTES_MAX,
+  RUNNING_COMMANDS_MAX,
+  TURN_BYTES_MAX,
+  WINDOW_BYTES,
+  WINDOW_OPERATIONS,
+  WORD_HEAP_BYTES,
+} from './limits.ts'
 import { evictionOf, overBudget } from './oversized.ts'
-import { ForeignProtocol, Parser, ProtocolError } from './parser.ts'
+import { ForeignProtocol, type Parsed, Parser, ProtocolError } from './parser.ts'
 import { type Plain, plainOf, planOf } from './plain-commands.ts'
 import { bulkBytes, encodeReply, type Protocol, type Reply, ReplyError, writeBulk } from './reply.ts'
 import { type Action, Session } from './session.ts'
+import { slices } from './time-slices.ts'
 
 export interface ConnectionHooks {
   readonly admission: Admission
@@ -55,6 +64,9 @@ const FOREIGN = Buffer.from(
   'HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nThis port speaks the Redis protocol. HTTP is served on the port given by --port.\n',
 )
 
+/** Those of all connections. Admission control does not see the commands that wait behind another on their key. */
+let runningCommands = 0
+
 export class Connection implements Caller, QueuedReader {
   waited: QueuedReader['waited'] = null
   presence: Caller['presence'] = 'connected'
@@ -70,14 +82,20 @@ export class Connection implements Caller, QueuedReader {
   readonly #session: Session
   readonly #queues: KeyQueues<Slot>
   readonly #slots: Slot[] = []
-  /** A command that waits for admission control, or an exclusive one that waits for the earlier ones. */
-  #waiting: Action | Plain | null = null
+  readonly #costlyWork = new CostlyWork<Slot>((slot) => this.#hasRoomFor(slot))
+  /** A command that waits for a time slice or for admission control, or an exclusive one that waits for the earlier ones. */
+  #waiting: Action | Plain | Parsed | null = null
+  #awaitsSlice = false
+  /** What the commands have cost that were accepted in this turn of the event loop (`Session.costOf`). */
+  readonly #spent = { turn: 0, bytes: 0 }
   #running = 0
   #isExclusive = false
   /** The operations whose replies are not written yet. */
   #window = 0
   /** The size of the running commands and the unsent replies. */
   #bytes = 0
+  /** The size of the unsent replies alone. */
+  #unsentBytes = 0
   #reservedBytes = 0
   /** The words of the running commands. */
   #wordCount = 0
@@ -154,6 +172,8 @@ export class Connection implements Caller, QueuedReader {
     this.#waiting = null
     this.#parser.discard()
     this.#report()
+    // The work may be what has caused this call.
+    process.nextTick(() => this.#costlyWork.resume())
   }
 
   resume(): void {
@@ -187,6 +207,13 @@ export class Connection implements Caller, QueuedReader {
     if (this.#state !== 'open' && !hasInput && this.#slots.length === 0)
       socket.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref())
     this.#report()
+    this.#costlyWork.resume()
+  }
+
+  /** The first reply is built even if later ones fill the window, because those cannot be sent before it. */
+  #hasRoomFor(slot: Slot): boolean {
+    if (this.#unsentBytes < WINDOW_BYTES || this.presence === 'gone') return true
+    return slot === this.#slots[0] && this.#socket.writableLength === 0
   }
 
   #startCommands(): void {
@@ -195,10 +222,12 @@ export class Connection implements Caller, QueuedReader {
       this.#state !== 'closing' &&
       this.#turn !== 'paused' &&
       !this.#isExclusive &&
+      !this.#awaitsSlice &&
       this.#window < WINDOW_OPERATIONS &&
+      (runningCommands < RUNNING_COMMANDS_MAX || this.#running === 0) &&
       this.#bytes + this.#reservedBytes < WINDOW_BYTES
     ) {
-      const action = this.#waiting ?? this.#nextAction()
+      const action = this.#nextAction()
       if (action === null) return
       this.#waiting = !('reply' in action) && this.#mustWait('job' in action && action.job.isExclusive) ? action : null
       if (this.#waiting !== null) return
@@ -220,21 +249,47 @@ export class Connection implements Caller, QueuedReader {
     return this.#turn === 'paused'
   }
 
+  /** Null if more input is needed, or the next command waits for a time slice. */
   #nextAction(): Action | Plain | null {
+    const waiting = this.#waiting
+    if (waiting !== null && (!('type' in waiting) || waiting.type === 'plain')) return waiting
+    this.#waiting = null
     try {
       // A client whose token was revoked keeps the usual limits, so that it gets NOAUTH and not a protocol error.
       const isKnown = this.#session.client.target.principal.name !== null || this.#session.isAuthenticated
-      const parsed = this.#parser.next(isKnown, this.#session.takesPlain ? plainOf : null)
-      return parsed === null || parsed.type === 'plain' ? parsed : this.#session.accept(parsed)
+      const parsed = waiting ?? this.#parser.next(isKnown, this.#session.takesPlain ? plainOf : null)
+      if (parsed === null || parsed.type === 'plain') return parsed
+      if (this.#hasTimeFor(parsed)) return this.#session.accept(parsed)
+      this.#awaitSlice(parsed)
+      return null
     } catch (error) {
       if (!(error instanceof ProtocolError)) return { reply: this.#hooks.onError(error), isLast: true }
       if (!(error instanceof ForeignProtocol))
         return { reply: new ReplyError(`ERR Protocol error: ${error.message}`), isLast: true }
       this.#addSlot('', 1, 0, 0).reply = FOREIGN
       this.#bytes += FOREIGN.length
+      this.#unsentBytes += FOREIGN.length
       this.#state = 'closing'
       return null
     }
+  }
+
+  /** Admission control counts only operations on keys, and not the work of reading a command or answering a local one. */
+  #hasTimeFor(parsed: Parsed): boolean {
+    const spent = this.#spent
+    const { turn } = slices
+    spent.bytes = (spent.turn === turn ? spent.bytes : 0) + this.#session.costOf(parsed)
+    spent.turn = turn
+    return spent.bytes <= TURN_BYTES_MAX || slices.hasTime()
+  }
+
+  #awaitSlice(parsed: Parsed): void {
+    this.#waiting = parsed
+    this.#awaitsSlice = true
+    slices.runLater(() => {
+      this.#awaitsSlice = false
+      this.#advance()
+    })
   }
 
   #runPlain(plain: Plain): void {
@@ -261,6 +316,7 @@ export class Connection implements Caller, QueuedReader {
     const slot = this.#addSlot(command, operations, commandBytes, reservedBytes)
     this.#turnOperations += operations
     this.#running++
+    runningCommands++
     this.#bytes += commandBytes
     this.#reservedBytes += reservedBytes
     if (this.waited !== 'too-long' || !this.#hooks.admission.refusesAll(true)) return slot
@@ -270,17 +326,24 @@ export class Connection implements Caller, QueuedReader {
 
   #execute(job: Job, slot: Slot): void {
     this.#isExclusive = job.isExclusive
-    let replyBytes = 0
-    const hold = (bytes: number): boolean => {
-      if (replyBytes + bytes > REPLY_BYTES_MAX) return false
-      replyBytes += bytes
-      slot.bytes += bytes
-      this.#bytes += bytes
+    let readBytes = 0
+    let heldBytes = 0
+    const holdAtLeast = (bytes: number): void => {
+      if (bytes <= heldBytes) return
+      slot.bytes += bytes - heldBytes
+      this.#bytes += bytes - heldBytes
+      heldBytes = bytes
       this.#schedule()
+    }
+    const hold = (bytes: number): boolean => {
+      if (readBytes + bytes > REPLY_BYTES_MAX) return false
+      holdAtLeast((readBytes += bytes))
       return true
     }
+    const runCostly = (work: () => void): void => this.#costlyWork.add(slot, work)
+    const { target } = this.#session.client
     job.run(
-      { shared: this.#shared, target: this.#session.client.target, queues: this.#queues, hold },
+      { shared: this.#shared, target, protocol: slot.protocol, queues: this.#queues, hold, holdAtLeast, runCostly },
       { resolve: (reply) => this.#end(slot, reply), reject: (error) => this.#fail(slot, error) },
     )
   }
@@ -293,6 +356,7 @@ export class Connection implements Caller, QueuedReader {
     this.#schedule()
     this.#hooks.onServed?.(isFailure(reply), this.#now - slot.startedAt)
     this.#running--
+    runningCommands--
     this.#isExclusive = false
     this.#bytes -= slot.bytes
     this.#wordCount -= slot.wordCount
@@ -325,7 +389,9 @@ export class Connection implements Caller, QueuedReader {
       this.#shared.refusals.note(slot.command, reply)
     slot.isValue = reply instanceof Uint8Array
     slot.reply = reply instanceof Uint8Array ? reply : encodeReply(reply, slot.protocol)
-    this.#bytes += sizeOf(slot)
+    const size = sizeOf(slot)
+    this.#bytes += size
+    this.#unsentBytes += size
   }
 
   /** True if it wrote any. */
@@ -339,21 +405,31 @@ export class Connection implements Caller, QueuedReader {
     const charged = output.length + WRITE_OVERHEAD_BYTES
     this.#socket.write(output, () => {
       this.#bytes -= charged
+      this.#unsentBytes -= charged - WRITE_OVERHEAD_BYTES
       const isIdle = this.#state === 'open' && this.#waiting === null && !this.#parser.hasUnreadInput
       if (isIdle) this.#report()
       else this.#schedule()
+      this.#costlyWork.resume()
     })
     return true
   }
 
   #report(): void {
     const before = this.heldBytes
-    const waiting = this.#waiting !== null && 'job' in this.#waiting ? this.#waiting : null
+    const waiting = waitingSizeOf(this.#waiting)
     const bytes = this.#bytes + this.#parser.heldBytes + this.#session.heldBytes + (waiting?.bytes ?? 0)
     const words = this.#wordCount + this.#parser.heldWords + this.#session.heldWords + (waiting?.wordCount ?? 0)
     this.heldBytes = this.presence === 'gone' ? 0 : Math.max(bytes, words * this.#wordBytes)
     if (this.heldBytes !== before) this.#hooks.onHeld(this.heldBytes - before)
   }
+}
+
+function waitingSizeOf(
+  waiting: Action | Plain | Parsed | null,
+): { readonly bytes: number; readonly wordCount: number } | null {
+  if (waiting === null) return null
+  if ('words' in waiting) return { bytes: waiting.bytes, wordCount: waiting.words.length }
+  return 'job' in waiting ? waiting : null
 }
 
 function sizeOf({ reply, isValue }: Slot): number {

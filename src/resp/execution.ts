@@ -1,11 +1,14 @@
 // Runs the operations of a plan. Those of a command with few keys enter their queues at once, which orders them among
 // the connection's other commands. A command with more keys runs in groups, so it needs the connection to itself.
 
+import { collectionTypeNamedBy } from '../core/atomic/collections.ts'
+import { EMPTY } from '../core/atomic/steps.ts'
+import type { Content } from '../core/causality/version.ts'
 import { answer, type Receiver } from '../core/receiver.ts'
 import type { Execution, CommandPlan, Shared } from './commands/command.ts'
-import { PartlyApplied, REPLY_TOO_LARGE, UnknownOutcome, ValueLost } from './failures.ts'
+import { PartlyApplied, REPLY_TOO_LARGE, tryAgain, UnknownOutcome, ValueLost } from './failures.ts'
 import { isRead, type KeyOperation, type Result } from './key-operation.ts'
-import { GROUP_KEYS_MAX, WINDOW_BYTES } from './limits.ts'
+import { COSTLY_BYTES_MIN, GROUP_KEYS_MAX, WAITING_BYTES_MAX, WINDOW_BYTES } from './limits.ts'
 import { asReply, type Reply } from './reply.ts'
 
 /** A command that does not answer at once. */
@@ -17,6 +20,12 @@ export interface Job {
   readonly isExclusive: boolean
   run(execution: Execution, receiver: Receiver<Reply>): void
 }
+
+const TOO_MANY_READS = tryAgain('too many reads of large collections are waiting on this node')
+
+/** The values of the reads that wait for a time slice, with the number of reads that share each. */
+const waitingValues = new Map<Uint8Array, number>()
+let waitingBytes = 0
 
 export type Task = (execution: Execution) => Promise<Reply>
 
@@ -49,9 +58,24 @@ export function jobOf(plan: CommandPlan, shared: Shared): Job {
   const { operations } = plan
   if (operations.length > 1 && operations.length > groupSizeOf(shared))
     return exclusiveJob(async (execution) => plan.reply(await runOperations(operations, execution)))
+  return new PlanJob(plan, reservedBytesOf(operations, shared))
+}
+
+export function reservedBytesOf(operations: readonly KeyOperation[], { node }: Shared): number {
   let gets = 0
   for (const { steps } of operations) for (const { op } of steps) if (op === 'get' || op === 'program') gets++
-  return new PlanJob(plan, gets === 0 ? 0 : gets * shared.node.largestValueBytes + (plan.reservedBytes ?? 0))
+  return gets === 0 ? 0 : gets * node.largestValueBytes
+}
+
+/** Whether the plan's reply needs a time slice. */
+export function isCostly(plan: CommandPlan, results: readonly Result[]): boolean {
+  return plan.isCostly === true || results.some(({ content }) => content !== null && needsDecoding(content))
+}
+
+/** The result of a program has no content type. */
+function needsDecoding(content: Content): boolean {
+  if (content.bytes.length < COSTLY_BYTES_MIN) return false
+  return content.contentType === '' || collectionTypeNamedBy(content) !== null
 }
 
 /** The job of the usual command, which has one key. It avoids allocating a promise. */
@@ -78,6 +102,21 @@ class PlanJob implements Job, Receiver<readonly Result[]> {
   }
 
   resolve(results: readonly Result[]): void {
+    if (!isCostly(this.#plan, results)) return this.#reply(results)
+    const value = results[0]?.content?.bytes ?? EMPTY.bytes
+    const isReading = (this.#plan.operations[0] as KeyOperation).steps.every(isRead)
+    if (isReading && waitingBytes > WAITING_BYTES_MAX) return this.reject(TOO_MANY_READS)
+    // The result of a write cannot be dropped, so it counts towards its connection's memory.
+    if (!isReading) this.#execution.holdAtLeast(value.length)
+    countWaiting(value, 1)
+    this.#execution.runCostly(() => {
+      countWaiting(value, -1)
+      if (this.#execution.target.caller.presence === 'gone') this.#receiver.resolve(null)
+      else this.#reply(results)
+    })
+  }
+
+  #reply(results: readonly Result[]): void {
     let reply: Reply
     try {
       hold(this.#plan.operations[0] as KeyOperation, results, this.#execution)
@@ -91,6 +130,14 @@ class PlanJob implements Job, Receiver<readonly Result[]> {
   reject(error: unknown): void {
     this.#receiver.reject(error)
   }
+}
+
+function countWaiting(value: Uint8Array, change: 1 | -1): void {
+  const before = waitingValues.get(value) ?? 0
+  const after = before + change
+  if (after === 0) waitingValues.delete(value)
+  else waitingValues.set(value, after)
+  if (before === 0 || after === 0) waitingBytes += change * value.length
 }
 
 /**

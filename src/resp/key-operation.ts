@@ -2,6 +2,7 @@
 // steps that an `lww` bucket allows, become the service's plain operations.
 
 import { answer, type Item, type Receiver } from '../core/receiver.ts'
+import { isTypeCostly } from '../core/atomic/collections.ts'
 import { applyStep, type Cell, GET, type Step, type StepResult } from '../core/atomic/steps.ts'
 import type { KvService } from '../service/kv-service.ts'
 import type {
@@ -16,6 +17,7 @@ import type {
 } from '../service/requests.ts'
 import type { Mode } from './databases.ts'
 import { errorOf } from './failures.ts'
+import { slices } from './time-slices.ts'
 
 export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'content' | 'sum'>
 
@@ -59,8 +61,12 @@ export function runSteps(
   const resolve = (outcome: GetResult | ExecuteResult): void => {
     if (outcome.type === 'executed') receiver.resolve(outcome.results)
     else if (outcome.type !== 'found' && outcome.type !== 'not-found') receiver.reject(errorOf(outcome))
-    else receiver.resolve(steps.map((step) => resultOfRead(outcome, step)))
+    else if (steps.some(({ needsString }) => needsString) && hasCostlyType(outcome))
+      slices.run(() => resolveRead(outcome))
+    else resolveRead(outcome)
   }
+  const resolveRead = (outcome: FoundResult | NotFoundResult): void =>
+    receiver.resolve(steps.map((step) => resultOfRead(outcome, step)))
   const reject = (error: unknown): void => receiver.reject(error)
   if (mode === null) service.run('get', request, { resolve, reject })
   else if (mode === 'atomic' || atomicFeature !== undefined)
@@ -99,6 +105,12 @@ export function runPlain(
     { principal, bucket, key, caller, arrivedBeforeDrain, ignoresContext, items, content, ttlMs, expectConflict },
     receiver,
   )
+}
+
+/** Whether it takes a time slice to tell if the value is a string. */
+export function hasCostlyType(outcome: FoundResult | NotFoundResult): boolean {
+  const content = outcome.type === 'found' ? outcome.versions[0]?.content : null
+  return content ? isTypeCostly(content) : false
 }
 
 /** Builds a cell from the result of a read. Only its value and expiry are meaningful. */

@@ -6,15 +6,24 @@
 import type { Receiver } from '../core/receiver.ts'
 import { collectionTypeOf } from '../core/atomic/collections.ts'
 import type { KvService } from '../service/kv-service.ts'
-import type { GetResult, PutResult } from '../service/requests.ts'
+import type { FoundResult, GetResult, NotFoundResult, PutResult } from '../service/requests.ts'
 import type { RedisCounters } from '../telemetry/traffic.ts'
 import { WRONG_TYPE } from './commands/arguments.ts'
 import type { Shared } from './commands/command.ts'
 import { type Databases, type Mode, needsAtomic } from './databases.ts'
 import { errorOf, tryAgain, UnknownOutcome } from './failures.ts'
-import { isRead, type KeyOperation, type Result, runPlain, runSteps, type Target } from './key-operation.ts'
+import {
+  hasCostlyType,
+  isRead,
+  type KeyOperation,
+  type Result,
+  runPlain,
+  runSteps,
+  type Target,
+} from './key-operation.ts'
 import type { Plain } from './plain-commands.ts'
 import { OK, type Reply } from './reply.ts'
+import { slices } from './time-slices.ts'
 
 interface Waiter {
   readonly operation: KeyOperation
@@ -109,6 +118,10 @@ export class KeyQueues<Tag = unknown> {
     const resolve = (outcome: GetResult | PutResult, at: number = 0): void => {
       if (outcome.type !== 'found' && outcome.type !== 'not-found' && outcome.type !== 'stored')
         return reject(errorOf(outcome), at)
+      if (outcome.type === 'found' && hasCostlyType(outcome)) slices.run(() => succeed(outcome, at))
+      else succeed(outcome, at)
+    }
+    const succeed = (outcome: FoundResult | NotFoundResult | { readonly type: 'stored' }, at: number): void => {
       const content = outcome.type === 'found' ? outcome.versions[0]?.content : null
       if (method === 'get') this.#counters.countRead(Boolean(content))
       const value = content ? (collectionTypeOf(content) ? WRONG_TYPE : content.bytes) : null

@@ -22,8 +22,21 @@ export const TRANSACTION_COMMANDS_MAX = 10_000
 /** How often a transaction runs its scripts to find their keys. Each run finds at least one. */
 export const TRANSACTION_RUNS_MAX = 300
 export const PATTERN_BYTES_MAX: number = 4 * KIB
+/**
+ * The comparisons that a pattern may need for one collection or one page of keys: `base`, and `perByte` more for each
+ * byte of the members or keys.
+ */
+export const PATTERN_STEPS_MAX = { base: 32_000_000, perByte: 8 } as const
+/** A command on several keys of a transaction reads no further collection once those before it have this many members. */
+export const READ_MEMBERS_MAX = 300_000
 /** The values or keys in one reply. */
 export const REPLY_BYTES_MAX: number = 64 * MIB
+/** The large replies that the transactions and KEYS commands of all connections have begun and not finished. */
+export const UNFINISHED_BYTES_MAX: number = 128 * MIB
+/** The values that have been read for all connections, and wait for a time slice. */
+export const WAITING_BYTES_MAX: number = 512 * MIB
+/** The new values that a transaction holds between its commands. What it commits has a lower limit. */
+export const DRAFT_BYTES_MAX: number = 32 * MIB
 /** The reply to SRANDMEMBER or HRANDFIELD with a negative count. */
 export const SAMPLE_MEMBERS_MAX = 100_000
 export const SAMPLE_BYTES_MAX: number = 16 * MIB
@@ -35,6 +48,10 @@ export const WINDOW_OPERATIONS = 256
  * the largest value on this node. The limit is high because some clients write a whole pipeline before they read.
  */
 export const WINDOW_BYTES: number = 32 * MIB
+/** While this many commands of all connections are running, each connection runs only one at a time. */
+export const RUNNING_COMMANDS_MAX: number = 32 * KIB
+/** The keys that the pages of all listings in progress may have together. Further listings wait. */
+export const LISTED_KEYS_MAX = 4000
 /** The keys of one command that are in progress together. */
 export const GROUP_KEYS_MAX = 32
 
@@ -44,6 +61,17 @@ export const GROUP_KEYS_MAX = 32
  */
 export const LOCK_WAIT_MS = { apart: 50, poll: 1, each: 100, total: 1000 } as const
 
+/** Costly work starts only for this long in each turn of the event loop (`time-slices.ts`). */
+export const SLICE_MS = 10
+/** After a slice that is this long, the next one waits for a share of its length, because a request needs several turns. */
+export const LONG_SLICE_MS = 100
+export const REST_SHARE: number = 1 / 8
+/** A reply is costly if it comes from a collection or a program's result of this size, or has this many more elements. */
+export const COSTLY_BYTES_MIN: number = 2 * KIB
+export const COSTLY_ELEMENTS_MIN = 64
+/** The commands that a connection starts in one turn without a time slice. They count as for `COMMAND_BYTES_MAX`. */
+export const TURN_BYTES_MAX: number = 32 * KIB
+
 /** For one run of a script. It blocks the node meanwhile, so this is well below the heartbeat interval. */
 export const SCRIPT_MS_MAX = 250
 /** The memory of the Lua interpreter, with its garbage and the compiled scripts. */
@@ -52,6 +80,10 @@ export const LUA_BYTES_MAX: number = 64 * MIB
 export const LUA_VALUE_BYTES_MAX: number = 16 * MIB
 /** The reply of a script that writes in a transaction. A primary replica has the same limit. */
 export const SCRIPT_REPLY_BYTES_MAX: number = 8 * MIB
+/** The text that `cjson.encode` returns. */
+export const LUA_JSON_BYTES_MAX: number = 32 * MIB
+/** A script's error or status is cut to this length. */
+export const LUA_MESSAGE_BYTES_MAX: number = MIB
 export const LUA_DEPTH_MAX = 1000
 /** The array elements and object members that `cjson.decode` takes. The time limit cannot interrupt its parser. */
 export const LUA_JSON_ITEMS_MAX = 250_000

@@ -1,15 +1,9 @@
-// Runs programs (`program-codec.ts`), one at a time and in time slices, so that the node keeps serving. It runs them for
-// the keys of which this node is a primary replica, and for the transactions of its own clients.
-//
-// A hook in Lua cannot interrupt a library function such as a pattern match, and `pcall` would catch its error. So V8's
-// watchdog ends a slice that takes too long, wherever it is. The interpreter is then in an unknown state, and is
-// replaced.
+// Runs programs (`program-codec.ts`) on copies of keys: for the keys of which this node is a primary replica, and for the
+// transactions of its own clients. Scripts have a queue of their own, so that other commands do not wait behind them.
 
-import { setImmediate } from 'node:timers/promises'
-import { type Context, createContext, Script } from 'node:vm'
 import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
 import type { Cells } from '../core/atomic/steps.ts'
-import { hashOfFields } from '../core/hash64.ts'
+import { hash64, seedOf } from '../core/hash64.ts'
 import type { ScriptRequest } from '../node/api.ts'
 import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { wordOf } from './commands/arguments.ts'
@@ -17,38 +11,35 @@ import type { KeyCommand, Run, Sequence } from './commands/command.ts'
 import { type MembersBelow, runOnDrafts } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Drafts } from './draft.ts'
-import { REPLY_BYTES_MAX, SCRIPT_MS_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
+import { DRAFT_BYTES_MAX, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX, SLICE_MS } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
 import { decodeProgram, packReply, type Program } from './program-codec.ts'
+import { type Owner, ProgramQueue, type Work } from './program-queue.ts'
 import { type Reply, ReplyError, ValueTooLarge, weightOf } from './reply.ts'
 import { type AskMembers, ScriptCache } from './script-cache.ts'
 
-const SLICE_MS = 10
 const SHARED_REPLY_BYTES_MAX = SCRIPT_REPLY_BYTES_MAX / 8
-/** A program that timed out with less than half of its time limit spent on the CPU is retried this many times. */
-const RETRIES_MAX = 2
-const TOO_SLOW = new ReplyError(`ERR the script was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
 const NO_LUA = new ReplyError('ERR a node could not load Lua; check its installation')
 const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was written')
-
-interface Task {
-  readonly resolve: () => void
-  /** A task that was stopped is called once more, with the reply to give instead of running its program. */
-  readonly work: (stop: ReplyError | null) => void
-  retries: number
-}
 
 export class RedisPrograms implements Programs {
   readonly scripts: ScriptCache
   readonly random: () => number
   readonly #valueBytesMax: number
   readonly #membersBelow: MembersBelow
-  readonly #tasks: Task[] = []
-  #watchdog: { readonly script: Script; readonly context: Context } | null = null
-  #needsLua = false
-  /** A watchdog costs a thread, so a slice gets one only if the last slice ran a script. Otherwise each script does. */
-  #hasRunScript = false
-  #isWatched = false
+  readonly #commandQueue = new ProgramQueue(null)
+  readonly #scriptQueue = new ProgramQueue({
+    isUsable: () => this.#runner?.isUsable === true,
+    // If Lua cannot be loaded, scripts fail and other commands still run.
+    load: async () => {
+      this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#membersBelow).catch(() => null)
+    },
+    discard: () => {
+      this.#runner = null
+    },
+  })
+  /** By batch. */
+  readonly #owners = new WeakMap<object, Owner>()
   #runner: ScriptRunner | null = null
   /** Those of the script that is running or was just stopped. */
   #drafts: Drafts | null = null
@@ -64,19 +55,19 @@ export class RedisPrograms implements Programs {
     return this.scripts.answer(request)
   }
 
-  prepare(program: Uint8Array): Promise<unknown> | null {
-    return this.#prepare(decodeProgram(program))
+  prepare(program: Uint8Array, batch: object): Promise<unknown> | null {
+    return this.#prepare(decodeProgram(program), this.#ownerOf(batch))
   }
 
-  #prepare({ words }: Program): Promise<unknown> | null {
+  #prepare({ words }: Program, owner: Owner): Promise<unknown> | null {
     const name = wordOf(words[0])
-    this.#needsLua ||= COMMANDS.get(name)?.kind !== 'key'
+    if (COMMANDS.get(name)?.kind !== 'key') owner.script ??= words[1] ?? words[0]
     const sha = name.startsWith('evalsha') ? wordOf(words[1]) : null
     return sha === null || this.scripts.get(sha) ? null : this.scripts.find(sha)
   }
 
-  schedule(work: (interpret: Interpreter) => void): Promise<void> {
-    return this.#enqueue((stop) =>
+  schedule(work: (interpret: Interpreter) => void, batch: object): Promise<unknown> {
+    return this.#enqueue(this.#ownerOf(batch), 1, (_step, stop) =>
       work((bytes, cell, nowMs, replyBytesMax) => {
         const program = decodeProgram(bytes)
         const key = program.key as string
@@ -92,17 +83,18 @@ export class RedisPrograms implements Programs {
 
   /** Fetches the programs' scripts. No program starts after `endsAt`, which is on the clock of `performance.now`. */
   async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
-    await Promise.all(programs.flatMap((program) => this.#prepare(program) ?? []))
+    const owner: Owner = { script: null }
+    await Promise.all(programs.flatMap((program) => this.#prepare(program, owner) ?? []))
     const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
     const writes = programs.map(repeatableWriteOf)
-    return async (before, nowMs) => {
+    return async (before, nowMs, holder) => {
       const [cells, keys, replies] = [new Map(before), new Set<string>(), [] as Reply[]]
-      // A task may be repeated, so it only records its changes, and the next one applies them.
+      // A step may be repeated, so it only records its changes, and the next one applies them.
       let last = { next: 0, changes: new Map() as Cells, weight: 0 }
       let type = 'done' as Run['type']
       const advance = (): void => {
         for (const [key, cell] of last.changes) cells.set(key, cell)
-        if (last.weight > REPLY_BYTES_MAX) type = 'too-large'
+        if (last.weight > REPLY_BYTES_MAX) type = 'reply-too-large'
       }
       // Neighboring writes before `end` share their drafts, so that a collection is not encoded again for each.
       const runFrom = (at: number, stop: ReplyError | null, end: number = programs.length): void => {
@@ -126,68 +118,32 @@ export class RedisPrograms implements Programs {
         for (const key of drafts.keys) keys.add(key)
         last = { next, changes: drafts.changes, weight }
       }
-      await Promise.all(programs.map((_, at) => this.#enqueue((stop) => runFrom(at, stop))))
-      advance()
+      // The holder is used only between slices, where the watchdog cannot interrupt it.
+      const isRunning = (): boolean => type === 'done' && keys.size <= TRANSACTION_KEYS_MAX
+      while (last.next < programs.length && isRunning()) {
+        const first = last.next
+        await this.#enqueue(owner, programs.length - first, (step, stop) => runFrom(first + step, stop))
+        advance()
+        if (!isRunning()) break
+        if (holder) for (let at = first; at < last.next; at++) replies[at] = holder.keep(replies[at] as Reply)
+        const draftBytes = holder ? newBytesOf(cells, before) : 0
+        holder?.holdOther(Math.min(draftBytes, DRAFT_BYTES_MAX))
+        if (draftBytes > DRAFT_BYTES_MAX) type = 'drafts-too-large'
+        else if (holder?.isStopped && last.next < programs.length) type = 'stopped'
+      }
       if (![...keys].every((key) => before.has(key))) type = 'lacks-key'
       return { type, replies, changes: cells, keys: [...keys] }
     }
   }
 
-  #enqueue(work: Task['work']): Promise<void> {
-    return new Promise((resolve) => {
-      if (this.#tasks.push({ work, resolve, retries: 0 }) === 1) void this.#drain()
-    })
+  #ownerOf(batch: object): Owner {
+    let owner = this.#owners.get(batch)
+    if (owner === undefined) this.#owners.set(batch, (owner = { script: null }))
+    return owner
   }
 
-  async #drain(): Promise<void> {
-    const tasks = this.#tasks
-    while (tasks.length > 0) {
-      await setImmediate()
-      // If Lua cannot be loaded, scripts fail and other commands still run.
-      if (this.#needsLua && this.#runner?.isUsable !== true)
-        this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#membersBelow).catch(() => null)
-      for (const { resolve } of tasks.splice(0, this.#runSlice())) resolve()
-    }
-  }
-
-  /** Returns the number of tasks that have ended. */
-  #runSlice(): number {
-    const tasks = this.#tasks
-    const [endsAt, usage] = [performance.now() + SLICE_MS, process.threadCpuUsage()]
-    let done = 0
-    const slice = (): void => {
-      do (tasks[done] as Task).work(null)
-      while (++done < tasks.length && performance.now() < endsAt && this.#runner?.isUsable !== false)
-    }
-    const hasScripts = this.#hasRunScript
-    this.#hasRunScript = false
-    try {
-      if (hasScripts) this.#watched(slice)
-      else slice()
-      return done
-    } catch (error) {
-      this.#runner = null
-      const task = tasks[done]
-      const isTimeout = (error as NodeJS.ErrnoException | null)?.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT'
-      const { user, system } = process.threadCpuUsage(usage)
-      const wasStarved = isTimeout && (user + system) / 1000 < SCRIPT_MS_MAX / 2
-      if (task === undefined || (wasStarved && task.retries++ < RETRIES_MAX)) return done
-      task.work(isTimeout ? TOO_SLOW : errorOf(error))
-      return done + 1
-    }
-  }
-
-  /** Throws if `work` takes too long. */
-  #watched<Result>(work: () => Result): Result {
-    if (this.#isWatched) return work()
-    const { script, context } = (this.#watchdog ??= { script: new Script('work()'), context: createContext() })
-    context['work'] = work
-    this.#isWatched = true
-    try {
-      return script.runInContext(context, { timeout: SLICE_MS + SCRIPT_MS_MAX }) as Result
-    } finally {
-      this.#isWatched = false
-    }
+  #enqueue(owner: Owner, steps: number, work: Work): Promise<number> {
+    return (owner.script === null ? this.#commandQueue : this.#scriptQueue).run(owner, steps, work)
   }
 
   #run(
@@ -202,16 +158,22 @@ export class RedisPrograms implements Programs {
     for (const key of (stop && this.#drafts?.keys) ?? []) drafts.of(key)
     this.#drafts = drafts
     const command = COMMANDS.get(wordOf(program.words[0]))
-    const reply =
-      stop ?? (command?.kind === 'key' ? runOnDrafts(drafts, command, program.words) : this.#runScript(program, drafts))
+    const runScript = (): Reply => (this.#runner ? this.#runner.run(program, drafts) : NO_LUA)
+    const reply = stop ?? (command?.kind === 'key' ? runOnDrafts(drafts, command, program.words) : runScript())
     this.#drafts = null
     return { drafts, reply }
   }
+}
 
-  #runScript(program: Program, drafts: Drafts): Reply {
-    this.#hasRunScript = true
-    return this.#watched(() => (this.#runner ? this.#runner.run(program, drafts) : NO_LUA))
-  }
+/**
+ * The size of the values that differ from those in `before`. Asking for it encodes the collections that were changed in
+ * place, whose members would otherwise stay in the heap.
+ */
+function newBytesOf(cells: Cells, before: Cells): number {
+  let bytes = 0
+  for (const [key, { value }] of cells)
+    if (value !== null && value.content !== before.get(key)?.value?.content) bytes += value.content.bytes.length
+  return bytes
 }
 
 /** The program's command, if that is a write on keys which needs no random numbers of its own. */
@@ -223,13 +185,7 @@ function repeatableWriteOf({ words }: Program): KeyCommand | null {
 
 /** Returns the same numbers for the same seed, which is from 0 to 1. */
 function randomFrom(seed: number): () => number {
+  let base: bigint | undefined
   let count = 0
-  return () => hashOfFields([String(seed), String(count++)]).lo / 2 ** 32
-}
-
-function errorOf(error: unknown): ReplyError {
-  const why = error instanceof RangeError ? 'a stack overflow' : `an internal error (${String(error)})`
-  return error instanceof ReplyError
-    ? error
-    : new ReplyError(`ERR the command was stopped by ${why}; nothing was written`)
+  return () => hash64(String(count++), (base ??= seedOf(String(seed)))).lo / 2 ** 32
 }

@@ -29,6 +29,8 @@ export type Reply =
   /** Several messages that answer one command, as after SUBSCRIBE. */
   | { readonly pushes: readonly (readonly Reply[])[] }
   | typeof NULL_ARRAY
+  /** A reply that has been encoded already, in its connection's protocol, so that it takes no space in the heap. */
+  | { readonly encoded: readonly Uint8Array[] }
   /** Never sent: the keys that a script needs (`commands/scripts.ts`). */
   | { readonly wanted: readonly string[] }
 
@@ -37,10 +39,22 @@ export const NULL_ARRAY: unique symbol = Symbol('null array')
 export const OK: Reply = { status: 'OK' }
 
 const ELEMENT_BYTES = 16
+/** The encoder turns its text into bytes at this length, and joins this many pieces, so that it needs little heap. */
+const TEXT_CHARS_MAX = 16 * 1024
+const PIECES_MAX = 1024
 const ENCODED_OK = Buffer.from('+OK\r\n')
 
 export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
   return reply === OK ? ENCODED_OK : encodeAny(reply, protocol)
+}
+
+/** Encodes a part of an array, for `encodedArrayOf`. */
+export function encodeElements(elements: readonly Reply[], protocol: Protocol): Buffer {
+  return encodeAny(elements, protocol).subarray(`*${elements.length}\r\n`.length)
+}
+
+export function encodedArrayOf(length: number, parts: readonly Uint8Array[]): Reply {
+  return { encoded: [Buffer.from(`*${length}\r\n`), ...parts] }
 }
 
 /** The size of a bulk string with this many bytes. */
@@ -64,15 +78,24 @@ export function writeBulk(output: Buffer, from: number, bytes: Uint8Array): numb
 }
 
 function encodeAny(reply: Reply, protocol: Protocol): Buffer {
-  const parts: Uint8Array[] = []
+  const joined: Uint8Array[] = []
+  const pieces: Uint8Array[] = []
   let text = ''
+  const endText = (): void => {
+    pieces.push(Buffer.from(text))
+    text = ''
+    if (pieces.length >= PIECES_MAX) joined.push(Buffer.concat(pieces.splice(0)))
+  }
   const add = (item: Reply): void => {
+    if (text.length > TEXT_CHARS_MAX) endText()
     if (item === null) text += protocol === 3 ? '_\r\n' : '$-1\r\n'
     else if (item === NULL_ARRAY) text += protocol === 3 ? '_\r\n' : '*-1\r\n'
     else if (typeof item === 'number' || typeof item === 'bigint') text += `:${item}\r\n`
     else if (typeof item === 'string') text += `$${Buffer.byteLength(item)}\r\n${item}\r\n`
     else if (item instanceof Uint8Array) {
-      parts.push(Buffer.from(`${text}$${item.length}\r\n`), item)
+      text += `$${item.length}\r\n`
+      endText()
+      pieces.push(item)
       text = '\r\n'
     }
     // An error may quote the client's input, in which a line break would start another reply.
@@ -89,6 +112,9 @@ function encodeAny(reply: Reply, protocol: Protocol): Buffer {
         text += `${protocol === 3 ? '>' : '*'}${push.length}\r\n`
         for (const element of push) add(element)
       }
+    } else if ('encoded' in item) {
+      endText()
+      for (const piece of item.encoded) pieces.push(piece)
     } else if (protocol === 2) add(asResp2(item))
     else if ('double' in item) text += `,${item.double}\r\n`
     else if ('pairs' in item) add(item.pairs)
@@ -101,7 +127,8 @@ function encodeAny(reply: Reply, protocol: Protocol): Buffer {
     }
   }
   add(reply)
-  return parts.length === 0 ? Buffer.from(text) : Buffer.concat([...parts, Buffer.from(text)])
+  const rest = Buffer.from(text)
+  return joined.length + pieces.length === 0 ? rest : Buffer.concat([...joined, ...pieces, rest])
 }
 
 /** Replaces a type that only RESP3 has, but not its elements. Null for any other reply. */
@@ -109,15 +136,25 @@ export function asResp2(reply: Extract<Reply, object>): string | readonly Reply[
   if (isArray(reply) || reply instanceof Uint8Array) return null
   if ('double' in reply) return reply.double
   if ('set' in reply) return reply.set
-  return 'pairs' in reply ? reply.pairs.flat() : 'map' in reply ? reply.map.flat() : null
+  return 'pairs' in reply ? flatten(reply.pairs) : 'map' in reply ? flatten(reply.map) : null
+}
+
+/** `Array.prototype.flat` takes ten times as long. */
+function flatten(pairs: readonly (readonly [Reply, Reply])[]): Reply[] {
+  const flat: Reply[] = []
+  for (const pair of pairs) flat.push(pair[0], pair[1])
+  return flat
 }
 
 /** An estimate of the memory that a reply takes. */
 export function weightOf(reply: Reply): number {
   if (typeof reply === 'string' || reply instanceof Uint8Array) return ELEMENT_BYTES + reply.length
   if (typeof reply !== 'object' || reply === null) return ELEMENT_BYTES
-  if (!isArray(reply)) return weightOf(asResp2(reply))
-  return reply.reduce<number>((sum, element) => sum + weightOf(element), ELEMENT_BYTES)
+  if (isArray(reply)) return reply.reduce<number>((sum, element) => sum + weightOf(element), ELEMENT_BYTES)
+  if (reply instanceof ReplyError) return weightOf(reply.message)
+  if ('status' in reply) return weightOf(reply.status)
+  if ('verbatim' in reply) return weightOf(reply.verbatim)
+  return weightOf('encoded' in reply ? reply.encoded : asResp2(reply))
 }
 
 export function isArray(reply: Reply): reply is readonly Reply[] {

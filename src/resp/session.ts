@@ -7,7 +7,7 @@ import type { Caller } from '../service/requests.ts'
 import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
 import { jointWorkOf } from './commands/joint.ts'
-import { whyTooNew } from './commands/plans.ts'
+import { heapWordsOf, REPORTS, whyTooNew } from './commands/plans.ts'
 import { levelOfScript, scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
 import { UNSUPPORTED } from './commands/table.ts'
@@ -57,11 +57,19 @@ export class Session {
   }
 
   get heldWords(): number {
-    return this.#transaction?.heldWords ?? 0
+    return (this.#transaction?.heldWords ?? 0) + (this.#watch?.heldWords ?? 0)
   }
 
   isWatching(bucket: string, key: string): boolean {
     return this.#watch?.bucket === bucket && this.#watch.revisions.has(key)
+  }
+
+  /** The work of `accept`, as a number of bytes. */
+  costOf(parsed: Parsed): number {
+    if (parsed.type === 'too-large') return 0
+    const name = wordOf(parsed.words[0])
+    if (this.#transaction === null) return REPORTS.has(name) ? Infinity : parsed.bytes
+    return name === 'exec' ? this.#transaction.heldBytes : parsed.bytes
   }
 
   accept(parsed: Parsed): Action {
@@ -72,7 +80,6 @@ export class Session {
       return (outline.length < OUTLINE_WORDS && this.#evict(outline, refusal)) || this.#refuseSupport(refusal)
     }
     const { words, bytes } = parsed
-    const wordCount = words.length
     const name = wordOf(words[0])
     this.command = name
     const command = this.#shared.commands.get(name)
@@ -90,14 +97,18 @@ export class Session {
     const needs = command.kind === 'script' ? levelOfScript(words) : command.kind === 'key' && command
     const tooNew = needs && whyTooNew(needs, name, this.#shared.node.membersBelow)
     if (tooNew) return this.#refuseSupport(new ReplyError(tooNew))
+    const wordCount = heapWordsOf(command, words, bytes)
     try {
-      if (command.kind === 'control') return this.#control(name, words)
+      if (command.kind === 'control') return this.#control(name, words, wordCount)
       if (this.#transaction !== null) return { reply: this.#transaction.add(command, words, bytes) }
       if (command.kind === 'local') return { reply: command.run(words, this.client, this.#shared) }
       if (command.kind === 'scan')
         return { job: exclusiveJob((execution) => command.run(words, execution)), bytes, wordCount }
       // A program that is too large to send is not encoded first.
-      if (bytes - wordCount * ARGUMENT_OVERHEAD_BYTES > STEP_BYTES_MAX && (command.kind === 'script' || command.change))
+      if (
+        bytes - words.length * ARGUMENT_OVERHEAD_BYTES > STEP_BYTES_MAX &&
+        (command.kind === 'script' || command.change)
+      )
         throw new ReplyError(`ERR the arguments of '${name}' have at most ${STEP_BYTES_MAX} bytes; nothing was written`)
       if (command.kind === 'script')
         return { job: scriptJob(command, words, this.client.target, this.#shared), bytes, wordCount }
@@ -134,7 +145,7 @@ export class Session {
     }
   }
 
-  #control(name: string, words: Words): Action {
+  #control(name: string, words: Words, wordCount: number): Action {
     const [transaction, watch] = [this.#transaction, this.#watch]
     switch (name) {
       case 'quit':
@@ -150,7 +161,7 @@ export class Session {
       case 'watch':
         if (transaction !== null) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
         this.#watch ??= new Watch()
-        return { job: exclusiveJob(this.#watch.taskOf(words)), bytes: 0, wordCount: words.length }
+        return { job: exclusiveJob(this.#watch.taskOf(words)), bytes: 0, wordCount }
       case 'unwatch':
         if (transaction !== null) return { reply: transaction.add(UNWATCH, words, 0) }
         this.#watch = null
@@ -160,7 +171,8 @@ export class Session {
     this.#transaction = this.#watch = null
     if (name === 'discard') return { reply: OK }
     const started = transaction.exec(watch)
-    return 'run' in started ? { job: started, bytes: transaction.heldBytes, wordCount: transaction.heldWords } : started
+    const heldWords = transaction.heldWords + (watch?.heldWords ?? 0)
+    return 'run' in started ? { job: started, bytes: transaction.heldBytes, wordCount: heldWords } : started
   }
 }
 

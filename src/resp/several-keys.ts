@@ -12,8 +12,9 @@ import type { Execution, Run, Shared } from './commands/command.ts'
 import { groupSizeOf } from './execution.ts'
 import { errorOf, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
 import { cellOf, type Result, runSteps } from './key-operation.ts'
-import { TRANSACTION_RUNS_MAX } from './limits.ts'
+import { DRAFT_BYTES_MAX, TRANSACTION_RUNS_MAX } from './limits.ts'
 import type { Words } from './parser.ts'
+import { PartialReply, TOO_MANY_REPLIES } from './partial-reply.ts'
 import { type Reply, ReplyError } from './reply.ts'
 
 export interface Work {
@@ -39,6 +40,9 @@ const turns = new WeakMap<Shared, Map<string, Promise<void>>>()
 const NO_CELLS: Cells = new Map()
 const READS_TOO_LARGE = new ReplyError(
   "TOOLARGE the values of the transaction's keys are too large; nothing was written",
+)
+const DRAFTS_TOO_LARGE = new ReplyError(
+  `TOOLARGE a transaction holds at most ${DRAFT_BYTES_MAX} bytes of new values between its commands; nothing was written`,
 )
 const UNSETTLED = tryAgain('the keys that the script uses kept changing; nothing was written')
 
@@ -68,11 +72,14 @@ export async function runTransaction(
   const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true, seed }))
   const sequence = await shared.programs.sequenceOf(programs, endsAt)
   let [misses, nowMs] = [0, 0]
+  let partial: PartialReply | undefined
+  using _partial = { [Symbol.dispose]: () => partial?.[Symbol.dispose]() }
   const run = async (cells: Cells, clockMs: number = shared.node.nowMs()): Promise<Run | null> => {
     if ((misses + 1) % MISSES_PER_REPEATED_TIME !== 0) nowMs = clockMs
-    return [...watched].every(([key, revision]) => cells.get(key)?.revision === revision)
-      ? sequence(cells, nowMs)
-      : null
+    if (![...watched].every(([key, revision]) => cells.get(key)?.revision === revision)) return null
+    partial?.[Symbol.dispose]()
+    partial = new PartialReply(execution)
+    return sequence(cells, nowMs, partial)
   }
   let cells = NO_CELLS
   /** Whether the keys are read without locks. Such a run counts only if it finds a database without a bucket empty. */
@@ -95,7 +102,9 @@ export async function runTransaction(
     if (ran === null) return null
     const isEmpty = mode === 'absent' && cells.values().every(({ value }) => value === null)
     if (ran.type === 'done' && (isEmpty || !explores)) return ran.replies
-    if (ran.type === 'too-large' && !explores) throw REPLY_TOO_LARGE
+    if (ran.type === 'reply-too-large' && !explores) throw REPLY_TOO_LARGE
+    if (ran.type === 'drafts-too-large' && !explores) throw DRAFTS_TOO_LARGE
+    if (ran.type === 'stopped') throw tryAgain(`nothing was written, because ${TOO_MANY_REPLIES}`)
     // Only the first missing key is certainly needed, since the run was void from there on.
     const needed = [...new Set([...watched.keys(), ...ran.keys])]
     if (needed.findIndex((key) => !cells.has(key)) >= TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS

@@ -5,21 +5,40 @@
 // an array. So a refusal appears only in that array, as the reply to every command.
 
 import { STAT } from '../core/atomic/steps.ts'
+import { answer } from '../core/receiver.ts'
 import { STEPS_MAX, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { nameOfKey } from './binary-keys.ts'
-import { keyOf } from './commands/arguments.ts'
-import type { ClientState, Command, ControlCommand, Execution, CommandPlan, Shared } from './commands/command.ts'
+import { keyOf, wordOf } from './commands/arguments.ts'
+import type {
+  ClientState,
+  Command,
+  ControlCommand,
+  Execution,
+  CommandPlan,
+  LocalCommand,
+  Shared,
+} from './commands/command.ts'
 import { jointWorkOf } from './commands/joint.ts'
-import { keysOf, programPlan } from './commands/plans.ts'
+import { heapWordsOf, keysOf, programPlan, REPORTS } from './commands/plans.ts'
 import { declaredKeyOf, declaredKeysOf, runScript } from './commands/scripts.ts'
 import { needsAtomic } from './databases.ts'
-import { exclusiveJob, groupSizeOf, type Job, jobOf, jobOnKeys, runOperations, type Task } from './execution.ts'
-import { REPLY_TOO_LARGE, TOO_MANY_KEYS } from './failures.ts'
-import type { KeyOperation } from './key-operation.ts'
-import { COMMAND_BYTES_MAX, REPLY_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
+import {
+  exclusiveJob,
+  groupSizeOf,
+  isCostly,
+  type Job,
+  jobOnKeys,
+  reservedBytesOf,
+  runOperations,
+  type Task,
+} from './execution.ts'
+import { TOO_MANY_KEYS } from './failures.ts'
+import { isRead, type KeyOperation, type Result } from './key-operation.ts'
+import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
 import { usesOnlyDeclaredKeys } from './lua/declared-keys.ts'
 import type { Words } from './parser.ts'
-import { asReply, attempt, NULL_ARRAY, type Reply, ReplyError, weightOf } from './reply.ts'
+import { PartialReply, type PendingReply } from './partial-reply.ts'
+import { asReply, attempt, NULL_ARRAY, type Reply, ReplyError } from './reply.ts'
 import { hasTransactions, olderMembersOf, runTransaction } from './several-keys.ts'
 import { OTHER_DATABASE, type Watch } from './watch.ts'
 
@@ -46,7 +65,6 @@ export class Transaction {
   #queued: { readonly command: Queueable; readonly words: Words }[] = []
   #count = 0
   #bytes = 0
-  #readBytes = 0
   #isAborted = false
   #refusal: ReplyError | null = null
 
@@ -83,7 +101,7 @@ export class Transaction {
     this.#queued.push({ command, words })
     this.#count++
     this.#bytes += bytes
-    this.heldWords += words.length
+    this.heldWords += heapWordsOf(command, words, bytes)
     return QUEUED
   }
 
@@ -115,17 +133,18 @@ export class Transaction {
     const [named, declared] = [new Set(watch?.revisions.keys()), new Set<string>()]
     const commands: Words[] = []
     let isWrite = watch !== null
-    // Undefined stands for the reply of a command that runs in the transaction.
-    const replies = this.#queued.map(({ command, words }) => {
-      if (command.kind === 'local') return attempt(() => command.run(words, this.#client, this.#shared))
+    // Null stands for a command that runs in the transaction.
+    const plans = this.#queued.map(({ command, words }) => {
+      if (command.kind === 'local') return this.#localPlanOf(command, words)
       try {
         if (command.kind === 'key') for (const word of keysOf(command, words)) named.add(keyOf(word))
         else for (const key of declaredKeysOf(words)) declared.add(key)
       } catch (error) {
-        return asReply(error)
+        return planWith(asReply(error))
       }
       isWrite ||= command.access === 'write' && (command.kind === 'key' || mayWrite)
-      return void commands.push(words)
+      commands.push(words)
+      return null
     })
     if (named.size > TRANSACTION_KEYS_MAX)
       return { reply: this.#refused(watch ? TOO_MANY_KEYS : new ReplyError(`${TOO_MANY_KEYS.message}; ${AS_BATCH}`)) }
@@ -134,9 +153,9 @@ export class Transaction {
       const results = (
         await runTransaction({ commands, keys, isWrite, watched: watch?.revisions }, execution)
       )?.values()
-      return results
-        ? replies.map((reply) => (reply === undefined ? (results.next().value as Reply) : reply))
-        : NULL_ARRAY
+      if (results === undefined) return NULL_ARRAY
+      const pending = plans.map((plan) => pendingOf(plan ?? planWith(results.next().value as Reply), []))
+      return buildAll(pending, execution)
     }
     return this.#refusing(areKeysKnown ? jobOnKeys(keys, task, this.#shared) : exclusiveJob(task))
   }
@@ -151,16 +170,23 @@ export class Transaction {
     const operations = [...guards, ...plans.flatMap((plan) => plan.operations)]
     const steps = operations.flatMap((operation) => operation.steps)
     const atomicFeature = operations.find((operation) => operation.atomicFeature)?.atomicFeature
-    const reply: CommandPlan['reply'] = (results) => {
+    const whole = operations.slice(0, 1).map(({ key }) => ({ key, steps, atomicFeature }))
+    const task: Task = async (execution) => {
+      const results = await runOperations(whole, execution)
       if (watch && results[0]?.status === 'unmet') return NULL_ARRAY
       let at = watch ? 1 : 0
-      return plans.map((plan) => {
+      const pending = plans.map((plan) => {
         const count = plan.operations.reduce((sum, operation) => sum + operation.steps.length, 0)
-        return plan.reply(results.slice(at, (at += count)))
+        return pendingOf(plan, results.slice(at, (at += count)))
       })
+      return buildAll(pending, execution)
     }
-    const whole = operations.slice(0, 1).map(({ key }) => ({ key, steps, atomicFeature }))
-    return this.#refusing(jobOf({ operations: whole, reply }, this.#shared))
+    return this.#refusing({
+      operations: whole.length,
+      reservedBytes: reservedBytesOf(whole, this.#shared),
+      isExclusive: false,
+      run: (execution, receiver) => answer(receiver, task(execution)),
+    })
   }
 
   /** Makes a refusal of the whole job the reply to every command. */
@@ -204,12 +230,11 @@ export class Transaction {
   /** As in Redis, a command with bad arguments fails alone. */
   #partOf(command: Queueable, words: Words, isInBatch: boolean): Part {
     if (command.kind === 'scan') return (execution) => command.run(words, execution)
-    let reply: Reply
     try {
       if (command.kind === 'key') {
         const plan = command.plan(words, this.#shared)
         const joint = jointWorkOf(command, words, this.#client.target.bucket, this.#shared)
-        return joint?.task ?? (command.access === 'write' ? plan : this.#limited(plan))
+        return joint?.task ?? plan
       }
       if (command.kind === 'script') {
         const key = declaredKeyOf(words)
@@ -219,23 +244,38 @@ export class Transaction {
           !usesOnlyDeclaredKeys(words, this.#shared)
         return key && !mayAddKeys ? programPlan(keyOf(key), words) : (execution) => runScript(command, words, execution)
       }
-      reply = command.run(words, this.#client, this.#shared)
+      return this.#localPlanOf(command, words)
     } catch (error) {
-      reply = asReply(error)
+      return planWith(asReply(error))
     }
-    return { operations: [], reply: () => reply }
   }
 
-  /** A reply can be far larger than the value that was read, because HMGET and SRANDMEMBER may repeat a member. */
-  #limited(plan: CommandPlan): CommandPlan {
-    const reply: CommandPlan['reply'] = (results) => {
-      if (this.#readBytes > REPLY_BYTES_MAX) return REPLY_TOO_LARGE
-      const read = plan.reply(results)
-      this.#readBytes += weightOf(read)
-      return read
-    }
-    return { ...plan, reply }
+  /** A report runs when its reply is built. Any other command runs now, because it may change the connection's state. */
+  #localPlanOf(command: LocalCommand, words: Words): CommandPlan {
+    if (!REPORTS.has(wordOf(words[0]))) return planWith(attempt(() => command.run(words, this.#client, this.#shared)))
+    const client = { ...this.#client }
+    return { operations: [], reply: () => command.run(words, client, this.#shared), isCostly: true }
   }
+}
+
+/** The plan of a command whose reply is known. */
+function planWith(reply: Reply): CommandPlan {
+  return { operations: [], reply: () => reply }
+}
+
+function pendingOf(plan: CommandPlan, results: readonly Result[]): PendingReply {
+  const { operations } = plan
+  const isReport = operations.length === 0 && plan.isCostly === true
+  return {
+    isCostly: isCostly(plan, results),
+    isRead: isReport || (operations.length > 0 && operations.every(({ steps }) => steps.every(isRead))),
+    build: () => plan.reply(results),
+  }
+}
+
+async function buildAll(pending: readonly PendingReply[], execution: Execution): Promise<Reply> {
+  using partial = new PartialReply(execution)
+  return await partial.buildAll(pending)
 }
 
 /** Whether nothing was applied, and a retry would fail too. */
@@ -245,23 +285,40 @@ function isRefusal(error: unknown): error is ReplyError {
 
 type Part = CommandPlan | Task
 
-/** Each command has its own outcome. Neighbors with few keys run together, and the key queues keep their order. */
+/**
+ * Each command has its own outcome. Neighbors with few keys run together, and the key queues keep their order. Once the
+ * reply is too large, no script or scan starts, because its reply could not be dropped afterwards.
+ */
 async function runBatch(parts: readonly Part[], execution: Execution): Promise<Reply> {
+  using partial = new PartialReply(execution)
   const size = groupSizeOf(execution.shared)
   const replies: Reply[] = []
-  let running: Promise<Reply>[] = []
+  let group: CommandPlan[] = []
   let keys = 0
-  for (const part of parts) {
-    const weight = typeof part === 'function' ? Infinity : part.operations.length
-    if (keys + weight > size) {
-      replies.push(...(await Promise.all(running)))
-      running = []
-      keys = 0
-    }
-    keys += weight
-    const reply =
-      typeof part === 'function' ? part(execution) : runOperations(part.operations, execution).then(part.reply)
-    running.push(reply.catch(asReply))
+  const runGroup = async (): Promise<void> => {
+    const pending = await Promise.all(group.map((plan) => runPlan(plan, execution)))
+    replies.push(...(await partial.buildAll(pending)))
+    group = []
+    keys = 0
   }
-  return [...replies, ...(await Promise.all(running))]
+  for (const part of parts) {
+    if (typeof part === 'function') {
+      await runGroup()
+      replies.push(partial.refusal ?? partial.keep(await part(execution).catch(asReply)))
+      continue
+    }
+    if (keys + part.operations.length > size) await runGroup()
+    keys += part.operations.length
+    group.push(part)
+  }
+  await runGroup()
+  return replies
+}
+
+async function runPlan(plan: CommandPlan, execution: Execution): Promise<PendingReply> {
+  try {
+    return pendingOf(plan, await runOperations(plan.operations, execution))
+  } catch (error) {
+    return pendingOf(planWith(asReply(error)), [])
+  }
 }

@@ -7,6 +7,7 @@ import type { Execution } from './commands/command.ts'
 import { needsAtomic } from './databases.ts'
 import type { Task } from './execution.ts'
 import { errorOf, isFailure, TOO_MANY_KEYS, tryAgain, UnknownOutcome } from './failures.ts'
+import { WORD_HEAP_BYTES } from './limits.ts'
 import type { Words } from './parser.ts'
 import { OK, type Reply, ReplyError } from './reply.ts'
 import { hasTransactions } from './several-keys.ts'
@@ -23,6 +24,8 @@ let pins = 0
 export class Watch {
   bucket: string | null = null
   readonly revisions = new Map<string, number>()
+  /** The heap that `revisions` takes, in words of `WORD_HEAP_BYTES`. */
+  heldWords = 0
   /** Clients may ignore an error from WATCH, so EXEC repeats it. */
   refusal: ReplyError | null = null
   /** The WATCH commands that have not succeeded. An overloaded node may refuse one without running its task. */
@@ -47,7 +50,10 @@ export class Watch {
       if (count > 1 && !hasTransactions(bucket, execution.shared)) throw SECOND_KEY
       if (count > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
       const revisions = await Promise.all(keys.map((key) => revisionOf(key, execution)))
-      for (const [at, key] of keys.entries()) this.revisions.set(key, revisions[at] as number)
+      for (const [at, key] of keys.entries()) {
+        this.revisions.set(key, revisions[at] as number)
+        this.heldWords += 1 + Math.floor(key.length / WORD_HEAP_BYTES)
+      }
       this.#unfinished--
       return OK
     } catch (error) {

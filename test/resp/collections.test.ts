@@ -95,15 +95,8 @@ describe('on three nodes', () => {
   it('the reads of a transaction stop at the limit of a reply', async () => {
     const client = await clientOf(1)
     await client.send('SADD', 'repeated', 'x'.repeat(100_000))
-    const chunks: Buffer[] = []
-    client.socket.removeAllListeners('data').on('data', (chunk: Buffer) => chunks.push(chunk))
-    void client.pipeline('MULTI', ...range(400).map(() => 'SRANDMEMBER repeated -160'), 'EXEC', 'QUIT')
-    await client.closed
-    expect(
-      Buffer.concat(chunks)
-        .toString('latin1')
-        .match(/-ERR the reply would exceed/g),
-    ).toHaveLength(395)
+    const output = await client.outputOf('MULTI', ...range(400).map(() => 'SRANDMEMBER repeated -160'), 'EXEC')
+    expect(output.match(/-ERR the reply would exceed/g)).toHaveLength(395)
   })
 
   it('a bucket without atomic commands refuses the writes, and reads what HTTP has stored', async () => {

@@ -1,7 +1,6 @@
-// The parser's commands, errors and memory, and the patterns of KEYS and SCAN.
+// The parser's commands, errors and memory.
 
 import { expect, it } from 'vitest'
-import { Glob } from '../../src/resp/glob.ts'
 import { LINE_BYTES_MAX } from '../../src/resp/limits.ts'
 import { ForeignProtocol, Parser } from '../../src/resp/parser.ts'
 
@@ -69,15 +68,4 @@ it('skips a command with too many words or bytes', { timeout: 60_000 }, () => {
     ['PING'],
   ])
   expect(parse(`*33\r\n${`$${MIB}\r\n${'x'.repeat(MIB)}\r\n`.repeat(33)}`)).toEqual([expect.stringContaining('bytes')])
-})
-
-it('matches patterns without exponential backtracking', () => {
-  const matches = (pattern: string, text: string): boolean => new Glob(Buffer.from(pattern)).matches(text)
-  expect([matches('h[a-e]l*o', 'hello'), matches('h[^e]*', 'hello'), matches('\\*?', '*a')]).toEqual([
-    true,
-    false,
-    true,
-  ])
-  expect(matches(`${'a*'.repeat(100)}b`, 'a'.repeat(1000))).toBe(false)
-  expect(new Glob(Buffer.from('sess\\*:[ab]*')).prefix).toBe('sess*:')
 })

@@ -49,6 +49,15 @@ export class RawClient {
     return Promise.all(commands.map(() => this.next()))
   }
 
+  /** Sends the commands and QUIT, and resolves with all further input, unparsed. */
+  async outputOf(...commands: (string | readonly Word[])[]): Promise<string> {
+    const chunks: Buffer[] = []
+    this.socket.removeAllListeners('data').on('data', (chunk: Buffer) => chunks.push(chunk))
+    void this.pipeline(...commands, 'QUIT')
+    await this.closed
+    return Buffer.concat(chunks).toString('latin1')
+  }
+
   /** The next reply, or `CLOSED`. */
   next(): Promise<Wire> {
     return new Promise((resolve) => {

@@ -1,11 +1,24 @@
 // The limits of the Redis port as a whole, and outcomes that a real cluster rarely has.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { encodeHash } from '../../src/core/atomic/collections.ts'
 import { QuorateError } from '../../src/errors.ts'
 import { NODE_EVENT_LOOP } from '../../src/http/overload.ts'
-import { ARGUMENTS_MAX, type RespLimits } from '../../src/resp/limits.ts'
+import type { LocalCommand } from '../../src/resp/commands/command.ts'
+import { COMMANDS } from '../../src/resp/commands/table.ts'
+import {
+  ARGUMENT_OVERHEAD_BYTES,
+  ARGUMENTS_MAX,
+  type RespLimits,
+  RUNNING_COMMANDS_MAX,
+  SLICE_MS,
+  TURN_BYTES_MAX,
+  WINDOW_BYTES,
+  WINDOW_OPERATIONS,
+} from '../../src/resp/limits.ts'
 import { OTHER_NAMES_MAX } from '../../src/resp/refusals.ts'
 import { createRespServer } from '../../src/resp/server.ts'
+import { slices } from '../../src/resp/time-slices.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
 import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
 import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
@@ -13,7 +26,7 @@ import { STARTS_MAX } from '../../src/service/turn-budget.ts'
 import { RedisCounters } from '../../src/telemetry/traffic.ts'
 import { startNode } from '../http/in-memory-node.ts'
 import { recordingLogger } from '../recording-logger.ts'
-import { CLOSED, RawClient } from './raw-client.ts'
+import { CLOSED, encode, RawClient } from './raw-client.ts'
 
 async function serve(limits: Partial<RespLimits> = {}, loop = NODE_EVENT_LOOP) {
   const node = await startNode()
@@ -94,6 +107,55 @@ it('has room for only one command of the most words if the heap is small', async
   const other = await Promise.race([first.closed.then(() => second), second.closed.then(() => first)])
   other.socket.write(word)
   expect(await other.next()).toMatch(/^-ERR wrong number/)
+})
+
+it('counts long keys, but not long values, towards the heap', async () => {
+  const { connect } = await serve({ heapBytesMax: 1 << 20 })
+  const texts = Array.from({ length: 1000 }, (_, at) => String(at).padStart(1000, 'k'))
+  using client = await connect()
+  expect(await client.pipeline('MULTI', ['HSET', 'hash', ...texts])).toEqual(['+OK', '+QUEUED'])
+  client.socket.write(encode(['MGET', ...texts]))
+  await client.closed
+})
+
+it('runs one command of each connection at a time while too many are running', async () => {
+  const { node, counters, connect } = await serve()
+  const gate = Promise.withResolvers<void>()
+  const { get } = node.coordinator
+  vi.spyOn(node.coordinator, 'get').mockImplementation((options) => gate.promise.then(() => get(options)))
+  const connections = RUNNING_COMMANDS_MAX / WINDOW_OPERATIONS
+  const clients = await Promise.all(Array.from({ length: connections + 1 }, connect))
+  const pipeline = Array<string>(WINDOW_OPERATIONS).fill('GET key')
+  const replies = clients.slice(1).map((client) => client.pipeline(...pipeline))
+  await expect.poll(() => counters.commands.get('get'), { timeout: 60_000 }).toBe(RUNNING_COMMANDS_MAX)
+  replies.push(clients[0]!.pipeline(...pipeline))
+  await expect.poll(() => counters.commands.get('get'), { timeout: 60_000 }).toBe(RUNNING_COMMANDS_MAX + 1)
+  gate.resolve()
+  expect(new Set((await Promise.all(replies)).flat())).toEqual(new Set(['$-1']))
+}, 120_000)
+
+it('builds large replies only as fast as the client reads them', async () => {
+  const { node, connect } = await serve({ bufferedBytesMax: 3 * WINDOW_BYTES })
+  const content = encodeHash([['field', 'x'.repeat(50_000)]])
+  vi.spyOn(node.coordinator, 'get').mockResolvedValue({ type: 'found', versions: [{ content }] } as never)
+  using client = await connect()
+  const output = await client.outputOf(...Array<string>(30).fill(`HMGET hash${' field'.repeat(100)}`))
+  expect(output.match(/\*100\r\n/g)).toHaveLength(30)
+}, 120_000)
+
+it.each([
+  ['reports', 'command', Array<string>(5).fill('COMMAND')],
+  ['reports in a transaction', 'command', ['MULTI', ...Array<string>(5).fill('COMMAND'), 'EXEC']],
+  ['long commands', 'ping', Array<string>(5).fill(`PING${' x'.repeat(TURN_BYTES_MAX / ARGUMENT_OVERHEAD_BYTES)}`)],
+])('spreads a pipeline of %s over turns of the event loop', async (_what, name, commands) => {
+  const { connect } = await serve()
+  using client = await connect()
+  const turns = new Set<number>()
+  const now = vi.spyOn(performance, 'now').mockImplementation(() => turns.size * SLICE_MS)
+  const run = vi.spyOn(COMMANDS.get(name) as LocalCommand, 'run').mockImplementation(() => turns.add(slices.turn).size)
+  onTestFinished(() => [now, run].forEach((spy) => spy.mockRestore()))
+  await client.pipeline(...commands)
+  expect(turns.size).toBe(5)
 })
 
 it('closes a connection that stalls inside a command', async () => {

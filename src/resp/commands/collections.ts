@@ -13,6 +13,7 @@ import { GET } from '../../core/atomic/steps.ts'
 import { type Content, NO_META } from '../../core/causality/version.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
+import { COSTLY_ELEMENTS_MIN } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { type Reply, ValueTooLarge } from '../reply.ts'
 import { cursorOf, SYNTAX, WRONG_TYPE } from './arguments.ts'
@@ -87,9 +88,13 @@ export function encodeNow<Value>(
     bytes += member.length + (typeof value === 'string' ? value.length + '["",""],'.length : '"",'.length)
   const content = bytes > bytesMax ? null : encodeCollection(type, values)
   if (content !== null && content.bytes.length <= bytesMax) return content
+  throw tooLarge(type.name, bytesMax, content?.bytes.length ?? bytes)
+}
+
+function tooLarge(name: CollectionType<unknown>['name'], bytesMax: number, bytes: number): ValueTooLarge {
   // Clients may rely on the released code for hashes. phpredis turns that code into `false`, so the others get their own.
-  throw new ValueTooLarge(
-    `${type.name === 'hash' ? 'ERR' : 'TOOLARGE'} a value has at most ${bytesMax} bytes, and this one would have ${content?.bytes.length ?? bytes} or more`,
+  return new ValueTooLarge(
+    `${name === 'hash' ? 'ERR' : 'TOOLARGE'} a value has at most ${bytesMax} bytes, and this one would have ${bytes} or more`,
   )
 }
 
@@ -99,7 +104,10 @@ export function readingMembers<Value>(
   arity: number,
   reply: (collection: Collection<Value>, texts: readonly string[]) => Reply,
 ): KeyCommand {
-  return reading(arity, (words) => onKey(words, [GET], (result) => reply(collectionIn(type, result), textsOf(words))))
+  return reading(arity, (words) => {
+    const plan = onKey(words, [GET], (result) => reply(collectionIn(type, result), textsOf(words)))
+    return words.length > COSTLY_ELEMENTS_MIN ? { ...plan, isCostly: true } : plan
+  })
 }
 
 /**
@@ -115,6 +123,8 @@ export class Editor<Value> {
   readonly #isOwn: boolean
   #copy: Map<string, Value> | null = null
   #addedBytesMax = 0
+  #newMemberBytes = 0
+  readonly #requireRoom: (bytes: number) => void
 
   /** Stores the collection if `change` has changed it. An empty one is deleted. */
   static run<Value, Outcome>(
@@ -124,7 +134,10 @@ export class Editor<Value> {
   ): Outcome {
     const [held, last] = [draft.apply(GET).content, lastEdits.get(draft)]
     const own = last?.content === held ? unencodedOf(type, held) : undefined
-    const editor = new Editor(own ?? decodedOf(type, held), own !== undefined)
+    const { valueBytesMax } = draft.limits
+    const editor = new Editor(own ?? decodedOf(type, held), own !== undefined, (bytes) => {
+      if (bytes > valueBytesMax) throw tooLarge(type.name, valueBytesMax, bytes)
+    })
     const outcome = change(editor)
     const values = editor.#copy
     if (values === null) return outcome
@@ -132,7 +145,6 @@ export class Editor<Value> {
     if (values.size === 0) draft.apply(DELETE)
     else {
       const bytesMax = last?.content === held ? last.bytesMax + editor.#addedBytesMax : Infinity
-      const { valueBytesMax } = draft.limits
       const fits = bytesMax <= valueBytesMax
       const content = fits ? encodeLater(type, collectionOf(values, type)) : encodeNow(type, values, valueBytesMax)
       lastEdits.set(draft, { content, bytesMax: fits ? bytesMax : content.bytes.length })
@@ -141,7 +153,8 @@ export class Editor<Value> {
     return outcome
   }
 
-  private constructor(before: Collection<Value>, isOwn: boolean) {
+  private constructor(before: Collection<Value>, isOwn: boolean, requireRoom: (bytes: number) => void) {
+    this.#requireRoom = requireRoom
     this.before = before
     this.#isOwn = isOwn
   }
@@ -153,6 +166,8 @@ export class Editor<Value> {
   /** Returns whether the member is new. */
   set(member: string, value: Value): boolean {
     const isNew = this.get(member) === undefined
+    // V8 hashes a long string by its length alone, so adding megabytes of them would take quadratic time.
+    if (isNew) this.#requireRoom((this.#newMemberBytes += member.length))
     this.#changed().set(member, value)
     const bytes = member.length + (typeof value === 'string' ? value.length : 0)
     this.#addedBytesMax += bytes * JSON_BYTES_MAX.byte + JSON_BYTES_MAX.entry
@@ -183,14 +198,15 @@ export function removing<Value>(type: CollectionType<Value>): NonNullable<KeyCom
 export function scanning<Value>(type: CollectionType<Value>, textOf?: (value: Value) => string): KeyCommand {
   return reading(-3, (words) => {
     cursorOf(words[2])
-    return onKey(words, [GET], (result) => {
+    const plan = onKey(words, [GET], (result) => {
       const { members, values } = collectionIn(type, result)
       if (members.length === 0) return ['0', []]
       const { glob, type: wanted } = scanOptionsOf(words.slice(3))
       if (wanted !== null) throw SYNTAX
-      const found = members.filter((member) => glob.matches(bytesOf(member)))
+      const found = glob.filter(members, (member) => member)
       const texts = textOf ? found.flatMap((member) => [member, textOf(values.get(member) as Value)]) : found
       return ['0', texts.map(bulkOf)]
     })
+    return { ...plan, isCostly: words.length > 3 }
   })
 }

@@ -25,11 +25,21 @@ export interface Context {
 }
 
 /** Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. */
-export type Sequence = (cells: Cells, nowMs: number) => Promise<Run>
+export type Sequence = (cells: Cells, nowMs: number, holder?: Holder) => Promise<Run>
+
+/** A `PartialReply`, which holds a run's replies and counts its new values. */
+export interface Holder {
+  readonly isStopped: boolean
+  keep(reply: Reply): Reply
+  holdOther(bytes: number): void
+}
 
 export interface Run {
-  /** The replies and changes count only with `done`. `lacks-key`: the commands used a key that they were not given. */
-  readonly type: 'done' | 'lacks-key' | 'too-large' | 'late'
+  /**
+   * The replies and changes count only with `done`. `lacks-key`: the commands used a key that they were not given.
+   * `stopped`: the holder has no room.
+   */
+  readonly type: 'done' | 'lacks-key' | 'reply-too-large' | 'drafts-too-large' | 'stopped' | 'late'
   readonly replies: readonly Reply[]
   readonly changes: Cells
   /** In the order of their first use. */
@@ -79,6 +89,7 @@ export interface ClientState {
 export interface Execution {
   readonly shared: Shared
   readonly target: Target
+  readonly protocol: Protocol
   /** The connection's `KeyQueues`. */
   readonly queues: {
     submit(target: Target, operation: KeyOperation, receiver: Receiver<readonly Result[]>): void
@@ -86,14 +97,18 @@ export interface Execution {
   }
   /** Counts bytes that the reply will contain. False if they would make it too large. */
   hold(bytes: number): boolean
+  /** Raises what the command counts towards the connection's memory to this size, unless `hold` has counted more. */
+  holdAtLeast(bytes: number): void
+  /** Calls `work` in a time slice, once the connection has room for another large reply. It must not throw. */
+  runCostly(work: () => void): void
 }
 
 export interface CommandPlan {
   readonly operations: readonly KeyOperation[]
   /** Gets the results of all steps, in order. */
   readonly reply: (results: readonly Result[]) => Reply
-  /** What the reply may take beyond the values that the steps read. */
-  readonly reservedBytes?: number
+  /** Whether the reply can take long to build even if the values are small. */
+  readonly isCostly?: boolean
 }
 
 interface Described {

@@ -11,6 +11,8 @@ export type Float = readonly [numerator: bigint, denominator: bigint] | 'infinit
 const MANTISSA_BITS = 64
 const EXPONENT = { min: -16_445, max: 16_384 }
 const DECIMALS = 17
+/** A number with more binary places has more than 18 significant digits, since 5^26 does, and so is no tie. */
+const TIE_BITS_MAX = 25
 const CHARS_MAX = 5 * 1024 - 1
 
 /** As C's `%.{digits}g`. */
@@ -20,7 +22,8 @@ export function formatNumber(value: number, digits: number): string {
   if (Number.isSafeInteger(size) && size < 10 ** digits) return sign + size
   // C rounds a tie to the even digit, and JavaScript rounds it up.
   const isTie = (places: number): boolean => /^[02468]50*e/.test(size.toExponential(places).slice(digits))
-  const [mantissa = '', power] = size.toExponential(isTie(digits) && isTie(100) ? digits : digits - 1).split('e')
+  const isExactTie = Number.isInteger((size % 1) * 2 ** TIE_BITS_MAX) && isTie(digits) && isTie(100)
+  const [mantissa = '', power] = size.toExponential(isExactTie ? digits : digits - 1).split('e')
   const exponent = Number(power)
   const isPlain = exponent >= -4 && exponent < digits
   const figures = '0'.repeat(isPlain && exponent < 0 ? -exponent : 0) + mantissa.replace('.', '').slice(0, digits)

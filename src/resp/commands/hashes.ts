@@ -14,10 +14,20 @@ import { addFloats, floatOf, NOT_A_FLOAT } from './floats.ts'
 import { changing } from './plans.ts'
 import { sampling } from './samples.ts'
 
-/** A command may name one large field many times. */
+const SHARED_BYTES_MIN = 256
+
+/** A command may name one large field many times, so its value is converted to bytes only once. */
 function hmget({ values }: Collection<string>, fields: readonly string[]): Reply {
   const bytes = fields.reduce((sum, field) => sum + (values.get(field)?.length ?? 0), 0)
-  return bytes > REPLY_BYTES_MAX ? REPLY_TOO_LARGE : fields.map((field) => bulkOf(values.get(field)))
+  if (bytes > REPLY_BYTES_MAX) return REPLY_TOO_LARGE
+  let large: Map<string, Buffer> | undefined
+  return fields.map((field) => {
+    const value = values.get(field)
+    if (value === undefined || value.length < SHARED_BYTES_MIN) return bulkOf(value)
+    large ??= new Map()
+    if (!large.has(field)) large.set(field, bytesOf(value))
+    return large.get(field) as Buffer
+  })
 }
 
 /** Returns the number of new fields. */

@@ -8,13 +8,14 @@ import type { Drafts } from '../draft.ts'
 import { exclusiveJob, type Job, jobOnKeys, runOperations, type Task } from '../execution.ts'
 import { needsTransactions, PartlyApplied, TOO_MANY_KEYS } from '../failures.ts'
 import type { Result } from '../key-operation.ts'
+import { READ_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
 import { olderMembersOf, runAlone } from '../several-keys.ts'
 import { contentOf, keyOf, wordOf, wrongArity } from './arguments.ts'
 import { collectionIn, encodeNow, SETS_LEVEL } from './collections.ts'
 import type { Context, KeyCommand, Shared } from './command.ts'
-import { DELETE, keysOf, onKey, programPlan, writing } from './plans.ts'
+import { DELETE, keysOf, onKey, programPlan, TOO_MANY_MEMBERS, writing } from './plans.ts'
 
 const NO_SUCH_KEY = new ReplyError('ERR no such key')
 
@@ -78,10 +79,22 @@ function sunionstore(words: Words, drafts: Drafts): Reply {
   const target = drafts.of(keyOf(words[1]))
   const union = new Map<string, true>()
   const { valueBytesMax } = drafts.limits
+  // Keys with the same bytes may share their decoded set.
+  const merged = new Set<unknown>()
+  let [members, bytes] = [0, 0]
   for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word))))) {
-    for (const member of collectionIn(SET, source.apply(GET)).members) union.set(member, true)
-    // The encoding of this many members is too large already.
-    if (union.size * '"",'.length > valueBytesMax) break
+    if (source.cell.value === null) continue
+    if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
+    const { values } = collectionIn(SET, source.apply(GET))
+    if (merged.has(values)) continue
+    merged.add(values)
+    members += values.size
+    for (const member of values.keys()) {
+      const sizeBefore = union.size
+      if (union.set(member, true).size > sizeBefore) bytes += member.length + '"",'.length
+    }
+    // The encoding of these members is too large already.
+    if (bytes > valueBytesMax) break
   }
   const content = encodeNow(SET, union, valueBytesMax)
   target.apply(union.size === 0 ? DELETE : { ...GET, op: 'put', content })

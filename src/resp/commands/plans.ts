@@ -1,18 +1,27 @@
 // The pieces from which key commands build their plans.
 
+import { collectionTypeNamedBy, countMembers } from '../../core/atomic/collections.ts'
 import { GET, STAT, type Step } from '../../core/atomic/steps.ts'
 import type { Drafts } from '../draft.ts'
-import type { Result } from '../key-operation.ts'
+import type { KeyOperation, Result } from '../key-operation.ts'
+import { ARGUMENT_OVERHEAD_BYTES, READ_MEMBERS_MAX, WORD_HEAP_BYTES } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { decodeReply, programStep } from '../program-codec.ts'
-import { attempt, type Reply } from '../reply.ts'
+import { attempt, type Reply, ReplyError } from '../reply.ts'
 import { keyOf, WRONG_TYPE, wordOf } from './arguments.ts'
-import type { KeyCommand, CommandPlan } from './command.ts'
+import type { Command, KeyCommand, CommandPlan } from './command.ts'
 
 export const GET_STRING: Step = { ...GET, needsString: true }
 export const STRLEN: Step = { ...STAT, needsString: true }
 export const DELETE: Step = { ...GET, op: 'delete' }
 export const PERSIST: Step = { ...GET, op: 'touch', condition: 'has-ttl' }
+
+/** The local commands that describe the node. Their work and their replies are large for their few words. */
+export const REPORTS: ReadonlySet<string> = new Set(['info', 'config', 'command'])
+
+export const TOO_MANY_MEMBERS: ReplyError = new ReplyError(
+  `TOOLARGE a command reads no further collection after ${READ_MEMBERS_MAX} members; name fewer keys; nothing was written`,
+)
 
 export function reading(arity: number, plan: KeyCommand['plan']): KeyCommand {
   return { kind: 'key', access: 'readonly', arity, plan }
@@ -67,11 +76,35 @@ export function keysOf({ keyStep }: KeyCommand, words: Words): readonly Buffer[]
   return words.filter((_, at) => at > 0 && (at - 1) % (keyStep ?? Infinity) === 0)
 }
 
+/** The heap that a command takes, in words of `WORD_HEAP_BYTES`. Unlike its other words, its keys become strings. */
+export function heapWordsOf(command: Command, words: Words, bytes: number): number {
+  if (bytes - words.length * ARGUMENT_OVERHEAD_BYTES < WORD_HEAP_BYTES) return words.length
+  let keys: readonly Buffer[] = []
+  if (command.kind === 'key') keys = keysOf(command, words)
+  else if (command.kind === 'control') keys = words
+  else if (command.kind === 'script') keys = words.slice(3, 3 + Math.max(0, Number(wordOf(words[2]))))
+  return words.length + Math.floor(keys.reduce((sum, key) => sum + key.length, 0) / WORD_HEAP_BYTES)
+}
+
 export function runOnDrafts(drafts: Drafts, command: KeyCommand, words: Words): Reply {
   return attempt(() => {
     if (command.changeAll) return command.changeAll(words, drafts)
     if (command.change) return command.change(words, drafts.of(keyOf(words[1])))
     const { operations, reply } = command.plan(words, drafts)
+    if (operations.length > 1) requireFewMembers(operations, drafts)
     return reply(operations.flatMap(({ key, steps }) => steps.map((step) => drafts.of(key).apply(step))))
   })
+}
+
+/** MGET has to decode a collection to tell it from a string, and on drafts it reads all its keys without a pause. */
+function requireFewMembers(operations: readonly KeyOperation[], drafts: Drafts): void {
+  const keys = operations.filter(({ steps }) => steps.some(({ needsString }) => needsString)).map(({ key }) => key)
+  let members = 0
+  for (const key of new Set(keys)) {
+    const content = drafts.of(key).cell.value?.content
+    if (content === undefined || collectionTypeNamedBy(content) === null) continue
+    if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
+    // A malformed value may have taken as long as the most members that fit into it.
+    members += countMembers(content) || content.bytes.length / '"a",'.length
+  }
 }

@@ -3,7 +3,7 @@
 
 import type { Collection, CollectionType } from '../../core/atomic/collections.ts'
 import { GET } from '../../core/atomic/steps.ts'
-import { ARGUMENT_OVERHEAD_BYTES, SAMPLE_BYTES_MAX, SAMPLE_MEMBERS_MAX } from '../limits.ts'
+import { COSTLY_ELEMENTS_MIN, SAMPLE_BYTES_MAX, SAMPLE_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { type Reply, ReplyError } from '../reply.ts'
 import { integerOf, SYNTAX, wordOf } from './arguments.ts'
@@ -40,8 +40,10 @@ function replyOf<Value>(
   const any = (): string => members[Math.floor(context.random() * members.length)] as string
   const chosen = count < 0 ? Array.from({ length: -count }, any) : sampleOf(members, count, context)
   const valueOf = (member: string): string => (withValues ? (values.get(member) as string) : '')
-  if (count < 0 && chosen.reduce((sum, member) => sum + member.length + valueOf(member).length, 0) > SAMPLE_BYTES_MAX)
-    throw TOO_MANY
+  let bytes = 0
+  if (count < 0)
+    for (const member of chosen)
+      if ((bytes += member.length + valueOf(member).length) > SAMPLE_BYTES_MAX) throw TOO_MANY
   return withValues ? { pairs: chosen.map((member) => [bulkOf(member), bulkOf(valueOf(member))]) } : chosen.map(bulkOf)
 }
 
@@ -64,7 +66,7 @@ export function sampling<Value>(type: CollectionType<Value>): KeyCommand {
     const count = countOf(words, type.name === 'hash')
     return {
       ...onKey(words, [GET], (result) => replyOf(collectionIn(type, result), count, words.length === 4, context)),
-      reservedBytes: Math.min(Math.max(0, -count), SAMPLE_MEMBERS_MAX) * ARGUMENT_OVERHEAD_BYTES,
+      isCostly: -count > COSTLY_ELEMENTS_MIN,
     }
   })
 }

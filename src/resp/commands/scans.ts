@@ -13,11 +13,14 @@ import { keyOfName, prefixesOfNames } from '../binary-keys.ts'
 import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
 import { errorOf, errorOfRejected, PartlyApplied, REPLY_TOO_LARGE } from '../failures.ts'
-import { Glob } from '../glob.ts'
+import { binaryOf, Glob } from '../glob.ts'
 import { DONE } from '../key-operation.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
+import { PagePool } from '../page-pool.ts'
 import type { Words } from '../parser.ts'
-import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
+import { PartialReply } from '../partial-reply.ts'
+import { asReply, encodedArrayOf, encodeElements, OK, type Reply, ReplyError } from '../reply.ts'
+import { slices } from '../time-slices.ts'
 import { cursorOf, integerOf, SYNTAX, wordOf } from './arguments.ts'
 import type { Execution, ScanCommand } from './command.ts'
 import { typeOf } from './keys.ts'
@@ -25,6 +28,7 @@ import { DELETE, STRLEN } from './plans.ts'
 
 const EVERY_KEY = new Glob(Buffer.from('*'))
 const COUNT_DEFAULT = 10
+const pagePool = new PagePool()
 
 function prefixesOf({ prefix }: Glob): readonly string[] {
   return prefixesOfNames(checkPrefix(prefix) === null ? prefix : '')
@@ -44,14 +48,27 @@ async function pageOf(
   return page
 }
 
-async function* pagesOf(execution: Execution, glob: Glob): AsyncGenerator<readonly string[]> {
-  for (const prefix of prefixesOf(glob)) {
-    for (let cursor: string | null = ''; cursor !== null;) {
-      const page: Page = await pageOf(execution, { prefix, cursor, limit: LIST_LIMIT_MAX })
-      yield page.keys.filter((key) => glob.matches(keyOfName(key)))
-      cursor = page.cursor
-    }
+/** The keys that match. It does not wait for the client to read earlier replies, because the page is in `pagePool`. */
+async function matching(names: readonly string[], glob: Glob): Promise<readonly string[]> {
+  if (glob === EVERY_KEY || names.length === 0) return names
+  const filter = (): string[] => glob.filter(names, (name) => binaryOf(keyOfName(name)))
+  return new Promise((resolve) => slices.run(() => resolve(Promise.try(filter))))
+}
+
+async function forEachPage(
+  execution: Execution,
+  glob: Glob,
+  use: (names: readonly string[]) => Promise<void> | void,
+): Promise<void> {
+  // A function that waits keeps its variables, so each page has a call of its own, which returns the next cursor.
+  const usePage = async (prefix: string, cursor: string): Promise<string | null> => {
+    using _room = await pagePool.reserve(LIST_LIMIT_MAX)
+    const page = await pageOf(execution, { prefix, cursor, limit: LIST_LIMIT_MAX })
+    await use(await matching(page.keys, glob))
+    return page.cursor
   }
+  for (const prefix of prefixesOf(glob))
+    for (let cursor: string | null = ''; cursor !== null;) cursor = await usePage(prefix, cursor)
 }
 
 export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: number; type: string | null } {
@@ -73,6 +90,7 @@ async function scan(words: Words, execution: Execution): Promise<Reply> {
   const cursor = cursorOf(words[1])
   const options = scanOptionsOf(words.slice(2))
   const prefixes = prefixesOf(options.glob)
+  using _room = await pagePool.reserve(Math.min(options.count + 1, LIST_LIMIT_MAX))
   const found: string[] = []
   const from = Math.min(cursor, prefixes.length * LIST_OFFSETS - 1)
   for (const [index, prefix] of prefixes.entries()) {
@@ -98,7 +116,7 @@ async function scanPage(
     const { keys, next } = await pageOf(execution, { prefix, fromOffset, limit })
     if (type !== null && type !== 'string' && !COLLECTION_TYPES.some(({ name }) => name === type)) return [0, []]
     if (next !== undefined && next.offset <= fromOffset) continue
-    const found = keys.slice(0, next?.keysBefore).filter((key) => glob.matches(keyOfName(key)))
+    const found = await matching(keys.slice(0, next?.keysBefore), glob)
     const reads = type === null ? [] : found.map((key) => ({ key, steps: [STRLEN] }))
     // A lost value counts as a string, because the databases that have collections keep no values on disk.
     const types = (await runOperations(reads, execution, [DONE])).map(typeOf)
@@ -108,17 +126,25 @@ async function scanPage(
 }
 
 async function keys(words: Words, execution: Execution): Promise<Reply> {
-  const found: string[] = []
-  for await (const page of pagesOf(execution, new Glob(words[1] as Buffer))) {
+  using partial = new PartialReply(execution)
+  const pages: Buffer[] = []
+  let [count, bytes] = [0, 0]
+  await forEachPage(execution, new Glob(words[1] as Buffer), (page) => {
     for (const key of page) if (!execution.hold(Buffer.byteLength(key) + ARGUMENT_OVERHEAD_BYTES)) throw REPLY_TOO_LARGE
-    found.push(...page)
-  }
-  return found.map(keyOfName)
+    if (partial.refusal) throw partial.refusal
+    const encoded = encodeElements(page.map(keyOfName), execution.protocol)
+    pages.push(encoded)
+    count += page.length
+    partial.holdOther((bytes += encoded.length))
+  })
+  return encodedArrayOf(count, pages)
 }
 
 async function dbsize(_words: Words, execution: Execution): Promise<Reply> {
   let count = 0
-  for await (const page of pagesOf(execution, EVERY_KEY)) count += page.length
+  await forEachPage(execution, EVERY_KEY, (page) => {
+    count += page.length
+  })
   return count
 }
 
@@ -137,13 +163,13 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
   try {
     for (const bucket of used) {
       const there = { ...execution, target: { ...target, bucket } }
-      for await (const page of pagesOf(there, EVERY_KEY)) {
+      await forEachPage(there, EVERY_KEY, async (page) => {
         await runOperations(
           page.map((key) => ({ key, steps: [DELETE] })),
           there,
         )
         hasDeleted ||= page.length > 0
-      }
+      })
     }
   } catch (error) {
     throw hasDeleted && !(error instanceof PartlyApplied) ? new PartlyApplied(asReply(error)) : error

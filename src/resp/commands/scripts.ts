@@ -5,11 +5,12 @@ import { isUtf8 } from 'node:buffer'
 import { type Cells, GET } from '../../core/atomic/steps.ts'
 import { checkKey } from '../../service/checks.ts'
 import { nameOfKey } from '../binary-keys.ts'
-import { exclusiveJob, type Job, jobOf, jobOnKeys, runOperations } from '../execution.ts'
+import { exclusiveJob, isCostly, type Job, jobOf, jobOnKeys, runOperations } from '../execution.ts'
 import { errorOfRejected } from '../failures.ts'
 import { cellOf, type Result, type Target } from '../key-operation.ts'
 import { usesOnlyDeclaredKeys } from '../lua/declared-keys.ts'
 import type { Words } from '../parser.ts'
+import { inSlice } from '../partial-reply.ts'
 import type { Program } from '../program-codec.ts'
 import { OK, type Reply, ReplyError } from '../reply.ts'
 import { hasTransactions, runAlone } from '../several-keys.ts'
@@ -78,7 +79,8 @@ export async function runScript({ access }: ScriptCommand, words: Words, executi
   if (key !== undefined && second === undefined) {
     const plan = isWrite ? programPlan(key, words, mayAddKeys, seed) : null
     const results = await runOperations(plan?.operations ?? [{ key, steps: [GET] }], execution)
-    reply = plan ? plan.reply(results) : await here(new Map([[key, cellOf(results[0] as Result)]]))
+    if (plan === null) reply = await here(new Map([[key, cellOf(results[0] as Result)]]))
+    else reply = isCostly(plan, results) ? await inSlice(execution, () => plan.reply(results)) : plan.reply(results)
   }
   const used = wantedBy(reply)
   if (used === null) return reply

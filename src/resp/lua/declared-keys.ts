@@ -10,6 +10,7 @@ import { wordOf } from '../commands/arguments.ts'
 import type { Shared } from '../commands/command.ts'
 import { SCRIPTS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
+import { slices } from '../time-slices.ts'
 
 const SOURCE_BYTES_MAX = 16 * 1024
 /** A comment, a string, a word or a sign. What is not terminated extends to the end, which keeps the search linear. */
@@ -22,14 +23,17 @@ const UNCERTAIN = / (?:_G|(?<!# )KEYS|redis(?! \. (?!p?call )))(?= )/
 /** By SHA-1. */
 const answers = new Map<string, boolean>()
 
-/** `words` are those of EVAL or a variant. The answer is false if this node has never seen the source. */
+/**
+ * `words` are those of EVAL or a variant. The answer is false if this node has never seen the source, or has no time to
+ * read it now.
+ */
 export function usesOnlyDeclaredKeys(words: Words, { programs, commands }: Shared): boolean {
   const [script, isBySha] = [words[1] as Buffer, wordOf(words[0]).startsWith('evalsha')]
   const sha = isBySha ? wordOf(script) : hash('sha1', script)
   let answer = answers.get(sha)
   if (answer !== undefined) return answer
   const source = isBySha ? programs.scripts.get(sha) : script
-  if (source === undefined || source.length > SOURCE_BYTES_MAX) return false
+  if (source === undefined || source.length > SOURCE_BYTES_MAX || !slices.hasTime()) return false
   if (answers.size >= SCRIPTS_MAX) answers.clear()
   answers.set(sha, (answer = isCertain(source.toString('latin1'), commands)))
   return answer

@@ -4,21 +4,34 @@
 // nothing.
 
 import { hash } from 'node:crypto'
+import { isAscii } from '../../core/atomic/collections.ts'
 import { isInt64 } from '../../core/atomic/steps.ts'
 import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
 import { keyOfName } from '../binary-keys.ts'
 import { keyOf, quoted, wordOf } from '../commands/arguments.ts'
+import { bulkOf } from '../commands/collections.ts'
 import { ping, timeOf } from '../commands/connection.ts'
 import { formatNumber } from '../commands/floats.ts'
-import { keysOf, type MembersBelow, runOnDrafts, whyTooNew } from '../commands/plans.ts'
+import { keysOf, type MembersBelow, runOnDrafts, TOO_MANY_MEMBERS, whyTooNew } from '../commands/plans.ts'
 import { keyCountOf } from '../commands/scripts.ts'
 import { hasArity } from '../commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
 import type { Drafts } from '../draft.ts'
-import { TOO_MANY_KEYS } from '../failures.ts'
+import { REPLY_TOO_LARGE, TOO_MANY_KEYS } from '../failures.ts'
+import { LUA_MESSAGE_BYTES_MAX, REPLY_BYTES_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import type { Program } from '../program-codec.ts'
-import { asReply, asResp2, attempt, isArray, NULL_ARRAY, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
+import {
+  asReply,
+  asResp2,
+  attempt,
+  isArray,
+  NULL_ARRAY,
+  type Reply,
+  ReplyError,
+  ValueTooLarge,
+  weightOf,
+} from '../reply.ts'
 import type { ScriptCache } from '../script-cache.ts'
 import { decodeJson, encodeJson } from './cjson.ts'
 import { formatInteger, parseUnsigned, WIDE_INTEGERS } from './integers.ts'
@@ -29,6 +42,7 @@ import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './
 const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
 /** Redis allows these commands in a script, so Quorate refuses the whole script instead of running part of it. */
 const NOT_IN_SCRIPTS = ['select', 'info', 'command']
+const SHORT_BYTES_MAX = 64
 const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 
 interface Run {
@@ -99,9 +113,8 @@ export class ScriptRunner {
     if (name.endsWith('_ro') && shebang?.mayWrite) throw WRITE_FLAG
     const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
     const run: Run = (this.#run = { program, drafts, readOnly, refusal: null })
-    const texts = words.slice(3).map((word) => word.toString('latin1'))
     const seed = program.seed === undefined ? null : Math.floor(drafts.random() * 2 ** 31)
-    const inputs = keyCount === null ? [] : [texts.slice(0, keyCount), texts.slice(keyCount), seed]
+    const inputs = keyCount === null ? [] : [words.slice(3, 3 + keyCount), words.slice(3 + keyCount), seed]
     let result = this.#vm.call(sha, null, ...inputs) as LuaTable
     if (result.has('uncompiled'))
       result = this.#vm.call(sha, source.toString('latin1', shebang?.length), ...inputs) as LuaTable
@@ -144,6 +157,8 @@ export class ScriptRunner {
       return refuse(asReply(error).message.replace(/; nothing was written$/, ''))
     }
     const reply = runOnDrafts(run.drafts, command, words)
+    if (reply === TOO_MANY_MEMBERS) return (run.refusal ??= TOO_MANY_MEMBERS)
+    if (isArray(reply) && weightOf(reply) > REPLY_BYTES_MAX) return refuse(REPLY_TOO_LARGE.message)
     return reply instanceof ValueTooLarge ? refuse(reply.message) : reply
   }
 }
@@ -176,25 +191,31 @@ function textOf(value: LuaValue | undefined, digits: number = 17): string | null
   return formatNumber(value, digits)
 }
 
-function unicodeOf(text: string): string {
-  return Buffer.from(text, 'latin1').toString()
+/** The text of an error or a status. Its line breaks are replaced here, where the time limit applies. */
+function messageOf(text: string): string {
+  return Buffer.from(text.slice(0, LUA_MESSAGE_BYTES_MAX), 'latin1')
+    .toString()
+    .replaceAll(/[\r\n]/g, ' ')
 }
 
 function errorOf(text: string): ReplyError {
-  return new ReplyError(unicodeOf(text))
+  return new ReplyError(messageOf(text).replaceAll(/\p{Cc}/gu, ' '))
 }
 
 function luaOf(reply: Reply): LuaValue {
   if (reply === null || reply === NULL_ARRAY) return false
   if (typeof reply === 'number' || typeof reply === 'bigint') return Number(reply)
-  if (typeof reply === 'string' || reply instanceof Uint8Array) return Buffer.from(reply).toString('latin1')
+  // A reply may repeat a large value, so nothing is copied here.
+  if (typeof reply === 'string') return isAscii(reply) ? reply : Buffer.from(reply)
+  if (reply instanceof Uint8Array) return reply
   if (reply instanceof ReplyError) return new Map([['err', luaOf(reply.message)]])
   if (isArray(reply)) return reply.map(luaOf)
   return 'status' in reply ? new Map([['ok', reply.status]]) : luaOf(asResp2(reply))
 }
 
 function replyOf(value: LuaValue): Reply {
-  if (typeof value === 'string') return Buffer.from(value, 'latin1')
+  // A buffer takes more of the heap than a short string.
+  if (typeof value === 'string') return value.length > SHORT_BYTES_MAX ? Buffer.from(value, 'latin1') : bulkOf(value)
   if (typeof value === 'number') {
     const integer = Number.isFinite(value) ? BigInt(Math.trunc(value)) : null
     // Out of range, return what the integer cast in Redis gives on x86.
@@ -203,7 +224,7 @@ function replyOf(value: LuaValue): Reply {
   if (!(value instanceof Map)) return value === true ? 1 : null
   const [error, status] = [value.get('err'), value.get('ok')]
   if (typeof error === 'string') return errorOf(error)
-  if (typeof status === 'string') return { status: unicodeOf(status) }
+  if (typeof status === 'string') return { status: messageOf(status) }
   const field = RESP3_FIELDS.find((name) => value.has(name))
   if (field) throw new ReplyError(`ERR Quorate does not support a reply of the form {${field}=…}; nothing was written`)
   const items: Reply[] = []

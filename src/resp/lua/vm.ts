@@ -9,8 +9,19 @@ import { ReplyError } from '../reply.ts'
 /** `cjson.null`. */
 export const JSON_NULL: unique symbol = Symbol('null')
 
-/** Null is `nil`, and strings hold one byte per character. Arrays only go into Lua, and `Opaque` only comes out. */
-export type LuaValue = null | boolean | number | string | LuaTable | readonly LuaValue[] | typeof JSON_NULL | Opaque
+/**
+ * Null is `nil`, and strings hold one byte per character. Bytes and arrays only go into Lua, and `Opaque` only comes out.
+ */
+export type LuaValue =
+  | null
+  | boolean
+  | number
+  | string
+  | Uint8Array
+  | LuaTable
+  | readonly LuaValue[]
+  | typeof JSON_NULL
+  | Opaque
 export type LuaTable = Map<LuaValue, LuaValue>
 export interface Opaque {
   readonly type: string
@@ -157,9 +168,10 @@ export class LuaVm {
     else if (value === JSON_NULL) api.lua_pushlightuserdata(state, 0)
     else if (typeof value === 'boolean') api.lua_pushboolean(state, Number(value))
     else if (typeof value === 'number') api.lua_pushnumber(state, value)
-    else if (typeof value === 'string') {
+    else if (typeof value === 'string' || value instanceof Uint8Array) {
       const pointer = value.length > SCRATCH_BYTES ? api.malloc(value.length) : this.#scratch
-      this.#memory.write(value, pointer, 'latin1')
+      if (typeof value === 'string') this.#memory.write(value, pointer, 'latin1')
+      else this.#memory.set(value, pointer)
       api.lua_pushlstring(state, pointer, value.length)
       if (pointer !== this.#scratch) api.free(pointer)
     } else {

@@ -1,0 +1,107 @@
+// Holds the parts of a reply that grows over many turns of the event loop, as those to EXEC and KEYS do.
+//
+// As values, the parts take up to twenty times their encoded size, all of it in the heap, and V8 ends the process when
+// the heap is full. So the parts of a large reply are encoded at once, and count towards the connection's memory.
+
+import type { Execution } from './commands/command.ts'
+import { REPLY_TOO_LARGE } from './failures.ts'
+import { COSTLY_ELEMENTS_MIN, REPLY_BYTES_MAX, UNFINISHED_BYTES_MAX } from './limits.ts'
+import { attempt, encodeReply, type Reply, ReplyError, weightOf } from './reply.ts'
+import { slices } from './time-slices.ts'
+
+/** Up to this weight, the parts stay values. */
+const SMALL_BYTES_MAX = 16 * 1024
+/** Up to this weight, other replies do not keep a reply from growing. */
+const MODEST_BYTES_MAX = 1024 * 1024
+/** A shorter error stays a value, so that it is still counted as a failure or a refusal. */
+const ERROR_CHARS_MAX = 512
+
+export const TOO_MANY_REPLIES: string = `the large replies in progress on this node have reached ${UNFINISHED_BYTES_MAX} bytes; ask for less, or retry later`
+const NO_ROOM = new ReplyError(`ERR ${TOO_MANY_REPLIES}`)
+
+/** The reply to one command of a transaction, before it is built. */
+export interface PendingReply {
+  readonly isCostly: boolean
+  /** Whether the command has changed nothing, so that an error may take the place of its reply. */
+  readonly isRead: boolean
+  build(): Reply
+}
+
+/** The sum over all connections. */
+let unfinishedBytes = 0
+
+export class PartialReply {
+  readonly #execution: Execution
+  #weight = 0
+  /** Other memory that the command holds until it ends. */
+  #otherBytes = 0
+  #isStopped = false
+
+  constructor(execution: Execution) {
+    this.#execution = execution
+  }
+
+  /** Whether the reply must not grow, because of the other replies or a closed connection. It stays true. */
+  get isStopped(): boolean {
+    const isCrowded = this.#weight + this.#otherBytes > MODEST_BYTES_MAX && unfinishedBytes > UNFINISHED_BYTES_MAX
+    return (this.#isStopped ||= isCrowded || this.#execution.target.caller.presence === 'gone')
+  }
+
+  /** The error that takes the place of any further read, or null. */
+  get refusal(): ReplyError | null {
+    if (this.#weight > REPLY_BYTES_MAX) return REPLY_TOO_LARGE
+    return this.isStopped ? NO_ROOM : null
+  }
+
+  /** Counts a part, and returns it in the form in which to keep it. */
+  keep(part: Reply): Reply {
+    this.#count(this.#weight + weightOf(part), this.#otherBytes)
+    if (this.#weight <= SMALL_BYTES_MAX || isCompact(part)) return part
+    return { encoded: [encodeReply(part, this.#execution.protocol)] }
+  }
+
+  /** Replaces the size of the other memory. */
+  holdOther(bytes: number): void {
+    this.#count(this.#weight, bytes)
+  }
+
+  /** Builds and keeps the replies in order, in time slices if they are costly. */
+  async buildAll(pending: readonly PendingReply[]): Promise<Reply[]> {
+    if (pending.length <= COSTLY_ELEMENTS_MIN && !pending.some(({ isCostly }) => isCostly))
+      return pending.map((one) => this.#build(one))
+    const replies: Reply[] = []
+    const buildSome = (): void => {
+      do replies.push(this.#build(pending[replies.length] as PendingReply))
+      while (replies.length < pending.length && slices.hasTime())
+    }
+    while (replies.length < pending.length) await inSlice(this.#execution, buildSome)
+    return replies
+  }
+
+  [Symbol.dispose](): void {
+    this.#count(0, 0)
+  }
+
+  #build(pending: PendingReply): Reply {
+    return (pending.isRead && this.refusal) || this.keep(attempt(() => pending.build()))
+  }
+
+  #count(weight: number, otherBytes: number): void {
+    unfinishedBytes += weight + otherBytes - this.#weight - this.#otherBytes
+    this.#weight = weight
+    this.#otherBytes = otherBytes
+    if (weight + otherBytes > SMALL_BYTES_MAX) this.#execution.holdAtLeast(weight + otherBytes)
+  }
+}
+
+/** Resolves with what `work` returns, once it has had its turn among the connection's costly work. */
+export function inSlice<Outcome>(execution: Execution, work: () => Outcome): Promise<Outcome> {
+  return new Promise((resolve) => execution.runCostly(() => resolve(Promise.try(work))))
+}
+
+/** Whether encoding would save no space in the heap. */
+function isCompact(reply: Reply): boolean {
+  if (reply instanceof ReplyError) return reply.message.length <= ERROR_CHARS_MAX
+  if (typeof reply !== 'object' || reply === null) return typeof reply !== 'string'
+  return reply instanceof Uint8Array || 'encoded' in reply
+}
