@@ -24,7 +24,7 @@ import { evictionOf, overBudget } from './oversized.ts'
 import { ForeignProtocol, type Parsed, Parser, ProtocolError } from './parser.ts'
 import { type Plain, plainOf, planOf } from './plain-commands.ts'
 import { bulkBytes, encodeReply, type Protocol, type Reply, ReplyError, writeBulk } from './reply.ts'
-import { type Action, Session } from './session.ts'
+import { type Action, nameOf, Session } from './session.ts'
 import { slices } from './time-slices.ts'
 
 export interface ConnectionHooks {
@@ -259,7 +259,8 @@ export class Connection implements Caller, QueuedReader {
       const isKnown = this.#session.client.target.principal.name !== null || this.#session.isAuthenticated
       const parsed = waiting ?? this.#parser.next(isKnown, this.#session.takesPlain ? plainOf : null)
       if (parsed === null || parsed.type === 'plain') return parsed
-      if (this.#hasTimeFor(parsed)) return this.#session.accept(parsed)
+      const name = nameOf(parsed)
+      if (this.#hasTimeFor(this.#session.costOf(parsed, name))) return this.#session.accept(parsed, name)
       this.#awaitSlice(parsed)
       return null
     } catch (error) {
@@ -275,10 +276,10 @@ export class Connection implements Caller, QueuedReader {
   }
 
   /** Admission control counts only operations on keys, and not the work of reading a command or answering a local one. */
-  #hasTimeFor(parsed: Parsed): boolean {
+  #hasTimeFor(cost: number): boolean {
     const spent = this.#spent
     const { turn } = slices
-    spent.bytes = (spent.turn === turn ? spent.bytes : 0) + this.#session.costOf(parsed)
+    spent.bytes = (spent.turn === turn ? spent.bytes : 0) + cost
     spent.turn = turn
     return spent.bytes <= TURN_BYTES_MAX || slices.hasTime()
   }

@@ -65,23 +65,21 @@ export class Session {
   }
 
   /** The work of `accept`, as a number of bytes. */
-  costOf(parsed: Parsed): number {
+  costOf(parsed: Parsed, name: string): number {
     if (parsed.type === 'too-large') return 0
-    const name = wordOf(parsed.words[0])
     if (this.#transaction === null) return REPORTS.has(name) ? Infinity : parsed.bytes
     return name === 'exec' ? this.#transaction.heldBytes : parsed.bytes
   }
 
-  accept(parsed: Parsed): Action {
+  /** `name` is `nameOf(parsed)`. */
+  accept(parsed: Parsed, name: string): Action {
+    this.command = name
     if (parsed.type === 'too-large') {
       const { outline, detail } = parsed
       const refusal = new ReplyError(`ERR ${detail}`)
-      this.command = wordOf(outline[0])
       return (outline.length < OUTLINE_WORDS && this.#evict(outline, refusal)) || this.#refuseSupport(refusal)
     }
     const { words, bytes } = parsed
-    const name = wordOf(words[0])
-    this.command = name
     const command = this.#shared.commands.get(name)
     if (command === undefined)
       return UNSUPPORTED.has(name) ? this.#refuseSupport(unknownCommand(words)) : this.#refuse(unknownCommand(words))
@@ -174,6 +172,10 @@ export class Session {
     const heldWords = transaction.heldWords + (watch?.heldWords ?? 0)
     return 'run' in started ? { job: started, bytes: transaction.heldBytes, wordCount: heldWords } : started
   }
+}
+
+export function nameOf(parsed: Parsed): string {
+  return wordOf(parsed.type === 'command' ? parsed.words[0] : parsed.outline[0])
 }
 
 /** EXEC ends the watch anyway. */
