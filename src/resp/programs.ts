@@ -1,5 +1,6 @@
 // Runs programs (`program-codec.ts`) on copies of keys: for the keys of which this node is a primary replica, and for the
-// transactions of its own clients. Scripts have a queue of their own, so that other commands do not wait behind them.
+// transactions of its own clients. Scripts and transactions have queues of their own, so that commands on one key do not
+// wait behind them.
 
 import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
 import type { Cells } from '../core/atomic/steps.ts'
@@ -14,7 +15,7 @@ import { Drafts } from './draft.ts'
 import { DRAFT_BYTES_MAX, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX, SLICE_MS } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
 import { decodeProgram, packReply, type Program } from './program-codec.ts'
-import { type Owner, ProgramQueue, type Work } from './program-queue.ts'
+import { type Owner, ProgramQueue } from './program-queue.ts'
 import { type Reply, ReplyError, ValueTooLarge, weightOf } from './reply.ts'
 import { type AskMembers, ScriptCache } from './script-cache.ts'
 
@@ -28,6 +29,7 @@ export class RedisPrograms implements Programs {
   readonly #valueBytesMax: number
   readonly #membersBelow: MembersBelow
   readonly #commandQueue = new ProgramQueue(null)
+  readonly #transactionQueue = new ProgramQueue(null)
   readonly #scriptQueue = new ProgramQueue({
     isUsable: () => this.#runner?.isUsable === true,
     // If Lua cannot be loaded, scripts fail and other commands still run.
@@ -67,7 +69,8 @@ export class RedisPrograms implements Programs {
   }
 
   schedule(work: (interpret: Interpreter) => void, batch: object): Promise<unknown> {
-    return this.#enqueue(this.#ownerOf(batch), 1, (_step, stop) =>
+    const owner = this.#ownerOf(batch)
+    return (owner.script === null ? this.#commandQueue : this.#scriptQueue).run(owner, 1, (_step, stop) =>
       work((bytes, cell, nowMs, replyBytesMax) => {
         const program = decodeProgram(bytes)
         const key = program.key as string
@@ -85,6 +88,7 @@ export class RedisPrograms implements Programs {
   async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
     const owner: Owner = { script: null }
     await Promise.all(programs.flatMap((program) => this.#prepare(program, owner) ?? []))
+    const queue = owner.script === null ? this.#transactionQueue : this.#scriptQueue
     const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
     const writes = programs.map(repeatableWriteOf)
     return async (before, nowMs, holder) => {
@@ -122,7 +126,7 @@ export class RedisPrograms implements Programs {
       const isRunning = (): boolean => type === 'done' && keys.size <= TRANSACTION_KEYS_MAX
       while (last.next < programs.length && isRunning()) {
         const first = last.next
-        await this.#enqueue(owner, programs.length - first, (step, stop) => runFrom(first + step, stop))
+        await queue.run(owner, programs.length - first, (step, stop) => runFrom(first + step, stop))
         advance()
         if (!isRunning()) break
         if (holder) for (let at = first; at < last.next; at++) replies[at] = holder.keep(replies[at] as Reply)
@@ -140,10 +144,6 @@ export class RedisPrograms implements Programs {
     let owner = this.#owners.get(batch)
     if (owner === undefined) this.#owners.set(batch, (owner = { script: null }))
     return owner
-  }
-
-  #enqueue(owner: Owner, steps: number, work: Work): Promise<number> {
-    return (owner.script === null ? this.#commandQueue : this.#scriptQueue).run(owner, steps, work)
   }
 
   #run(

@@ -1,5 +1,6 @@
 // The keys that a connection watches. WATCH reads their revisions, and EXEC runs only if they still have them.
 
+import { isAscii } from '../core/atomic/collections.ts'
 import { STAT, type StepResult } from '../core/atomic/steps.ts'
 import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { keyOf } from './commands/arguments.ts'
@@ -52,7 +53,7 @@ export class Watch {
       const revisions = await Promise.all(keys.map((key) => revisionOf(key, execution)))
       for (const [at, key] of keys.entries()) {
         this.revisions.set(key, revisions[at] as number)
-        this.heldWords += 1 + Math.floor(key.length / WORD_HEAP_BYTES)
+        this.heldWords += 1 + Math.floor(((isAscii(key) ? 1 : 2) * key.length) / WORD_HEAP_BYTES)
       }
       this.#unfinished--
       return OK

@@ -1,6 +1,8 @@
 // How costly work is spread over the turns of the event loop, with a clock that only the work advances.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
+import type { KeyCommand } from '../../src/resp/commands/command.ts'
+import { COMMANDS } from '../../src/resp/commands/table.ts'
 import { CostlyWork } from '../../src/resp/costly-work.ts'
 import { LISTED_KEYS_MAX, LONG_SLICE_MS, SLICE_MS } from '../../src/resp/limits.ts'
 import { PagePool } from '../../src/resp/page-pool.ts'
@@ -92,6 +94,22 @@ it('runs other scripts before one that has just been slow', async () => {
     ),
   )
   expect(log).toEqual(['slow', 'quick', 'slow', 'slow'])
+})
+
+it('runs a command on one key while transactions wait', async () => {
+  const { log, work } = workLog()
+  const exists = vi.spyOn(COMMANDS.get('exists') as KeyCommand, 'plan')
+  onTestFinished(() => exists.mockRestore())
+  exists.mockImplementation(() => {
+    work('transaction')
+    return { operations: [], reply: () => 0 }
+  })
+  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => [])
+  const words = [Buffer.from('EXISTS'), Buffer.from('key')] as const
+  const sequence = await programs.sequenceOf([{ key: null, words, mayWrite: true, mayAddKeys: true }], Infinity)
+  const transactions = [1, 2, 3].map(() => sequence(new Map(), 0))
+  await Promise.all([...transactions, programs.schedule(() => work('command'), {})])
+  expect(log).toEqual(['transaction', 'command', 'transaction', 'transaction'])
 })
 
 it('runs a command on a collection while scripts wait', async () => {

@@ -1,5 +1,6 @@
 // The pieces from which key commands build their plans.
 
+import { isAscii } from 'node:buffer'
 import { collectionTypeNamedBy, countMembers } from '../../core/atomic/collections.ts'
 import { GET, STAT, type Step } from '../../core/atomic/steps.ts'
 import type { Drafts } from '../draft.ts'
@@ -83,7 +84,9 @@ export function heapWordsOf(command: Command, words: Words, bytes: number): numb
   if (command.kind === 'key') keys = keysOf(command, words)
   else if (command.kind === 'control') keys = words
   else if (command.kind === 'script') keys = words.slice(3, 3 + Math.max(0, Number(wordOf(words[2]))))
-  return words.length + Math.floor(keys.reduce((sum, key) => sum + key.length, 0) / WORD_HEAP_BYTES)
+  // One character beyond Latin-1 doubles the size of a whole string.
+  const keyBytes = keys.reduce((sum, key) => sum + (isAscii(key) ? 1 : 2) * key.length, 0)
+  return words.length + Math.floor(keyBytes / WORD_HEAP_BYTES)
 }
 
 export function runOnDrafts(drafts: Drafts, command: KeyCommand, words: Words): Reply {
