@@ -30,7 +30,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'waiting-removal-is-unguarded',
     guarantee: 'G24',
-    edits: [edit('node/change-guard.ts', 'unforcedSetOff.length > 0', 'false'), NO_SYNC_WITH_REMOVED],
+    edits: [edit('node/change-guard.ts', "setOff.filter(({ type }) => type === 'remove')", '[]'), NO_SYNC_WITH_REMOVED],
   },
   { name: 'late-removal-skips-its-member', guarantee: 'G24', edits: [NO_SYNC_WITH_REMOVED] },
   {
@@ -47,6 +47,11 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
     name: 'cut-off-node-creates-bucket',
     guarantee: 'G24',
     edits: [edit('cluster/bucket-registry.ts', '} else if (revision === 0) {', '} else if (false) {')],
+  },
+  {
+    name: 'lowered-w-is-strict-at-once',
+    guarantee: 'G24',
+    edits: [edit('coordinator/answers.ts', 'plan.earlierW === undefined', 'true')],
   },
   {
     name: 'creation-without-promises',

@@ -29,6 +29,7 @@ import { BucketPromises } from './bucket-promises.ts'
 import { BucketReservation, type BucketReservationDeps } from './bucket-reservation.ts'
 import { BucketVoter, type BucketVoterDeps } from './bucket-voter.ts'
 import type { Intents } from './intents.ts'
+import { LoweredQuorums } from './lowered-quorums.ts'
 
 export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
@@ -66,6 +67,7 @@ export class BucketRegistry extends BucketCatalog {
   readonly #peers: BucketPeers
   readonly #voter: BucketVoter
   readonly #finalizer: BucketFinalizer
+  readonly #loweredQuorums: LoweredQuorums
   /** By bucket, the end of the last attempt at a deletion or clear that is running or waiting here. */
   readonly #deleting = new Map<string, Promise<unknown>>()
 
@@ -73,6 +75,7 @@ export class BucketRegistry extends BucketCatalog {
     super(deps.storage, deps.defaults)
     this.#deps = deps
     this.#peers = new BucketPeers(deps, this)
+    this.#loweredQuorums = new LoweredQuorums(deps.storage, this, this.#peers)
     this.promises = new BucketPromises(deps.storage, this, deps.self)
     const parts = { ...deps, catalog: this, peers: this.#peers, promises: this.promises }
     this.#voter = new BucketVoter(parts)
@@ -107,7 +110,9 @@ export class BucketRegistry extends BucketCatalog {
   /** See `ClusterView.settingsOf`. */
   settingsOf(stored: string): SettingsInForce {
     const resolved = this.resolve(stored)
-    return this.isFinalized(resolved.bucket) ? resolved : { ...resolved, version: NOT_FINALIZED }
+    if (!this.isFinalized(resolved.bucket)) return { ...resolved, version: NOT_FINALIZED }
+    const earlierW = this.#loweredQuorums.earlierW(resolved.bucket)
+    return earlierW === undefined ? resolved : { ...resolved, earlierW }
   }
 
   /** False while this node has promised that it holds no keys of the bucket. */
@@ -141,8 +146,8 @@ export class BucketRegistry extends BucketCatalog {
     return this.#peers.exchangeTables(members)
   }
 
-  tick(): Promise<void> {
-    return this.#finalizer.tick()
+  async tick(): Promise<void> {
+    await Promise.all([this.#finalizer.tick(), this.#loweredQuorums.confirm()])
   }
 
   /** Reserves the mode that this node was started with, if that is needed and every member can agree now. */
@@ -241,9 +246,12 @@ export class BucketRegistry extends BucketCatalog {
     } else if (!changesNothing(this.stateOf(bucket), changes)) {
       this.mergeEntry(bucket, this.#edited(this.entryOf(bucket), changes))
     }
+    const lowersW = this.#loweredQuorums.earlierW(bucket) !== undefined
     await this.synced()
     const { others } = this.#peers
-    await this.#peers.exchangeTables(others)
+    const silent = await this.#peers.exchangeTables(others)
+    // Each member now confirms a lower `w` with the others. Another round trip leaves them the time for that.
+    if (lowersW) await this.#peers.exchangeTables(others.filter((member) => !silent.includes(member)))
     const { settings: after } = this.entryOf(bucket)
     // Of two concurrent changes of a setting one wins, and a deletion wins over any. The loser is retried on top of it.
     const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
@@ -265,7 +273,8 @@ export class BucketRegistry extends BucketCatalog {
     const peers = this.#peers
     const base = this.entryOf(bucket)
     const absent = await peers.exchangeTables(peers.others)
-    if (!encodeEntry(this.entryOf(bucket)).equals(encodeEntry(base)))
+    const isOvertaken = !encodeEntry(this.entryOf(bucket)).equals(encodeEntry(base))
+    if (isOvertaken || this.#finalizer.proposerOf(bucket) !== undefined)
       return { type: 'contended', members: peers.others }
     if (!peers.isCoverWithout(base.settings, absent)) return { type: 'no-cover', members: absent }
     // A first write on another member may claim a reserved mode as revision 1, and this change must outrank that.

@@ -23,6 +23,9 @@ const OLD_COPY_PREFIX = 'old-copy/'
 
 type StoredRun = Omit<RunPosition, 'lsn'> & { readonly lsn: number | null }
 
+/** The first entry. It ends with the length that the log had when the history began. */
+const BEFORE_HISTORY: StoredRun = { number: 0, run: '0', lsn: null }
+
 export interface DiskHistoryDeps {
   readonly storage: Storage
   readonly endedRuns: readonly RunPosition[]
@@ -43,7 +46,8 @@ export interface DiskHistoryDeps {
  * the storage.
  */
 export function endLastRun(storage: Storage): readonly RunPosition[] {
-  const stored = JSON.parse(storage.catalogText(RUNS) ?? '[]') as readonly StoredRun[]
+  const text = storage.catalogText(RUNS)
+  const stored = text === undefined ? [BEFORE_HISTORY] : (JSON.parse(text) as readonly StoredRun[])
   const ended = stored.map((run) => ({ ...run, lsn: run.lsn ?? storage.lastLsn }))
   if (stored.at(-1)?.lsn === null) storeRuns(storage, ended)
   return ended

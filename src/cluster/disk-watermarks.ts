@@ -69,12 +69,18 @@ export class DiskWatermarks {
   /** Whether the directory is an old copy. If a watermark shows that, it becomes a verdict. */
   refuses(claim: DiskClaim): boolean {
     const watermark = this.#watermarks.get(claim.name)
-    if (watermark?.storage === claim.storage && isBehindWatermark(claim, watermark)) {
-      this.adopt({ ...watermark, member: claim.name, isOutlived: false })
-      return true
-    }
+    const isBehind = watermark?.storage === claim.storage && isBehindWatermark(claim, watermark)
+    if (isBehind) this.adopt({ ...watermark, member: claim.name, isLengthTrusted: true, revision: 0 })
     const verdict = this.#verdicts.get(claim.name)
-    return verdict?.storage === claim.storage && isBehindVerdict(claim, verdict)
+    if (verdict?.storage !== claim.storage) return isBehind
+    const isRefused = isBehind || isBehindVerdict(claim, verdict)
+    if (isRefused && claim.endedRuns === undefined) this.#trustLength(verdict, false)
+    return isRefused
+  }
+
+  #trustLength(verdict: DiskVerdict, isLengthTrusted: boolean): void {
+    if (verdict.isLengthTrusted !== isLengthTrusted)
+      this.adopt({ ...verdict, isLengthTrusted, revision: verdict.revision + 1 })
   }
 
   /** Records a verdict of this node or of a peer. Of two on one storage, the one that has seen more stays. */
@@ -95,8 +101,9 @@ export class DiskWatermarks {
   meet({ name, storage, run, recovered, endedRuns }: DiskClaim): void {
     const known = this.#watermarks.get(name)
     if (known?.storage === storage && known.run === run) return
-    const position = endedRuns ? endedRuns.at(-1) : { number: UNNUMBERED, run, lsn: recovered ?? 0 }
-    if (position) this.#watermarks.set(name, { ...position, storage })
+    const last = endedRuns?.at(-1)
+    if (endedRuns === undefined) this.#watermarks.set(name, { storage, number: UNNUMBERED, run, lsn: recovered ?? 0 })
+    else if (last && last.number !== UNNUMBERED) this.#watermarks.set(name, { ...last, storage })
   }
 
   /** Records a durable LSN that an admitted process has reported; 0 stands for no report. */
@@ -107,8 +114,7 @@ export class DiskWatermarks {
     const isLater = known?.run === run ? lsn > known.lsn : number > (known?.number ?? UNNUMBERED)
     if (known?.storage !== storage || isLater) this.#watermarks.set(name, { storage, number, run, lsn })
     const verdict = this.#verdicts.get(name)
-    const descendsForCertain = verdict?.run === run || (endedRuns !== undefined && verdict?.number !== UNNUMBERED)
-    if (verdict?.storage === storage && descendsForCertain) this.adopt({ ...verdict, isOutlived: true })
+    if (verdict?.storage === storage) this.#trustLength(verdict, true)
   }
 }
 
@@ -123,12 +129,13 @@ function isBehindWatermark(claim: DiskClaim, watermark: RunPosition): boolean {
   return !isOriginal && (isBehindByHistory(claim, watermark) ?? isShorter(claim, watermark))
 }
 
-/**
- * Without histories, a copy whose log has grown looks like the true directory. Both are refused, unless the true one has
- * run since the verdict.
- */
 function isBehindVerdict(claim: DiskClaim, verdict: DiskVerdict): boolean {
-  return isBehindByHistory(claim, verdict) ?? (!verdict.isOutlived || isShorter(claim, verdict))
+  const byHistory = isBehindByHistory(claim, verdict)
+  if (byHistory !== null) return byHistory
+  // A copy whose log has grown looks like the true directory, so both are refused.
+  if (!verdict.isLengthTrusted) return true
+  const first = claim.endedRuns?.[0]
+  return first?.number === UNNUMBERED ? first.lsn < verdict.lsn : isShorter(claim, verdict)
 }
 
 /** Null if one of the two has no history. */
@@ -144,5 +151,5 @@ function isShorter({ recovered }: DiskClaim, seen: RunPosition): boolean {
 }
 
 function compareVerdicts(a: DiskVerdict, b: DiskVerdict): number {
-  return a.number - b.number || a.lsn - b.lsn || Number(a.isOutlived) - Number(b.isOutlived)
+  return a.number - b.number || a.lsn - b.lsn || a.revision - b.revision
 }

@@ -13,7 +13,8 @@ export interface HeldChange {
 export class HeldChanges {
   /** By member name. */
   readonly #held = new Map<string, HeldChange>()
-  readonly #refused = new Set<string>()
+  /** By member name, the monotonic time of the last refusal. */
+  readonly #refusedAt = new Map<string, number>()
 
   get all(): readonly HeldChange[] {
     return [...this.#held.values()]
@@ -21,22 +22,26 @@ export class HeldChanges {
 
   /** The changes that the guard has refused at its last review. */
   get refused(): readonly Change[] {
-    return this.all.map(({ change }) => change).filter(({ name }) => this.#refused.has(name))
+    return this.all.map(({ change }) => change).filter(({ name }) => this.#refusedAt.has(name))
   }
 
   hold(held: HeldChange): void {
     this.#held.set(held.change.name, held)
   }
 
-  noteRefusal(name: string): void {
-    this.#refused.add(name)
+  noteRefusal(name: string, at: number): void {
+    this.#refusedAt.set(name, at)
+  }
+
+  refusedAt(name: string): number {
+    return this.#refusedAt.get(name) ?? -Infinity
   }
 
   /** Returns the latest change that was held for this member, if any. */
   take(name: string): HeldChange | undefined {
     const held = this.#held.get(name)
     this.#held.delete(name)
-    this.#refused.delete(name)
+    this.#refusedAt.delete(name)
     return held
   }
 }

@@ -71,6 +71,6 @@ export function attachToLinks(deps: LinkHookDeps): void {
     membership.onLinked(member)
     diskHistory.recordRunIfDue()
     deps.verdictGossip.tell([member])
-    deps.removedMembers.noteReturns()
+    deps.removedMembers.update()
   })
 }

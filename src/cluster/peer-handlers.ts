@@ -18,7 +18,7 @@ export function registerClusterHandlers(
   parts: ClusterParts,
   { isRebuilding, isResyncing }: ReplicaCondition,
 ): void {
-  const { membership, buckets, reachability, intents, featureLevels, verdictGossip } = parts
+  const { membership, buckets, reachability, intents, featureLevels, verdictGossip, removedMembers } = parts
   requests.register('members', (from, { table }) => {
     membership.receive(from.name, decodeTable(table))
     return { type: 'members', table: membership.encoded }
@@ -43,6 +43,7 @@ export function registerClusterHandlers(
     await membership.cancelReplacement(member, round)
     return { type: 'cancel' }
   })
+  requests.register('removal-notes', () => ({ type: 'removal-notes', notes: removedMembers.notes }))
   requests.register('verdicts', (_from, { verdicts }) => {
     verdictGossip.receive(verdicts)
     return { type: 'verdicts' }

@@ -29,6 +29,7 @@ import { entityTag } from '../core/causality/key-state-digest.ts'
 import { hasRemovals } from '../core/data-types/data-type.ts'
 import { hash64, hexOf } from '../core/hash64.ts'
 import { writeGuarantee } from '../core/quorum/guarantee.ts'
+import { effectiveQuorum } from '../core/quorum/level.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
 import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
@@ -188,7 +189,7 @@ export function writeReceipt(plan: KeyPlan, { verdict, tally, doubted = [] }: Wr
     n: plan.n,
     requestW: plan.w,
     bucketR: plan.bucketR,
-    bucketW: plan.bucketW,
+    bucketW: plan.earlierW === undefined ? plan.bucketW : effectiveQuorum(plan.earlierW, plan.n),
     primariesHolding: doubted.length === 0 ? counts.primaries : holdersAmong(plan.primaries, tally, doubted),
     fallbackCount: counts.fallbackCount,
   }

@@ -1,7 +1,7 @@
 // Resolves a request against the current ring and bucket settings: primary replicas, fallbacks, R, W and deadline. The
 // functions are pure; the caller passes in the cluster view and the time.
 
-import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
 import type { KeyName } from '../core/ring/partition.ts'
@@ -35,6 +35,8 @@ export interface KeyPlan {
   /** The bucket's default R and W. */
   readonly bucketR: number
   readonly bucketW: number
+  /** See `SettingsInForce.earlierW`. */
+  readonly earlierW: Level | undefined
   readonly sloppy: boolean
   /** The request's deadline, in monotonic time. */
   readonly deadlineAt: number
@@ -101,7 +103,7 @@ export function planFor(
   monotonicNow: number,
 ): KeyPlan | { readonly badQuorum: string; readonly receipt: Receipt } {
   const { ring, self } = clusterView
-  const { settings, version: settingsVersion } = clusterView.settingsOf(options.bucket)
+  const { settings, version: settingsVersion, earlierW } = clusterView.settingsOf(options.bucket)
   const partition = ring.partitionIdOf(options.bucket, options.key, settings.n)
   const { readers: primaries, others } = ring.quorumsOf(partition)
   const n = primaries.length
@@ -131,6 +133,7 @@ export function planFor(
     w,
     bucketR,
     bucketW,
+    earlierW,
     sloppy: options.sloppy ?? settings.sloppy,
     deadlineAt,
     writeBackUntil: deadlineAt,

@@ -2,9 +2,9 @@
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and those that waited for a replacement and that the change sets off.
 
-import { type Change, isChange, replacementOf } from '../core/membership/changes.ts'
-import type { MemberTable } from '../core/membership/member-table.ts'
 import { REMOVED_SYNC_LEVEL } from '../cluster/removed-members.ts'
+import { type Change, isChange, type MemberRemoval, replacementOf } from '../core/membership/changes.ts'
+import type { MemberTable } from '../core/membership/member-table.ts'
 import type { MemberPlan } from '../schemas/status.ts'
 import type { MembersOutcome } from './api.ts'
 import type { Components } from './components.ts'
@@ -30,7 +30,7 @@ export async function guardedChange(
   isMade: boolean,
   { isStillWanted = () => true, propose = () => proposeAll(components, table, changes) }: GuardHooks = {},
 ): Promise<MembersOutcome | null> {
-  const { membership, intents, buckets, removedMembers } = components
+  const { membership, intents, buckets } = components
   const unknown = unknownIn(table, changes)
   if (unknown !== null) return { type: 'unknown-member', name: unknown }
   const odd = changes.find((change) => !isChange(change))
@@ -38,10 +38,9 @@ export async function guardedChange(
 
   const requested = changes.filter((change) => change.type === 'remove')
   const setOff = setOffBy(table, changes)
-  const setOffRemovals = setOff.filter((change) => change.type === 'remove')
-  const unforcedSetOff = setOffRemovals.filter((change) => !removedMembers.isForced(change))
-  const isGuarded = requested.length > 0 ? requested.some(({ isForced }) => !isForced) : unforcedSetOff.length > 0
-  const gone = [...requested, ...setOffRemovals].map(({ name }) => name)
+  const gone = [...requested, ...setOff].filter(({ type }) => type === 'remove').map(({ name }) => name)
+  const unforced = await unforcedRemovals(components, requested, setOff)
+  const isGuarded = unforced.length > 0
 
   // A name can join again, so a removal is announced by its storage.
   const subjectOf = (name: string): string => `remove ${table.storageOf(name)}`
@@ -55,8 +54,7 @@ export async function guardedChange(
   const all = withSetOff(table, changes)
   const prediction = await planOf(table, all, buckets.settingsInUse, conditions, options.clock)
   const stays = memberThatMustStay(table, all)
-  const isAtRisk =
-    prediction.quorumsAtRisk > 0 && isGuarded && !handsOver(components, changes, unforcedSetOff, conditions)
+  const isAtRisk = prediction.quorumsAtRisk > 0 && isGuarded && !handsOver(components, changes, unforced, conditions)
   const plan: MemberPlan = {
     ...prediction,
     needsForce: requested.length > 0 ? prediction.needsForce : isAtRisk || stays !== null,
@@ -70,12 +68,28 @@ export async function guardedChange(
     await withdraw()
     if (isOutdated) return null
     const away = plan.away.filter((member) => !gone.includes(member))
-    const pending = requested.length > 0 ? [] : setOffRemovals.map(({ name }) => name)
+    const pending = requested.length > 0 ? [] : gone
     return { type: 'quorum-at-risk', partitions: plan.quorumsAtRisk, stays, away, pending }
   }
   await propose()
   const warnings = waitsOf(components)
   return { type: 'ok', plan: warnings.length > 0 ? { ...plan, warnings } : plan }
+}
+
+/**
+ * The removals that the guard must judge. If a request removes members itself, its own force decides, because its plan
+ * counts the pending removals too.
+ */
+async function unforcedRemovals(
+  { removedMembers, links }: Components,
+  requested: readonly MemberRemoval[],
+  setOff: readonly Change[],
+): Promise<readonly Change[]> {
+  if (requested.length > 0) return requested.filter(({ isForced }) => !isForced)
+  const removals = setOff.filter(({ type }) => type === 'remove')
+  // Another member may have seen the return that ends a force.
+  if (removals.some((change) => removedMembers.isForced(change))) await removedMembers.collectNotes(links.members)
+  return removals.filter((change) => !removedMembers.isForced(change))
 }
 
 async function proposeAll({ membership }: Components, table: MemberTable, changes: readonly Change[]): Promise<void> {

@@ -175,7 +175,16 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
-  const removedMembers = new RemovedMembers({ self, storage, peers: links, membership, buckets, pushPull })
+  const removedMembers = new RemovedMembers({
+    self,
+    storage,
+    peers: links,
+    membership,
+    buckets,
+    pushPull,
+    advertisedLevel,
+    budgetMs,
+  })
   const requests = new PeerRequests({ serving, membership, buckets })
   const built = {
     links,
@@ -198,7 +207,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   const membershipChanges = new MembershipChanges({ ...built, clusterViewCache })
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
-    removedMembers.noteReturns()
+    removedMembers.update()
     background(removedMembers.check())
   })
   buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket has begun a new generation'))

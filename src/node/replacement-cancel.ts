@@ -30,8 +30,8 @@ export async function cancelReplacement(
   if (older.length > 0) return { type: 'upgrade-required', feature: 'cancelling a replacement', members: older }
 
   const { round = 0 } = request
-  const publishers = ringMembersOf(transitions).filter((member) => transitions.mayCancel(member))
-  const [publisher = options.name] = publishers.includes(options.name) ? [] : publishers
+  const mayCancel = (member: string): boolean => transitions.mayCancel(member)
+  const publisher = [options.name, ...ringMembersOf(transitions)].find(mayCancel) ?? options.name
   if (publisher === options.name) {
     await membership.cancelReplacement(name, round)
   } else {

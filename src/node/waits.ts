@@ -41,7 +41,7 @@ function describeHeld({ type, name }: Change, pendingReplacements: readonly Chan
   const what = type === 'join' ? `The join of ${name}` : `The new weight or zone of ${name}`
   return [
     `${what} is waiting, because it would carry out the pending removal of ${removed}, which could lose writes. ` +
-      'Start the members that are down, or run "quorate cluster cancel" for that member, or "quorate cluster remove --force".',
+      'Start the replacement with all members up, or run "quorate cluster cancel". If the member is gone for good, run "quorate cluster remove --force".',
   ]
 }
 

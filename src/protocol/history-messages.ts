@@ -6,7 +6,7 @@ import { AMOUNT, BOOLEAN, type Field, INTEGER, type Layouts, listOf, textOf, tup
 
 /** How far one run of a data directory has written its log. */
 export interface RunPosition {
-  /** Counts the directory's runs, from 1. */
+  /** Counts the directory's runs, from 1. Number 0 stands for any run that kept no history. */
   readonly number: number
   /** The incarnation of the process. */
   readonly run: string
@@ -17,8 +17,13 @@ export interface RunPosition {
 export interface DiskVerdict extends RunPosition {
   readonly member: string
   readonly storage: string
-  /** Whether the true directory has run since the verdict. */
-  readonly isOutlived: boolean
+  /**
+   * False from the refusal of a process without a history, whose starts lengthen the copy's log unnoticed, until the true
+   * directory runs again.
+   */
+  readonly isLengthTrusted: boolean
+  /** Counts the changes of `isLengthTrusted`. */
+  readonly revision: number
 }
 
 export interface VerdictsRequest {
@@ -36,7 +41,8 @@ const VERDICT = tuple<DiskVerdict>({
   member: textOf(NAME_BYTES_MAX, 1),
   storage: LABEL,
   ...POSITION,
-  isOutlived: BOOLEAN,
+  isLengthTrusted: BOOLEAN,
+  revision: INTEGER,
 })
 
 export const ENDED_RUNS: Field<readonly RunPosition[]> = listOf(tuple<RunPosition>(POSITION))

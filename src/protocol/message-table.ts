@@ -42,7 +42,7 @@ import {
 } from './layout.ts'
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
-import { ABSENCE, CANCEL, REMOVALS } from './removal-messages.ts'
+import { ABSENCE, CANCEL, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
 import { REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
 import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
@@ -218,6 +218,7 @@ const MESSAGES: Table = {
     request: { action: oneOf(['add', 'find', 'flush']), bytes: BINARY },
     reply: { source: nullable(BINARY) },
   },
+  'removal-notes': { code: 76, ...REMOVAL_NOTES },
   sentinel: {
     code: 79,
     request: { host: LABEL, respPort: INTEGER, sentinelPort: INTEGER, isMaster: BOOLEAN, wasAsked: BOOLEAN },

@@ -33,6 +33,8 @@ import type {
   AbsenceRequest,
   CancelReply,
   CancelRequest,
+  RemovalNotesReply,
+  RemovalNotesRequest,
   RemovalsReply,
   RemovalsRequest,
 } from './removal-messages.ts'
@@ -262,6 +264,7 @@ export type Request =
   | AbsenceRequest
   | RemovalsRequest
   | CancelRequest
+  | RemovalNotesRequest
   | VerdictsRequest
   | RatesRequest
   | SizeRequest
@@ -465,6 +468,7 @@ export type Reply =
   | AbsenceReply
   | RemovalsReply
   | CancelReply
+  | RemovalNotesReply
   | VerdictsReply
   | RatesReply
   | SizeReply

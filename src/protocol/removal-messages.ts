@@ -1,7 +1,7 @@
 // The messages that prepare the removal of members that are gone, or withdraw it. Feature level 3.
 
 import type { Removal } from '../schemas/status.ts'
-import { NAME_BYTES_MAX } from './fields.ts'
+import { LABEL_BYTES_MAX, NAME_BYTES_MAX } from './fields.ts'
 import { AMOUNT, BOOLEAN, INTEGER, type Layouts, listOf, nullable, oneOf, textOf, tuple } from './layout.ts'
 import { REASON_CHARS_MAX } from './vitals-messages.ts'
 
@@ -53,6 +53,16 @@ export interface CancelReply {
   readonly type: 'cancel'
 }
 
+/** Asks for the receiver's notes on the removals in progress (cluster/removed-members.ts). Feature level 4. */
+export interface RemovalNotesRequest {
+  readonly type: 'removal-notes'
+}
+
+export interface RemovalNotesReply {
+  readonly type: 'removal-notes'
+  readonly notes: readonly string[]
+}
+
 const NAME = textOf(NAME_BYTES_MAX, 1)
 const ROOM = tuple<Room>({ dataBytes: AMOUNT, freeBytes: AMOUNT })
 const REMOVAL = tuple<Removal>({
@@ -71,3 +81,8 @@ export const ABSENCE: Layouts<AbsenceRequest, AbsenceReply> = {
 export const REMOVALS: Layouts<RemovalsRequest, RemovalsReply> = { request: { removals: listOf(REMOVAL) }, reply: {} }
 
 export const CANCEL: Layouts<CancelRequest, CancelReply> = { request: { member: NAME, round: INTEGER }, reply: {} }
+
+export const REMOVAL_NOTES: Layouts<RemovalNotesRequest, RemovalNotesReply> = {
+  request: {},
+  reply: { notes: listOf(textOf(LABEL_BYTES_MAX, 1)) },
+}

@@ -126,7 +126,9 @@ export const MemberPlanJson = Type.Object({
     'The pending replacements that the change carries out as well. Any change sets off a pending `remove`, even if its replacement has not joined. All figures include them.',
   ),
   warnings: optional(texts('Present if the change was accepted, but waits for an unreachable member.')),
-  needsForce: flag('Whether the change is refused with `quorum-at-risk` unless `force` is set.'),
+  needsForce: flag(
+    'Whether the change is refused with `quorum-at-risk`. A removal can be forced; any other change needs the removals in `setsOff` to be cancelled or forced first.',
+  ),
   members: rows({ name: text(), before: count(), after: count() }),
 })
 

@@ -58,3 +58,15 @@ test('an upgrade, a rollback and another upgrade are all admitted, and a copy fr
   see(watermarks, { ...older('run 4', 300), endedRuns: [{ number: 1, run: 'run 2', lsn: 200 }] }, 400)
   expect(watermarks.refuses(older('run 5', 100))).toBe(true)
 })
+
+test('after a copy was refused at its upgrade, the true directory is admitted and the grown copy is not', () => {
+  const upgraded = (run: string, recovered: number, lsn: number): DiskClaim => ({
+    ...older(run, recovered),
+    endedRuns: [{ number: 0, run: '0', lsn }],
+  })
+  const start = member()
+  expect(see(start(), older('run 5', 10), 100).refuses(upgraded('run 6', 90, 90))).toBe(true)
+  expect(start().refuses(upgraded('run 7', 500, 90))).toBe(true)
+  expect(start().refuses(upgraded('run 8', 100, 100))).toBe(false)
+  expect(start().refuses(older('run 9', 100))).toBe(false)
+})

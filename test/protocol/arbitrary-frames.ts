@@ -288,9 +288,12 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('attempt' as const), attempt: label }),
   fc.record({ type: fc.constant('level' as const), storage: label }),
   fc.record({ type: fc.constant('cancel' as const), member: bucket, round: fc.nat() }),
+  fc.record({ type: fc.constant('removal-notes' as const) }),
   fc.record({
     type: fc.constant('verdicts' as const),
-    verdicts: fc.array(fc.record({ member: bucket, storage: bucket, ...runPosition, isOutlived: fc.boolean() })),
+    verdicts: fc.array(
+      fc.record({ member: bucket, storage: bucket, ...runPosition, isLengthTrusted: fc.boolean(), revision: fc.nat() }),
+    ),
   }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
@@ -440,6 +443,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('removals' as const) }),
   fc.record({ type: fc.constant('cancel' as const) }),
   fc.record({ type: fc.constant('verdicts' as const) }),
+  fc.record({ type: fc.constant('removal-notes' as const), notes: fc.array(bucket, { maxLength: 3 }) }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({
     type: fc.constant('read-batch' as const),

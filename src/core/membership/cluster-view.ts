@@ -2,7 +2,7 @@
 // around. Invariant: its answers change only between turns of the event loop, never during a caller's computation.
 
 import type { Ring } from '../ring/ring.ts'
-import type { BucketSettings } from './bucket-settings.ts'
+import type { BucketSettings, Level } from './bucket-settings.ts'
 import type { EpochBounds } from './actor-epochs.ts'
 
 /**
@@ -17,6 +17,8 @@ export interface SettingsInForce {
   readonly version: number
   /** The stored name belongs to a generation that has been deleted. */
   readonly isDeleted: boolean
+  /** A higher `w` that other members may still rely on, and that a strict write must therefore meet. */
+  readonly earlierW?: Level
 }
 
 export interface ClusterView {

@@ -117,7 +117,9 @@ export class Transitions {
     const { proposals, committed } = this.#facts
     invariant(this.mayPropose(by), `${by} is not a ring member`)
     const isAdded = change.type === 'remove' && areInReach && !this.hasAllData(change.name)
-    const isLate = this.step === 'cutover' || (!isAdded && this.#ackOf(by) !== null)
+    // Outside a transition, an acknowledgement can only be left from a set that a cancellation has emptied.
+    const hasAcknowledged = this.step === 'streaming' && this.#ackOf(by) !== null
+    const isLate = this.step === 'cutover' || (!isAdded && hasAcknowledged)
     const least = committed + (isLate ? 2 : 1)
     const joins = proposals.flatMap((other) =>
       other.change.type === 'join' && other.change.name === change.name ? [other.transition] : [],

@@ -31,7 +31,9 @@ export function checkBounds(world: World): void {
     const valueFilesMax =
       plan.valueLimits || valueFiles > 0 ? Math.min(valueFiles, openValueFilesMax) + VALUE_FILES_BEYOND_LIMIT : 0
     if (files > FILES_MAX + valueFilesMax) violations.add('G14', `${name} has ${files} files open`)
-    if (connections > CONNECTIONS_MAX * (cluster.hosts.length - 1) && !process?.paused)
+    // A node keeps dialing a member whose host is gone.
+    const peers = Math.max(cluster.hosts.length, components.membership.peers.length) - 1
+    if (connections > CONNECTIONS_MAX * peers && !process?.paused)
       violations.add('G14', `${name} has ${connections} connections open`)
     const { hints, partitions } = { hints: components.storage.hints, partitions: components.storage.partitions() }
     // Corruption can erase the record of a delivery and so bring hints back. The node then exceeds the quota until it

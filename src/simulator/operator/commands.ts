@@ -10,6 +10,7 @@ import { DETECTION_MS, type OperatorDesk, transitionsAt } from './desk.ts'
 
 const HOSTS_MAX = 6
 const TIDYING_ROUNDS_MAX = 60
+const ISOLATION_MS = 4000
 const POLL_MS = 0.5
 const PROPOSAL_MS_MAX = 2000
 
@@ -42,6 +43,7 @@ export class CarelessOperator {
       [() => this.#join(), 2],
       [() => this.#createBucket(), 2],
       [() => this.#createOnBothSides(), 1],
+      [() => this.#lowerWAndRemove(), 1],
       [() => desk.writeToAllBuckets(), 3],
     ]
     this.#commands = weighted.flatMap(([command, weight]) => Array.from({ length: weight }, () => command))
@@ -187,12 +189,10 @@ export class CarelessOperator {
   /** Creates one bucket on both sides of a network partition, which may also begin during the first creation. */
   async #createOnBothSides(): Promise<void> {
     const desk = this.#desk
-    const { random, world, stage } = desk
+    const { random, world } = desk
     const [alone, other] = random.shuffle(world.cluster.serving)
     if (!alone || !other) return
     const bucket = desk.newBucketName()
-    const rest = world.cluster.hosts.filter((host) => host !== alone).map(({ name }) => name)
-    const cut = (): Promise<void> => stage.faults.network.cut('isolate', () => between([alone.name], rest), 3000)
     const createAlone = async (): Promise<void> => {
       const settings = random.pick([{ w: 'one', r: 'all' }, { ttlJitter: 0.1 }] as const)
       if (random.chance(0.7)) await desk.create(alone, bucket, settings)
@@ -200,11 +200,32 @@ export class CarelessOperator {
       await desk.write(bucket, alone)
     }
     const isCutFirst = random.chance(0.5)
-    const healed = desk.wait(isCutFirst ? 0 : random.exponential(10)).then(cut)
+    const healed = desk.wait(isCutFirst ? 0 : random.exponential(10)).then(() => this.#isolate(alone))
     const first = desk.wait(isCutFirst ? DETECTION_MS : 0).then(createAlone)
     await desk.wait(1.5 * DETECTION_MS)
     await desk.create(other, bucket, random.pick(STURDY))
     await Promise.all([first, healed])
+  }
+
+  /** Lowers `w` on a member that is cut off, writes there, and asks the others to remove that member. */
+  async #lowerWAndRemove(): Promise<void> {
+    const desk = this.#desk
+    const [alone, other] = desk.random.shuffle(desk.world.cluster.serving)
+    if (!alone || !other) return
+    const bucket = desk.newBucketName()
+    await desk.create(alone, bucket, { conflict: 'lww' })
+    const healed = this.#isolate(alone)
+    await desk.wait(DETECTION_MS)
+    await desk.ask(alone, `configure ${bucket}`, (_front, node) => node.putBucket(bucket, { w: 'one', r: 'all' }))
+    await desk.write(bucket, alone)
+    await this.#change({ type: 'remove', name: alone.name, isForced: false }, other)
+    await healed
+  }
+
+  #isolate(alone: Host): Promise<void> {
+    const { world, stage } = this.#desk
+    const rest = world.cluster.hosts.filter((host) => host !== alone).map(({ name }) => name)
+    return stage.faults.network.cut('isolate', () => between([alone.name], rest), ISOLATION_MS)
   }
 
   #change(change: Change, through: Host | undefined = this.#desk.anyServing()): Promise<MembersOutcome | null> {

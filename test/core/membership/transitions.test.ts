@@ -212,3 +212,11 @@ test('however a cancellation races the join of the replacement, all members agre
     { numRuns: 500 },
   )
 })
+
+test('a member that acknowledged a set before a cancellation emptied it can begin the next change', () => {
+  const before = formed('a', 'b', 'c', 'd')
+  const begun = before.propose('b', { type: 'leave', name: 'c', replacement: 'd' }).acknowledge('b')
+  const emptied = begun.merge(before.cancel('a', 'c', 0))
+  expect([begun.step, emptied.step]).toEqual(['streaming', 'committed'])
+  expect(emptied.propose('b', set(2))).toMatchObject({ step: 'streaming', waitingFor: ['a', 'b', 'c', 'd'] })
+})

@@ -168,7 +168,47 @@ test('a bucket with w=1 that is created while a removal streams does not hold it
   await cluster.time.runFor(20)
   expect((await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { w: 'one' }))).type).toBe('ok')
   expect(namesAt(r0)).toContain(r2.name)
+  await scenario.kill(r0)
+  cluster.start(cluster.add())
+  await scenario.restart(r0)
   await scenario.until(() => !namesAt(r0).includes(r2.name))
+})
+
+test('the force of a replacement ends on all members, also on those that missed the return', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { n: 1 } })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.kill(r2)
+  await ask(scenario, r0, replacementOf(r2, true))
+  await scenario.kill(r1)
+  await scenario.restart(r2)
+  const stored = []
+  for (const key of KEYS) if ((await scenario.put(r0, key, { sloppy: false }, key)).type === 'stored') stored.push(key)
+  expect(scenario.records(r2)).toBeGreaterThan(0)
+  await scenario.kill(r2)
+  await scenario.restart(r1)
+  cluster.start(cluster.add())
+  await cluster.time.runFor(10_000)
+  cluster.start(r2)
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+  for (const key of stored) expect(await scenario.shows(r0, {}, key)).toEqual([key])
+})
+
+test('a forced removal that sets off an unforced one waits for the member that may have the last copy', async () => {
+  const scenario = await Scenario.begin({ repairOptions: { handoff: false } })
+  const { r0, r1, r2, f, cluster } = scenario
+  await scenario.kill(r2)
+  await ask(scenario, r0, { ...replacementOf(r2), replacement: 'spare' })
+  await scenario.restart(r2)
+  await scenario.kill(r1)
+  await scenario.write(r0, 'paid', { sloppy: false })
+  await scenario.kill(r0, r2)
+  cluster.destroy(r0)
+  await scenario.restart(r1)
+  expect((await ask(scenario, f, { type: 'remove', name: r0.name, isForced: true })).type).toBe('ok')
+  await cluster.time.runFor(10_000)
+  cluster.start(r2)
+  await scenario.until(() => namesAt(f).length === 3)
+  expect(await scenario.shows(f)).toEqual(['paid'])
 })
 
 test('a cancelled replacement stays cancelled through restarts, and can be requested again', async () => {

@@ -114,6 +114,46 @@ test.each([4, 3])(
   },
 )
 
+test.each([4, 3])('at feature level %i, one of two simultaneous creations in different modes fails', async (level) => {
+  for (let apartMs = 0; apartMs < 3; apartMs += 0.25) {
+    const scenario = await Scenario.begin({ nodes: 3 })
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.kill(r1)
+    configure(r1, { featureLevel: level })
+    await scenario.restart(r1)
+    const first = nodeOf(r2).putBucket('kitchen', { ttlJitter: 0.5 }, isMissing)
+    await cluster.time.runFor(apartMs)
+    const second = nodeOf(r0).putBucket('kitchen', { conflict: 'lww' }, isMissing)
+    const outcomes = await cluster.time.runToCompletion(Promise.all([first, second]))
+    expect(outcomes.map(({ type }) => type).sort()).toEqual(['ok', 'precondition-failed'])
+  }
+})
+
+test('after w is lowered on a node that is cut off, its writes are strict only once the others know', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
+  const { r0, r2, cluster } = scenario
+  const guaranteeAt = async (host: typeof r0) => (await scenario.put(host, 'paid')).receipt.guarantee
+  await scenario.cutOff(r2)
+  expect((await cluster.time.runToCompletion(nodeOf(r2).putBucket('kitchen', { w: 'one', r: 'all' }))).type).toBe('ok')
+  expect(await guaranteeAt(r2)).toBe('eventual')
+  await scenario.kill(r2)
+  await scenario.restartAlone(r2)
+  expect(await guaranteeAt(r2)).toBe('eventual')
+  await scenario.reunite()
+  await cluster.time.runFor(2000)
+  expect([await guaranteeAt(r2), await guaranteeAt(r0)]).toEqual(['strict', 'strict'])
+})
+
+test('in a healthy cluster, a lower w gives strict writes through every node at once', async () => {
+  const scenario = await Scenario.begin({ bucket: { conflict: 'lww' } })
+  const { r0, cluster } = scenario
+  await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { w: 'one', r: 'all' }))
+  const writes = await cluster.time.runToCompletion(
+    Promise.all(cluster.hosts.map((host) => scenario.beginPut(host, 'paid', {}, host.name))),
+  )
+  expect(new Set(writes.map(({ receipt }) => receipt.guarantee))).toEqual(new Set(['strict']))
+})
+
 test('wherever a cut interrupts a creation in the default mode, at most one of two succeeds', async () => {
   const firstOutcomes = new Set<string>()
   for (let cutAfterMs = 0; cutAfterMs < 8; cutAfterMs += 0.4) {
