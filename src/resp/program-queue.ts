@@ -75,12 +75,12 @@ export class ProgramQueue {
       if (this.#lua?.isUsable() === false) await this.#lua.load()
       if (this.#slowScripts.size > 0) this.#moveBack((owner) => this.#slowScripts.has(scriptHashOf(owner)))
       const startedAt = performance.now()
-      const ended = this.#tasks.splice(0, this.#runSlice())
+      const at = this.#runSlice()
+      const { owner: last, stepsDone } = this.#tasks[at] as Task
+      const ended = this.#tasks.splice(0, stepsDone > 0 ? at + 1 : at)
       const endedAt = performance.now()
       this.#restsUntil = endedAt + restAfter(endedAt - startedAt)
-      for (const { resolve, stepsDone } of ended) resolve(stepsDone)
-      const last = ended.at(-1)?.owner
-      if (last === undefined) continue
+      for (const task of ended) task.resolve(task.stepsDone)
       if (last === this.#tasks[0]?.owner) this.#moveBack((owner) => owner === last)
       const wasSlow = last.script !== null && this.#restsUntil > endedAt
       if (wasSlow && this.#slowScripts.size < SCRIPTS_MAX) this.#slowScripts.add(scriptHashOf(last))
@@ -93,7 +93,7 @@ export class ProgramQueue {
     this.#tasks = front.concat(back)
   }
 
-  /** Returns the number of tasks that have run a step. */
+  /** Returns the index of the task in which the slice has ended. All earlier ones are done. */
   #runSlice(): number {
     const tasks = this.#tasks
     const [endsAt, usage] = [performance.now() + SLICE_MS, process.threadCpuUsage()]
@@ -121,7 +121,7 @@ export class ProgramQueue {
       if (task !== undefined && !(wasStarved && task.retries++ < RETRIES_MAX))
         task.work(task.stepsDone++, isTimeout ? TOO_SLOW : errorOf(error))
     }
-    return (tasks[at]?.stepsDone ?? 0) > 0 ? at + 1 : at
+    return Math.min(at, tasks.length - 1)
   }
 
   /** Throws if `slice` takes too long. */

@@ -96,6 +96,20 @@ it('runs other scripts before one that has just been slow', async () => {
   expect(log).toEqual(['slow', 'quick', 'slow', 'slow'])
 })
 
+it('does not take a script for slow because the one after it was stopped and is tried again', async () => {
+  const { log, work } = workLog()
+  const queue = new ProgramQueue(LUA)
+  const quick = (): Promise<number> => queue.run({ script: Buffer.from('quick') }, 1, () => work('quick', 0))
+  const starved = (): Promise<number> =>
+    queue.run({ script: Buffer.from('starved') }, 1, (_step, stop) => {
+      if (stop !== null) return
+      work('starved', LONG_SLICE_MS)
+      throw Object.assign(new Error('timed out'), { code: 'ERR_SCRIPT_EXECUTION_TIMEOUT' })
+    })
+  await Promise.all([quick().then(quick), starved()])
+  expect(log.slice(0, 3)).toEqual(['quick', 'starved', 'quick'])
+})
+
 it('runs a command on one key while transactions wait', async () => {
   const { log, work } = workLog()
   const exists = vi.spyOn(COMMANDS.get('exists') as KeyCommand, 'plan')
