@@ -8,10 +8,7 @@ const EDITS: Readonly<Record<string, Edit | readonly Edit[]>> = {
     'isCoverWithout(ring, settings, absent)',
     '2 * absent.length < ring.members.length',
   ),
-  'creation-keeps-generation': [
-    edit('cluster/bucket-registry.ts', 'base.generation + 1', 'base.generation'),
-    edit('cluster/bucket-promises.ts', 'return rollover ?', 'return rollover && !rollover.isCreation ?'),
-  ],
+  'creation-keeps-generation': edit('cluster/bucket-registry.ts', 'base.generation + 1', 'base.generation'),
   'creation-does-not-pause': edit('cluster/bucket-promises.ts', '&& pausesBucket(promise)', '&& !promise.rollover'),
   'deletion-without-promises': edit('cluster/bucket-deletion.ts', '  if (isRollover) {', '  if (false) {'),
   'answers-before-cover-has-it': edit('cluster/bucket-deletion.ts', 'await peers.spreadTable(absent)', 'absent'),

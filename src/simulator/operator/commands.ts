@@ -12,7 +12,7 @@ const HOSTS_MAX = 6
 const TIDYING_ROUNDS_MAX = 60
 const ISOLATION_MS = 4000
 const POLL_MS = 0.5
-const PROPOSAL_MS_MAX = 2000
+const AMBUSH_MS_MAX = 1000
 
 /** In these buckets, a strict write can be on a single member. */
 const FRAGILE: readonly Partial<BucketSettings>[] = [{ n: 1 }, { w: 'one', r: 'all' }]
@@ -112,13 +112,16 @@ export class CarelessOperator {
     const host = random.shuffle([...this.#stopped])[0] ?? desk.anyServing()
     if (!host) return
     if (!this.#stopped.has(host) && random.chance(0.8)) await this.#stop(host)
-    const replacement = random.chance(0.6) && { replacement: this.#promiseHost().name }
+    const replacement = random.chance(0.5) && { replacement: this.#promiseHost().name }
     const removal: Change = { type: 'remove', name: host.name, isForced: false, ...replacement }
-    await (random.chance(0.4) ? this.#changeUnheard(removal) : this.#change(removal))
-    if (random.chance(0.3)) return
+    const through = desk.anyServing()
+    if (!through) return
+    await (random.chance(0.5) ? this.#changeUnheard(removal, through) : this.#change(removal, through))
+    if (random.chance(0.2)) return
     await this.#start(host)
     await this.#createBucket()
-    if (random.chance(0.5)) await this.#stop(host)
+    if (random.chance(0.7)) await this.#stop(host)
+    if (this.#stopped.has(through)) await this.#start(through)
   }
 
   async #replace(): Promise<void> {
@@ -200,7 +203,13 @@ export class CarelessOperator {
       await desk.write(bucket, alone)
     }
     const isCutFirst = random.chance(0.5)
-    const healed = desk.wait(isCutFirst ? 0 : random.exponential(10)).then(() => this.#isolate(alone))
+    const isUnderWay = (): boolean => {
+      const buckets = alone.node?.components?.buckets
+      return !buckets || buckets.configured.has(bucket) || buckets.promises.open.get(bucket)?.isDecided === true
+    }
+    const midway = (): Promise<void> =>
+      random.chance(0.3) ? desk.wait(random.exponential(5)) : this.#ambush(isUnderWay)
+    const healed = isCutFirst ? this.#isolate(alone) : midway().then(() => this.#isolate(alone))
     const first = desk.wait(isCutFirst ? DETECTION_MS : 0).then(createAlone)
     await desk.wait(1.5 * DETECTION_MS)
     await desk.create(other, bucket, random.pick(STURDY))
@@ -222,10 +231,10 @@ export class CarelessOperator {
     await healed
   }
 
-  #isolate(alone: Host): Promise<void> {
+  #isolate(alone: Host, durationMs: number = ISOLATION_MS): Promise<void> {
     const { world, stage } = this.#desk
     const rest = world.cluster.hosts.filter((host) => host !== alone).map(({ name }) => name)
-    return stage.faults.network.cut('isolate', () => between([alone.name], rest), ISOLATION_MS)
+    return stage.faults.network.cut('isolate', () => between([alone.name], rest), durationMs)
   }
 
   #change(change: Change, through: Host | undefined = this.#desk.anyServing()): Promise<MembersOutcome | null> {
@@ -234,16 +243,18 @@ export class CarelessOperator {
   }
 
   /** The node that takes the request stops before it has told the others, and tells them only when it returns. */
-  async #changeUnheard(removal: Change): Promise<void> {
-    const desk = this.#desk
-    const through = desk.anyServing()
-    if (!through) return
-    let isAnswered = false
-    const answered = this.#change(removal, through).finally(() => (isAnswered = true))
-    const isProposed = (): boolean => transitionsAt(through)?.removed.has(removal.name) === true
-    for (let leftMs = PROPOSAL_MS_MAX; leftMs > 0 && !isAnswered && !isProposed(); leftMs -= POLL_MS)
-      await desk.wait(POLL_MS)
-    if (isProposed()) await this.#stop(through)
+  async #changeUnheard(removal: Change, through: Host): Promise<void> {
+    const proposed = Promise.withResolvers<boolean>()
+    through.node?.components?.membership.onChange(() => {
+      if (transitionsAt(through)?.removed.has(removal.name)) proposed.resolve(true)
+    })
+    const answered = this.#change(removal, through).then(() => proposed.resolve(false))
+    if (await proposed.promise) await Promise.all([this.#isolate(through, DETECTION_MS), this.#stop(through)])
     await answered
+  }
+
+  /** Resolves so soon after the condition holds that a message sent at that moment is usually still on its way. */
+  async #ambush(condition: () => boolean): Promise<void> {
+    for (let leftMs = AMBUSH_MS_MAX; leftMs > 0 && !condition(); leftMs -= POLL_MS) await this.#desk.wait(POLL_MS)
   }
 }

@@ -40,7 +40,7 @@ export async function superviseOldCopy(desk: OperatorDesk): Promise<void> {
     // A fresh copy knows nothing of its refusal, so it needs one running peer (E2).
     const isRestored = random.chance(0.4)
     if (isRestored) restore()
-    stopped = random.shuffle(peers).slice(0, random.integer(0, isRestored ? peers.length : peers.length + 1))
+    stopped = random.shuffle(peers).slice(0, isRestored ? peers.length - 1 : random.integer(0, peers.length + 1))
   }
   cluster.crash(host, 'reset', true)
   host.disk.wipe()
