@@ -48,5 +48,5 @@ test('peer frames, batches, Redis commands and the client keep the mark', () => 
   const program = { key: marked, words: [], mayWrite: true, mayAddKeys: false }
   expect(decodeProgram(programStep(program).content?.bytes ?? Buffer.of())).toEqual(program)
   expect(decodeReply(packReply(marked))).toBe(marked)
-  expect(codecOf('msgpack').decode(packr.pack(marked))).toBe(marked)
+  expect(codecOf('msgpack').decode(packr.pack(marked), { contentType: 'application/msgpack' })).toBe(marked)
 })
