@@ -13,9 +13,10 @@
 // - The member of a forced replacement has *returned*. The operator forced it for a member that was gone, so the force
 //   no longer counts.
 
-import { type Change, textOf } from '../core/membership/changes.ts'
+import { type Change, type MemberRemoval, textOf } from '../core/membership/changes.ts'
 import type { Transitions } from '../core/membership/transitions.ts'
 import { holdersOfOnlyCopies } from '../core/quorum/cover.ts'
+import type { Ring } from '../core/ring/ring.ts'
 import { reportIfBug } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
@@ -102,7 +103,7 @@ export class RemovedMembers {
 
   /** Call whenever the member table changes, and periodically. */
   async check(): Promise<void> {
-    const { membership, buckets } = this.#deps
+    const { membership } = this.#deps
     const before = membership.table?.transitions
     if (!before || this.awaited.length === 0 || this.#isChecking) return
     this.#isChecking = true
@@ -110,10 +111,26 @@ export class RemovedMembers {
     const { ring, table } = membership
     if (!hasHeardAll || !ring || table?.transitions.digest !== before.digest) return
     const { transitions } = table
-    const forced = transitions.removals.filter((change) => this.isForced(change)).map(({ name }) => name)
-    const holders = holdersOfOnlyCopies(ring, buckets.settingsInUse, removedRingMembers(transitions))
-    this.#needed = holders.filter((name) => !forced.includes(name))
+    this.#needed = this.#holdersAmongUnforced(ring, transitions)
     for (const name of this.awaited) if (!this.#needed.includes(name)) this.#addNote(passNote(transitions, name))
+  }
+
+  /**
+   * An operator who forces a removal accepts the loss of what it shares with the removals that are under way. That does
+   * not extend to a pending replacement which it merely sets off.
+   */
+  #holdersAmongUnforced(ring: Ring, transitions: Transitions): readonly string[] {
+    const { settingsInUse } = this.#deps.buckets
+    const removalsOf = (name: string): readonly MemberRemoval[] =>
+      transitions.removals.filter((one) => one.name === name)
+    const removed = removedRingMembers(transitions)
+    const unforced = removed.filter((name) => !removalsOf(name).some((change) => this.isForced(change)))
+    const amongUnforced = holdersOfOnlyCopies(ring, settingsInUse, unforced)
+    const amongAll = holdersOfOnlyCopies(ring, settingsInUse, removed)
+    return unforced.filter((name) => {
+      const isReplaced = removalsOf(name).every(({ replacement }) => replacement !== undefined)
+      return (isReplaced ? amongAll : amongUnforced).includes(name)
+    })
   }
 
   /**
