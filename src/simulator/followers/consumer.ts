@@ -118,6 +118,27 @@ export class Consumer {
     // Only anti-entropy ends a resync, and until then such a bucket may have no strict reads.
     const isResyncing = cluster.hosts.some(({ node }) => node?.components?.resync.isActive)
     if (isResyncing && this.#bucket.settings.durability === 'memory' && !plan.repairOptions.antiEntropy) return false
+    if (!(await this.#catchUp(until))) return false
+    const { copy, isPartial } = this.#position
+    const stored = isPartial ? [] : access.keysOf(this.#bucket).filter((key) => this.#selects(key))
+    const keys = [...new Set([...stored, ...copy.states.keys()])]
+    const reads = await Promise.all(
+      keys.map(async (key) => ({ key, read: await access.readStrictly(this.#bucket, key) })),
+    )
+    // Without anti-entropy, a failed write can rest on one replica until these very reads repair the others. Only then
+    // does the feed owe it.
+    const isBehind = reads.some(({ key, read }) => read && copy.differs(key, read, false))
+    if (isBehind && !plan.repairOptions.antiEntropy && !(await this.#catchUp(until))) return false
+    for (const { key, read } of reads) {
+      if (read) tally(operations, 'feed key checked')
+      if (read && copy.differs(key, read, false)) copy.reportDifference(key, read)
+    }
+    return true
+  }
+
+  async #catchUp(until: number): Promise<boolean> {
+    const { cluster } = this.#world
+    const access = this.#access
     for (let ending = ''; ending !== 'silent' && ending !== 'caught up';) {
       // A feed cannot get past a key whose value is lost. The checkers of G21 decide whether that loss was allowed.
       if (ending === 'value-lost') return false
@@ -128,14 +149,6 @@ export class Consumer {
       if (ending !== '') await wait(cluster.time, ending === 'more' ? 10 : RETRY_MS)
       ending = await this.#poll(access.host(), access.random.pick([3, 100]), 0)
     }
-    const { copy, isPartial } = this.#position
-    const stored = isPartial ? [] : access.keysOf(this.#bucket).filter((key) => this.#selects(key))
-    const compare = async (key: string): Promise<void> => {
-      const read = await access.readStrictly(this.#bucket, key)
-      if (read) tally(operations, 'feed key checked')
-      if (read && copy.differs(key, read, false)) copy.reportDifference(key, read)
-    }
-    await Promise.all([...new Set([...stored, ...copy.states.keys()])].map(compare))
     return true
   }
 
