@@ -136,7 +136,8 @@ export function asResp2(reply: Extract<Reply, object>): string | readonly Reply[
   if (isArray(reply) || reply instanceof Uint8Array) return null
   if ('double' in reply) return reply.double
   if ('set' in reply) return reply.set
-  return 'pairs' in reply ? flatten(reply.pairs) : 'map' in reply ? flatten(reply.map) : null
+  if ('pairs' in reply) return flatten(reply.pairs)
+  return 'map' in reply ? flatten(reply.map) : null
 }
 
 /** `Array.prototype.flat` takes ten times as long. */

@@ -1,4 +1,4 @@
-// The script that chooses the project's Node, in a project of its own. A stand-in for npm delivers a binary that runs,
+// The script that chooses the project's Node, in a project of its own. A fake npm delivers a binary that runs,
 // one that does not, or none, and a preload gives the script the version and the platform of another user's Node.
 
 import { spawnSync } from 'node:child_process'
@@ -11,7 +11,7 @@ import { PROJECT } from '../../scripts/check/process.ts'
 const SCRIPT = 'scripts/build/project-node.js'
 const WINDOWS = "Quorate's server does not support Windows; run it in WSL or in Docker.\n"
 
-/** Shell commands for the stand-in. `$binary` is where npm would put the binary, and `$version` what was asked for. */
+/** Shell commands for the fake npm. `$binary` is where npm would put the binary, and `$version` what was asked for. */
 const DELIVERIES = {
   'a working binary': String.raw`printf '#!/bin/sh\necho %s\n' "$version" > "$binary"; chmod +x "$binary"`,
   // A binary for another C library fails in the same way, because its loader is missing.

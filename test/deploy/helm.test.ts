@@ -118,7 +118,7 @@ describe.skipIf(!HAS_HELM)('pods of the chart', { timeout: 600_000 }, () => {
     writeFileSync(join(folder, name, 'secret'), secret)
   }
 
-  /** Runs the page's commands with stand-ins for its tools, and returns the options of each `deploy`. */
+  /** Runs the page's commands with fakes of its tools, and returns the options of each `deploy`. */
   function deploymentsOf(heading: string, folder: string): string[][] {
     const page = readFileSync(new URL('../../docs/operations/kubernetes.md', import.meta.url), 'utf8')
     const section = page.split('\n## ').find((text) => text.startsWith(heading)) ?? ''

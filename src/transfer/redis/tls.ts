@@ -25,7 +25,8 @@ export interface TlsSettings extends Pick<TlsCredentials, 'ca' | 'client'> {
 
 export function tlsSettingsOf(host: string, { ca, client, sourceNames, sharedName }: TlsCredentials): TlsSettings {
   // A proxy may route by the server name, so only a name that is meant for the source comes before the host.
-  const names = sourceNames ? [...sourceNames, host] : [host, ...(sharedName === undefined ? [] : [sharedName])]
+  const sharedNames = sharedName === undefined ? [] : [sharedName]
+  const names = sourceNames ? [...sourceNames, host] : [host, ...sharedNames]
   return { ca, client, names, serverName: names.find(isHostName) }
 }
 
