@@ -43,6 +43,7 @@ const PAST_VALIDATION = new Set([
   'update-unsupported',
   'bad-lease-token',
   'no-feed',
+  'no-replacement',
 ])
 
 it(

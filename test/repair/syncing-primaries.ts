@@ -32,6 +32,7 @@ export async function syncingPrimaries(
       ...deps,
       bootstrap,
       isClockRight: () => true,
+      awaitedRemoved: () => [],
       onHasAllData: () => Promise.resolve(),
     })
     const from = { name: primary.name, storage: primary.storageId }

@@ -306,8 +306,9 @@ describe('the sandbox', () => {
     const replies = await Promise.all(clients.map((client) => client.send('EVAL', 'while true do end', 0)))
     expect(replies).toEqual(clients.map(() => matching(/stopped after/)))
     // Timers run between any two loops, so each loop is a delay of its own instead of a part of one long delay.
+    // A sample can start up to 100 ms before its loop of 260 ms.
     const { bounds, counts } = windowOf(delaysBefore, await timerDelays())
-    const long = counts.slice(bounds.findIndex((seconds) => seconds > 0.2))
+    const long = counts.slice(bounds.findIndex((seconds) => seconds > 0.15))
     expect(long.reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(clients.length)
     expect(lostLinks()).toEqual(lostBefore)
   })

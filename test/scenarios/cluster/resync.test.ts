@@ -164,7 +164,8 @@ test('a member that is down delays only the partitions that it shares', async ()
   await scenario.restartAlone(r0)
   await scenario.until(() => awaited(r0).length === 1, 2000)
   await scenario.kill(r1)
-  expect(await scenario.put(r0, 'new', { context: 'latest' })).toMatchObject(strict('stored'))
+  // A fallback could answer before the other primary replica.
+  expect(await scenario.put(r0, 'new', { context: 'latest', sloppy: false })).toMatchObject(strict('stored'))
 })
 
 test('a coordinator of feature level 1 does not count a resyncing replica', async () => {

@@ -274,11 +274,13 @@ describe('a touch that has read the value', () => {
     ['long after the others could have purged it', 120_000],
   ])('and reached one replica does not revive it after a strict read missed it %s (G15)', async (_when, waitMs) => {
     const scenario = await lww()
-    const { r0, r2, f, cluster } = scenario
+    const { r0, r1, r2, f, cluster } = scenario
     await scenario.write(r0, 'tea', { w: 'all', ttlMs: 40_000 })
     // Every replica learns that the others have the value.
     await cluster.time.runFor(30_000)
     const touch = await delayedTouch(scenario, f, HOUR_MS)
+    // Anti-entropy must not spread the touch before its replica stops.
+    for (const { name } of [r0, r1]) cluster.network.cut(r2.name, name)
     touch.release(r2)
     await cluster.time.runFor(20)
     await scenario.kill(r2, f)

@@ -54,6 +54,7 @@ export interface Components {
     ring: Ring | null
     waitingFor: string | null
     leaving: string[]
+    peers: { name: string }[]
     table: { transitions: { step: string; digest: string } }
   }
   links: {
@@ -238,7 +239,13 @@ async function equip(host: Host, cluster: SimulatedCluster, ring: Ring, disks: b
     bootstrap,
     indexes,
     replica,
-    membership: { ring, waitingFor: null, leaving: [], table: { transitions: { step: 'committed', digest: '' } } },
+    membership: {
+      ring,
+      waitingFor: null,
+      leaving: [],
+      peers: [],
+      table: { transitions: { step: 'committed', digest: '' } },
+    },
     links: { reachable: () => true, status: () => [] },
   }
   host.process = process

@@ -13,10 +13,13 @@ afterAll(() => rmSync(folder.path, { recursive: true, force: true }))
 
 /** Runs seed 1 in this process, where the simulator is already loaded and warm. */
 async function simulate(file: string): Promise<Ended> {
-  using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+  using stdout = vi.spyOn(process.stdout, 'write').mockImplementation((_text, done: unknown) => {
+    if (typeof done === 'function') queueMicrotask(done as () => void)
+    return true
+  })
   using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   const status = await simulateMerge(file, { from: 1, count: 1 }, process)
-  return { status, stdout: stdout.mock.calls.join(''), stderr: stderr.mock.calls.join('') }
+  return { status, stdout: stdout.mock.calls.map(([text]) => text).join(''), stderr: stderr.mock.calls.join('') }
 }
 
 function fileWith(source: string): string {
