@@ -177,9 +177,12 @@ export async function readUnderCurrentSettings(
     const found = await read(deps, question(plan), mustInclude, explanation, begun)
     const again = planAgain(plan, deps.clusterView())
     if (again === plan || round === CHANGES_MAX) return { plan, found }
+    const isOutOfTime = deps.clock.monotonic() + ROUND_MS_MIN >= plan.deadlineAt
+    // A round without time would only hide the cause behind a missing quorum.
+    if (found.type === 'context-not-reached' && isOutOfTime) return { plan, found }
     // Without time for another round, an answer from enough replicas is better than a failure, but it is not strict.
     const isEnough = again.r <= plan.r && FIXED_SETTINGS.every((name) => again.settings[name] === plan.settings[name])
-    if (found.type === 'read' && isEnough && deps.clock.monotonic() + ROUND_MS_MIN >= plan.deadlineAt)
+    if (found.type === 'read' && isEnough && isOutOfTime)
       return { plan, found: found.guarantee === 'strict' ? { ...found, guarantee: 'eventual' } : found }
     plan = again
   }

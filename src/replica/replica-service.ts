@@ -299,7 +299,8 @@ export class ReplicaService {
   /**
    * Whether a write belongs to an actor that is being retired. A client's write under such an actor was delayed in
    * transit and its coordinator has given up on it. Repair writes are still accepted, except for dots that are new to
-   * this replica while the primaries are establishing that they all have the actor's writes.
+   * this replica while the primaries are establishing that they all have the actor's writes. A bootstrapping replica
+   * takes those too, because no sync with it counts for that before it is complete.
    */
   #isTooLate(
     { partition }: KeyName,
@@ -311,7 +312,8 @@ export class ReplicaService {
       if (epochBounds.written === NONE_RETIRED || dot.actor > epochBounds.written) continue
       if (intent === 'client') return true
       const isStabilizing = dot.actor <= epochBounds.delivered && dot.actor > epochBounds.retired
-      if (isStabilizing && !this.#storage.clockOf(partition).has(dot)) return true
+      const isUnseen = isStabilizing && !this.#storage.clockOf(partition).has(dot)
+      if (isUnseen && !this.#replica.isBootstrapping(partition)) return true
     }
     return false
   }

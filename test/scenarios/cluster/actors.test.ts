@@ -88,7 +88,7 @@ test('a joining node and a wiped node both receive the data of retired actors', 
     for (let i = 0; i < 5; i++) expect(await scenario.shows(host, {}, `key ${i}`)).toEqual([`value ${i}`])
 })
 
-test("a rebuilding primary that lacks a retired actor's write does not make its retry strict", async () => {
+test("a rebuilding primary takes the retry of a retired actor's write, but does not make it strict", async () => {
   const timings = { epochMsMin: 2000 }
   const scenario = await Scenario.begin({ nodes: 3, partitions: 1, limits: { endedActorsMax: -1000 }, timings })
   const { cluster, r0, r1, r2 } = scenario
@@ -98,13 +98,13 @@ test("a rebuilding primary that lacks a retired actor's write does not make its 
   const context = await scenario.write(r0, 'tea', once)
   await untilEpoch(1)
   await scenario.write(r0, 'coffee', { context })
-  // Now the second write is too old for a replica that lacks it to accept it with the retry.
+  // Now the second write is too old for a complete replica that lacks it to accept it with the retry.
   await untilEpoch(4)
   await scenario.kill(r1, r2)
   r1.disk.wipe()
   await scenario.restart(r1)
   const retried = await scenario.put(r0, 'tea', once)
-  expect(retried).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual', durable: 1 } })
+  expect(retried).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual', durable: 2 } })
   await scenario.restart(r2)
   expect(await scenario.put(r0, 'tea', once)).toMatchObject({ type: 'stored', receipt: { guarantee: 'strict' } })
   expect(await scenario.shows(r0)).toEqual(['coffee'])
