@@ -300,7 +300,7 @@ export class Membership {
     const { name, weight, zone } = joiningNode
     const change = { type: 'join', name, weight, zone } as const
     const me = this.#self.name
-    const isDue = (table: MemberTable): boolean => !table.member(name) && table.transitions.mayPropose(me)
+    const isDue = (table: MemberTable): boolean => !table.member(name) && this.#isHeard(table)
     const invite = (table: MemberTable): MemberTable => this.#withZones(table.invite(me, joiningNode, change), change)
     this.#proposeUnlessHeld(change, (table) => (isDue(table) ? invite(table) : table)).catch(reportIfBug)
   }
@@ -345,7 +345,12 @@ export class Membership {
     const areInReach = participants.every(
       (name) => name === me || name === change.name || removed.has(name) || this.#deps.linkedStorageOf(name) !== null,
     )
-    return transitions.mayPropose(me) ? table.moved(transitions.propose(me, change, areInReach)) : table
+    return this.#isHeard(table) ? table.moved(transitions.propose(me, change, areInReach)) : table
+  }
+
+  /** Whether the others would take a proposal of this node. They ignore the table of a member that is being removed. */
+  #isHeard({ transitions }: MemberTable): boolean {
+    return transitions.mayPropose(this.#self.name) && !transitions.isBeingRemoved(this.#self.name)
   }
 
   #withZones(table: MemberTable, change: Change): MemberTable {

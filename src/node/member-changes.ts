@@ -167,7 +167,16 @@ function unforced(change: Change): Change {
  * Returns a member that would stay in the ring although a change removes it or lets it leave, or null if there is none.
  */
 export function memberThatMustStay(table: MemberTable, changes: readonly Change[]): string | null {
-  const { next, changes: inProgress, layouts } = table.transitions
+  const { transitions } = table
+  const { next, changes: inProgress, layouts } = transitions
+  // A joining node that died before it had its data can always be removed, or the change would wait for ever. If all ring
+  // members were to leave, one of them then stays.
+  const removesJoiningNode = ({ type, name }: Change): boolean =>
+    type === 'remove' &&
+    transitions.step === 'streaming' &&
+    !transitions.mayPropose(name) &&
+    !transitions.hasAllData(name)
+  if (changes.every(removesJoiningNode)) return null
   // Whether a member may be removed depends on which others are removed with it.
   const [now, all] = [layouts.at(-1) ?? next, [...inProgress, ...withReplacements(table, changes)]]
   const { ringMembers } = layoutAfter(now, all)

@@ -246,6 +246,8 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotServing()
     const { table } = this.#opened().membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
+    if (isMade && table.transitions.isBeingRemoved(this.name))
+      return { type: 'not-serving', detail: 'this node is being removed: ask another member' }
     const outcome = await guardedChange(this.#opened(), this.#options, table, changes, isMade)
     return outcome ?? this.changeMembers(changes, isMade)
   }

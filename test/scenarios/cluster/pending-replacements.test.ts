@@ -285,3 +285,27 @@ test.each([0, 60, 120, 180, 240, 300, 360, 420])(
     expect(type).toBe(namesAt(spare).includes(r2.name) ? 'cancelled' : 'replacement-begun')
   },
 )
+
+test('a replacement that dies while it joins can be removed, although the only member was to leave', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.write(r0, 'kept')
+  for (const { name } of [r1, r2]) await ask(scenario, r0, { type: 'leave', name })
+  await scenario.until(() => cluster.hosts.length === 1 && !cluster.isChanging)
+  await ask(scenario, r0, { type: 'leave', name: r0.name, replacement: SPARE })
+  const spare = cluster.add()
+  cluster.start(spare)
+  await scenario.until(() => nodeOf(r0).cluster().change !== null)
+  cluster.destroy(spare)
+  expect((await ask(scenario, r0, { type: 'remove', name: SPARE, isForced: false })).type).toBe('ok')
+  await scenario.until(() => !cluster.isChanging)
+  expect([namesAt(r0), await scenario.shows(r0)]).toEqual([[r0.name], ['kept']])
+})
+
+test('a member that is being removed takes no request for a change, which the others would ignore', async () => {
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { r0, r2 } = scenario
+  await ask(scenario, r0, { type: 'remove', name: r2.name, isForced: false })
+  await scenario.until(() => nodeOf(r2).cluster().change !== null)
+  expect(await ask(scenario, r2, weightOf(r0))).toMatchObject({ type: 'not-serving' })
+})
