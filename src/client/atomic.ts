@@ -42,7 +42,8 @@ export class WriteAttempts {
   /** Gives the operation its idempotency key and its age. Throws if another attempt would not be safe. */
   prepare(): void {
     const operation = this.#operation
-    const isAtomic = this.#settings.known(operation.bucket)?.isAtomic === true
+    // A bucket that only its first write makes atomic does not look atomic before that.
+    const isAtomic = operation.expectConflict === 'atomic' || this.#settings.known(operation.bucket)?.isAtomic === true
     if (!this.#call.isInDoubt) {
       if (isAtomic && this.#lacksKey) operation.idempotencyKey = randomUUID()
       this.#isRemembered = isAtomic && operation.idempotencyKey !== undefined

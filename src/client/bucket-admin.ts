@@ -20,6 +20,9 @@ import type {
 
 const WAIT = ['timeout', 'signal']
 
+/** Returns null if the bucket can be cleared at once. */
+export type BeforeClear = (options: WaitOptions) => Promise<void> | null
+
 export async function createBucket(
   session: Session,
   name: string,
@@ -47,7 +50,7 @@ export async function createBucket(
       existing = await session.json(call, () => ({ method: 'GET', path }))
     }
     checkAgainstExisting(name, settings, existing)
-    session.warnings.settingsKept(name, unappliedSettings(settings, existing))
+    session.warnings.settingsKept(name, unappliedSettings(settings, existing), 'keepExisting')
     return existing
   }
 
@@ -96,12 +99,16 @@ export async function clearBucket(
   name: string,
   given: DeleteBucketOptions,
   timeout: Duration | undefined,
+  beforeClear: BeforeClear | undefined,
 ): Promise<void> {
   const { query, options } = beforeWrite(() => splitQuery(given))
   const what = `clearing bucket ${shown(name)}`
   const request = { method: 'POST', path: `${checkedPath(name)}/clear${query}` } as const
+  const wait = { ...options, timeout: options.timeout ?? timeout }
+  const preparing = beforeClear?.(wait)
+  if (preparing) await preparing
   try {
-    await ask(session, what, request, { ...options, timeout: options.timeout ?? timeout })
+    await ask(session, what, request, wait)
   } catch (error) {
     if (!(error instanceof QuorateError && (error.status === 404 || error.status === 405))) throw error
     const details = { outcome: error.outcome, cause: error }

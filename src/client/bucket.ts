@@ -2,7 +2,7 @@
 // the result.
 
 import { randomUUID } from 'node:crypto'
-import type { Bucket, Lock, Transaction } from './api.ts'
+import type { Bucket, Lock, Transaction } from './bucket-api.ts'
 import {
   beforeWrite,
   checkFlag,
@@ -20,7 +20,7 @@ import {
   ttlMsOf,
   waitMsOf,
 } from './arguments.ts'
-import { clearBucket } from './bucket-admin.ts'
+import { type BeforeClear, clearBucket } from './bucket-admin.ts'
 import type { Call } from './call.ts'
 import type { Computations } from './computations.ts'
 import { keyId } from './context-memory.ts'
@@ -100,8 +100,16 @@ export class BucketHandle<T> implements Bucket<T> {
   readonly #locks: Locks
   readonly #defaults: BucketOptions<T>
   readonly #values: Values<T>
+  readonly #beforeClear: BeforeClear | undefined
 
-  constructor(session: Session, computations: Computations, locks: Locks, name: string, options: BucketOptions<T>) {
+  constructor(
+    session: Session,
+    computations: Computations,
+    locks: Locks,
+    name: string,
+    options: BucketOptions<T>,
+    beforeClear?: BeforeClear,
+  ) {
     checkName('bucket', name)
     checkOptions(options, BUCKET)
     checkQuorum(options)
@@ -115,6 +123,7 @@ export class BucketHandle<T> implements Bucket<T> {
     this.#locks = locks
     this.#defaults = { ...options }
     this.#values = new Values(name, options)
+    this.#beforeClear = beforeClear
   }
 
   async get(key: string, options: GetOptions = {}): Promise<T | undefined> {
@@ -326,7 +335,7 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   clear(options: DeleteBucketOptions = {}): Promise<void> {
-    const cleared = clearBucket(this.#session, this.name, options, this.#defaults.timeout)
+    const cleared = clearBucket(this.#session, this.name, options, this.#defaults.timeout, this.#beforeClear)
     return cleared.finally(() => this.#computations.detachBucket(this.name))
   }
 

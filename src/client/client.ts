@@ -1,6 +1,6 @@
 // Creates clients, and implements the calls that concern no single key.
 
-import type { Bucket, Client } from './api.ts'
+import type { Client } from './api.ts'
 import {
   baseUrlsOf,
   checkFlag,
@@ -12,6 +12,7 @@ import {
   shown,
 } from './arguments.ts'
 import { bucketSettings, createBucket, deleteBucket, listBuckets } from './bucket-admin.ts'
+import type { Bucket } from './bucket-api.ts'
 import { BucketHandle } from './bucket.ts'
 import type { Call } from './call.ts'
 import { Computations } from './computations.ts'
@@ -26,6 +27,7 @@ import {
   queryText,
 } from './http.ts'
 import { Locks } from './locks.ts'
+import { type AnyOpenOptions, BucketOpening, type Opener } from './opening.ts'
 import { withRetries } from './retry.ts'
 import { Session } from './session.ts'
 import { clock } from './time.ts'
@@ -114,6 +116,50 @@ class ClusterClient implements Client {
 
   bucket<T>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
     return new BucketHandle(this.#session, this.#computations, this.#locks, name, options)
+  }
+
+  atomic<T>(name: string, options: AnyOpenOptions<T> = {}): Promise<Bucket<T>> {
+    return this.#open('atomic', name, options)
+  }
+
+  siblings<T>(name: string, options: AnyOpenOptions<T> = {}): Promise<Bucket<T>> {
+    return this.#open('siblings', name, options)
+  }
+
+  lww<T>(name: string, options: AnyOpenOptions<T> = {}): Promise<Bucket<T>> {
+    return this.#open('lww', name, options)
+  }
+
+  cache<T>(name: string, options: AnyOpenOptions<T> = {}): Promise<Bucket<T>> {
+    return this.#open('cache', name, options)
+  }
+
+  counters<T>(name: string, options: AnyOpenOptions<T> = {}): Promise<Bucket<T>> {
+    return this.#open('counters', name, options)
+  }
+
+  sets<T>(name: string, options: AnyOpenOptions<T> = {}): Promise<Bucket<T>> {
+    return this.#open('sets', name, options)
+  }
+
+  maps<T>(name: string, options: AnyOpenOptions<T> = {}): Promise<Bucket<T>> {
+    return this.#open('maps', name, options)
+  }
+
+  async #open<T>(opener: Opener, name: string, options: AnyOpenOptions<T>): Promise<Bucket<T>> {
+    const opening = new BucketOpening(this.#session, opener, name, options)
+    const beforeClear = (wait: WaitOptions): Promise<void> | null => opening.beforeClear(wait)
+    // The handle checks its options, so a mistake in them creates no bucket.
+    const handle = new BucketHandle(
+      this.#session,
+      this.#computations,
+      this.#locks,
+      name,
+      opening.handleOptions,
+      beforeClear,
+    )
+    await opening.run()
+    return handle
   }
 
   createBucket(name: string, settings: BucketChanges = {}, options: CreateBucketOptions = {}): Promise<BucketSettings> {

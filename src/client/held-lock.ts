@@ -4,7 +4,7 @@
 // first attempt of the write that granted it, on the monotonic clock, and ends early by a margin for the nodes' clocks.
 // Renewals and the release are conditional on the ETag of this holder's write, so they never affect another holder.
 
-import type { Lock } from './api.ts'
+import type { Lock } from './bucket-api.ts'
 import { shownKey } from './arguments.ts'
 import { isConflict, LockLostError, messageOf, QuorateError } from './errors.ts'
 import type { Operation } from './operations.ts'

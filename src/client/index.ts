@@ -1,6 +1,7 @@
 // The entry point `quorate/client`.
 
-export type { Bucket, Client, Lock, Transaction } from './api.ts'
+export type { Client } from './api.ts'
+export type { Bucket, Lock, Transaction } from './bucket-api.ts'
 export { connect, createClient } from './client.ts'
 export {
   AbortError,
@@ -18,4 +19,5 @@ export {
   TimeoutError,
   UnavailableError,
 } from './errors.ts'
+export type * from './handles.ts'
 export type * from './types.ts'

@@ -22,7 +22,7 @@ const NODES_ASKED_MAX = 3
 /** The time allowed for an acknowledged write to reach the remaining replicas. */
 const REPLICATION_MS = 1000
 /** The time allowed for a node to hear of a bucket that was just created through another. */
-const SETTINGS_SPREAD_MS = 200
+export const SETTINGS_SPREAD_MS = 200
 
 /**
  * Returns a function to call with each failure. It returns true when the client should do without a context or quorum

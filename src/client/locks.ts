@@ -6,7 +6,7 @@
 
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
-import type { Lock } from './api.ts'
+import type { Lock } from './bucket-api.ts'
 import { shown, shownKey } from './arguments.ts'
 import type { Call } from './call.ts'
 import { QuorateError, TimeoutError, UnavailableError } from './errors.ts'

@@ -62,7 +62,7 @@ function valueOf(name: string, text: string): unknown {
 }
 
 /** Validates settings as a node would. They are not sent, because the bucket already exists. */
-export function checkAgainstExisting(bucket: string, settings: Fields, existing: Fields): void {
+export function checkSettingNames(settings: Fields, existing: Fields): void {
   const unknown = Object.keys(settings).find((name) => !SETTING_NAMES.includes(name) && !(name in existing))
   if (unknown !== undefined)
     throw invalid(`unknown setting ${shown(unknown)}; use any of: ttl, ${SETTING_NAMES.join(', ')}`, 'unknown-property')
@@ -72,6 +72,12 @@ export function checkAgainstExisting(bucket: string, settings: Fields, existing:
       `preset must be one of: ${[...SETTINGS_BY_PRESET.keys()].join(', ')} (got ${shown(preset)})`,
       'bad-body',
     )
+}
+
+/** Also refuses a fixed setting that differs from the bucket's. */
+export function checkAgainstExisting(bucket: string, settings: Fields, existing: Fields): void {
+  checkSettingNames(settings, existing)
+  const { preset } = settings
   const wanted = { ...SETTINGS_BY_PRESET.get(preset), ...settings }
   const actual = { ...OMITTED_SETTINGS, ...existing }
   const name = FIXED.find((one) => one in wanted && wanted[one] !== actual[one])

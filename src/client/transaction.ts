@@ -5,7 +5,7 @@
 // A function that only reads many busy keys might never pass that check. So after a failed check, the next run gets those
 // keys from one read-only transaction. If it reads no others and writes nothing, it has seen one instant and is done.
 
-import type { Transaction } from './api.ts'
+import type { Transaction } from './bucket-api.ts'
 import { beforeWrite, checkName, invalid, shown, shownKey } from './arguments.ts'
 import type { Call } from './call.ts'
 import { ConflictError, isConflict, QuorateError } from './errors.ts'
@@ -105,8 +105,8 @@ class Run<T> {
   #hasEnded = false
 
   readonly tx: Transaction<T> = {
-    get: (key) => this.#get(key),
-    getMany: async (keys) => {
+    get: (key: string) => this.#get(key),
+    getMany: async (keys: Iterable<string>) => {
       this.#checkOpen()
       return Promise.all(this.#bucket.keysOf(keys).map((key) => this.#get(key)))
     },

@@ -1,4 +1,4 @@
-// The options and results of the client's calls. `api.ts` has the calls themselves.
+// The options and results of the client's calls. `api.ts` and `bucket-api.ts` have the calls themselves.
 
 /** A number of replicas. */
 export type Level = number | 'one' | 'quorum' | 'all'
@@ -68,6 +68,8 @@ export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | '
   /** Calls with the same key count once. Default: a random one, which covers the call's own retries. */
   readonly idempotencyKey?: string | undefined
 }
+
+export interface TransactionOptions extends WaitOptions {}
 
 export type TransactionSetOptions = Omit<ValueOptions, keyof CallOptions>
 

@@ -23,10 +23,11 @@ export class Warnings {
     this.#warn('QUORATE_INEXACT_CONDITION', bucket, `is not atomic, so ${effect}; use a bucket with conflict=atomic`)
   }
 
-  settingsKept(bucket: string, differences: readonly string[]): void {
+  /** `keeper` is the option or the call that has left the settings alone. */
+  settingsKept(bucket: string, differences: readonly string[], keeper: string): void {
     if (differences.length === 0) return
     const advice = 'to change them, call createBucket without keepExisting'
-    this.#warn('QUORATE_SETTINGS_KEPT', bucket, `exists, so keepExisting leaves ${differences.join(', ')}; ${advice}`)
+    this.#warn('QUORATE_SETTINGS_KEPT', bucket, `exists, so ${keeper} leaves ${differences.join(', ')}; ${advice}`)
   }
 
   #warn(code: string, bucket: string, predicate: string): void {

@@ -3,7 +3,7 @@
 
 /** Uses every entry point and none of the frameworks. It compiles as an ES module and as CommonJS. */
 export const EVERY_ENTRY_POINT = `
-import { connect, QuorateError, type Entry } from 'quorate/client'
+import { connect, QuorateError, type Entry, type SiblingsBucket } from 'quorate/client'
 import { KeyvQuorate } from 'quorate/keyv'
 import { QuorateStore } from 'quorate/session'
 import { startCluster } from 'quorate/testing'
@@ -12,7 +12,7 @@ import quorateDriver from 'quorate/unstorage'
 async function main(): Promise<void> {
   await using cluster = await startCluster({ nodes: 1, execPath: process.argv[2] })
   await using db = await connect(cluster.urls)
-  const carts = db.bucket<string[]>('carts')
+  const carts: SiblingsBucket<string[]> = await db.siblings('carts')
   await carts.set('alice', ['client'])
   const entry: Entry<string[]> = await carts.getEntry('alice')
   const isOwnError = await carts.get('').catch((error: unknown) => error instanceof QuorateError)

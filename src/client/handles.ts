@@ -1,0 +1,146 @@
+// The handles that know their bucket's mode. At run time each is a `Bucket`; its type leaves out the calls that a node refuses
+// in that mode, and the options that have no effect there.
+
+import type { Bucket, Lock, Transaction } from './bucket-api.ts'
+import type {
+  BucketChanges,
+  BucketOptions,
+  CallOptions,
+  ChangeOptions,
+  DeleteOptions,
+  Duration,
+  Entry,
+  ListedEntry,
+  ListOptions,
+  LockOptions,
+  Page,
+  PageOptions,
+  SetOptions,
+  TransactionOptions,
+  UpdateOptions,
+  ValueOptions,
+  WaitOptions,
+  WriteResult,
+} from './types.ts'
+
+/** The calls of every mode. A function that takes this type accepts any handle. */
+export interface AnyBucket<T> extends Pick<
+  Bucket<T>,
+  | 'name'
+  | 'get'
+  | 'getEntry'
+  | 'has'
+  | 'getMany'
+  | 'delete'
+  | 'deleteMany'
+  | 'clear'
+  | 'keys'
+  | 'entries'
+  | 'page'
+  | 'watch'
+> {}
+
+/** Keeps concurrent writes side by side, for the handle's `merge`. */
+export interface SiblingsBucket<T> extends AnyBucket<T>, Pick<Bucket<T>, 'set' | 'setMany' | 'update' | 'changes'> {}
+
+/** Keeps the write with the latest timestamp. */
+export interface LwwBucket<T>
+  extends AnyBucket<T>, Pick<Bucket<T>, 'set' | 'setMany' | 'update' | 'touch' | 'changes'> {}
+
+/** An `lww` bucket with eviction. It has leases, and no change feed. */
+export interface CacheBucket<T>
+  extends AnyBucket<T>, Pick<Bucket<T>, 'set' | 'setMany' | 'update' | 'touch' | 'getOrCompute'> {}
+
+/** Counts every increment. A sum beyond 2^53 is read as a bigint instead of being rounded. */
+export interface CounterBucket
+  extends Omit<AnyBucket<number>, 'delete'>, Pick<Bucket<number>, 'increment' | 'changes'> {
+  /** Removes the increments that a read finds. Returns whether there was a value. */
+  delete(key: string, options?: Omit<DeleteOptions, 'context'>): Promise<boolean>
+}
+
+/** Holds sets of strings, which merge element by element. */
+export interface SetBucket extends AnyBucket<string[]>, Pick<Bucket<string[]>, 'add' | 'remove' | 'changes'> {}
+
+/** Holds objects, which merge field by field. A key has only the fields that were set, so declare the others optional. */
+export interface MapBucket<T> extends AnyBucket<T>, Pick<Bucket<T>, 'setFields' | 'removeFields' | 'changes'> {}
+
+/** An atomic key always needs a majority and has no siblings, so quorums and contexts have no effect on it. */
+export type AtomicOptions<Options> = Omit<Options, 'r' | 'w' | 'sloppy' | 'context'>
+
+/** Every operation on a key is linearizable. */
+export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'watch' | 'changes'> {
+  get(key: string, options?: WaitOptions): Promise<T | undefined>
+  /** Returns an entry also for a key without a value. Its `etag` is the condition for a compare-and-set. */
+  getEntry(key: string, options?: WaitOptions): Promise<Entry<T>>
+  /** Returns whether the key has a value, without decoding it. */
+  has(key: string, options?: WaitOptions): Promise<boolean>
+  /** Returns the values in the order of the keys. Only a transaction reads them at one instant. */
+  getMany(keys: Iterable<string>, options?: WaitOptions): Promise<(T | undefined)[]>
+  /** Replaces what is stored. */
+  set(key: string, value: T, options?: AtomicOptions<SetOptions>): Promise<WriteResult>
+  /** Sets each key on its own; `transaction` sets several at one instant. An entry's own options override the common ones. */
+  setMany(
+    entries:
+      | Iterable<readonly [key: string, value: T, options?: AtomicOptions<SetOptions>]>
+      | Readonly<Record<string, T>>,
+    options?: AtomicOptions<SetOptions>,
+  ): Promise<WriteResult[]>
+  /** A compare-and-set: `change` runs again if another write came first. Returns the new value. */
+  update(
+    key: string,
+    change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
+    options?: AtomicOptions<UpdateOptions>,
+  ): Promise<T>
+  /**
+   * Runs `body` on several keys, and returns its result. Its writes take effect at one instant, or not at all if it throws.
+   * It runs again if a key that it read has changed, until the timeout, so it must have no other effects.
+   */
+  transaction<R>(body: (tx: Transaction<T>) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R>
+  /** Stores the value if the key has none. Returns true for exactly one caller. */
+  create(key: string, value: T, options?: AtomicOptions<ValueOptions>): Promise<boolean>
+  /** Waits until this caller alone holds the key. The lock renews itself and is not reentrant. */
+  lock(key: string, options?: AtomicOptions<LockOptions>): Promise<Lock>
+  /** Returns whether there was a value. */
+  delete(key: string, options?: AtomicOptions<DeleteOptions>): Promise<boolean>
+  /** Deletes each key on its own. Returns whether each had a value, in the order of the keys. */
+  deleteMany(keys: Iterable<string>, options?: WaitOptions): Promise<boolean[]>
+  /** Changes only the expiry. Returns whether there was a value. */
+  touch(key: string, ttl: Duration | null, options?: WaitOptions): Promise<boolean>
+  /**
+   * Adds `by` (default 1), exactly once however often it is retried, and returns the sum. A sum beyond 2^53 is returned as
+   * a bigint instead of being rounded.
+   */
+  increment(key: string, by?: number, options?: AtomicOptions<ChangeOptions>): Promise<number>
+  increment(key: string, by: bigint, options?: AtomicOptions<ChangeOptions>): Promise<bigint>
+  /** Lists keys, in no useful order unless `order` is given. A listing is not a snapshot. */
+  keys(options?: AtomicOptions<ListOptions>): AsyncIterableIterator<string>
+  entries(options?: AtomicOptions<ListOptions>): AsyncIterableIterator<ListedEntry<T>>
+  /** Returns one page of entries, and the cursor of the next. */
+  page(options?: AtomicOptions<PageOptions>): Promise<Page<T>>
+}
+
+/** The settings that only a cache can have. */
+type CacheSetting = 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSeconds'
+
+/** The settings of a bucket that is not a cache, apart from its mode. */
+export type ModeSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | CacheSetting>
+
+/** They override those of the preset `cache`. */
+export type CacheSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | 'changesSeconds'>
+
+export type AtomicSettings = Omit<ModeSettings, 'r' | 'w' | 'sloppy' | 'durability' | 'localCacheMs'>
+
+/** `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the handle's calls. `timeout` and `signal` also limit the opening. */
+export interface OpenOptions<Settings = ModeSettings> extends CallOptions, Pick<BucketOptions<unknown>, 'ttl'> {
+  /** The settings with which the bucket is created. A configured bucket keeps its own. */
+  readonly settings?: Settings | undefined
+}
+
+export interface SiblingsBucketOptions<T> extends OpenOptions, Pick<BucketOptions<T>, 'codec' | 'merge'> {}
+
+export interface LwwBucketOptions<T> extends OpenOptions, Pick<BucketOptions<T>, 'codec'> {}
+
+export interface CacheBucketOptions<T> extends OpenOptions<CacheSettings>, Pick<BucketOptions<T>, 'codec'> {}
+
+export interface AtomicBucketOptions<T>
+  extends AtomicOptions<OpenOptions<AtomicSettings>>, Pick<BucketOptions<T>, 'codec'> {}
