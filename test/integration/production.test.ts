@@ -69,9 +69,9 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     return printed
   }
 
-  /** Sends a GET from db1 with one of the page's tokens. */
-  const get = (url: string, token = 'ops'): Promise<string> =>
-    on('db1').run(`curl -sS --cacert ~/quorate/ca.pem --oauth2-bearer "$(cat ~/quorate/${token}.token)" ${url}`)
+  /** Runs curl on db1 with one of the page's tokens. */
+  const curl = (args: string, token = 'ops'): Promise<string> =>
+    on('db1').run(`curl -sS --cacert ~/quorate/ca.pem --oauth2-bearer "$(cat ~/quorate/${token}.token)" ${args}`)
 
   /** Waits until all members are up and hold their data. */
   async function settled(): Promise<Status> {
@@ -79,7 +79,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     await until(
       () => `all members are up: ${JSON.stringify(status)}`,
       async () => {
-        status = JSON.parse(await get('https://db1:7480/v1/cluster')) as Partial<Status>
+        status = JSON.parse(await curl('https://db1:7480/v1/cluster')) as Partial<Status>
         const up = status.members?.filter((member) => ['alive', 'self'].includes(member.status))
         return up?.length === MEMBERS.length && status.change === null
       },
@@ -101,8 +101,9 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     expect(members.map(({ name }) => name).sort()).toEqual(MEMBERS)
     expect(members.filter(({ linkEncrypted }) => linkEncrypted)).toHaveLength(MEMBERS.length - 1)
     const path = 'db2:7480/v1/kv/greetings/hello'
-    expect(await get(`https://${path}`, 'app')).toBe('good day')
-    expect(await get(`https://${path}`, 'prometheus')).toContain('"forbidden"')
+    expect(await curl(`https://${path}`, 'app')).toBe('good day')
+    expect(await curl('-X PUT -d text https://db2:7480/v1/kv/greetigns/hello', 'app')).toContain('"no-such-bucket"')
+    expect(await curl(`https://${path}`, 'prometheus')).toContain('"forbidden"')
     expect(await on('db3').run(`curl -s --cacert /etc/quorate/ca.pem https://${path}`)).toContain('"unauthenticated"')
     expect(await on('db3').run(`curl -s http://${path}`)).toContain('"tls-required"')
   })
@@ -117,7 +118,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     const { members, warnings } = await settled()
     expect(warnings).toEqual([])
     for (const { name, host } of members) expect(host).toBe(name.split('.')[0])
-    const ring = JSON.parse(await get('https://db1:7480/v1/ring')) as {
+    const ring = JSON.parse(await curl('https://db1:7480/v1/ring')) as {
       members: { name: string }[]
       preferenceLists: number[][]
     }
@@ -133,7 +134,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     const scraped: (string | undefined)[] = []
     for (const target of jobs[0]?.static_configs[0]?.targets ?? [])
       scraped.push(
-        /^quorate_build_info\{.*node="(.*?)"/m.exec(await get(`https://${target}/metrics`, 'prometheus'))?.[1],
+        /^quorate_build_info\{.*node="(.*?)"/m.exec(await curl(`https://${target}/metrics`, 'prometheus'))?.[1],
       )
     expect(scraped).toEqual(MEMBERS)
   })
@@ -168,6 +169,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
   })
 
   test('loses no strict write and fails no call when all processes of a host are killed', async () => {
+    await on('db1').run('quorate bucket load conflict=siblings')
     await using db = await connect(
       // The names resolve only on the machines. The host that will be killed comes first.
       NAMES.toReversed().map((name) => `https://${on(name).address}:7480`),
@@ -197,7 +199,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     }
     await Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(writer)))
     await killed
-    await expect(get('https://db3:7480/healthz')).rejects.toThrow('A command failed')
+    await expect(curl('https://db3:7480/healthz')).rejects.toThrow('A command failed')
     expect(await bucket.getMany(written)).toEqual(written)
 
     await on('db3').boot()
