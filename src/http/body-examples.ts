@@ -25,6 +25,7 @@ const EXAMPLES: Readonly<Record<string, object>> = {
   replaceMember: { with: 'node-9' },
   setMember: { weight: 2 },
   setLinks: { cut: [['node-0', 'node-1']] },
+  setRepairSwitches: { handoff: true, antiEntropy: true },
   relay: { method: 'GET', bucket: 'greetings', key: 'hello' },
 }
 

@@ -7,7 +7,6 @@
 
 import type { AbsenceReply, AbsenceRequest } from '../protocol/removal-messages.ts'
 import type { AntiEntropy } from '../repair/anti-entropy.ts'
-import type { Background } from './background.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { NodeOptions } from './options.ts'
 import { roomOf } from './room.ts'
@@ -20,8 +19,9 @@ const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 interface AbsencesDeps extends StorageLayer, ControlPlane {
   readonly options: NodeOptions
-  readonly background: Background
   readonly antiEntropy: AntiEntropy
+  /** Starts a round of anti-entropy. */
+  readonly syncSoon: () => void
 }
 
 export class Absences {
@@ -55,11 +55,11 @@ export class Absences {
   }
 
   answer({ members, sync }: AbsenceRequest): AbsenceReply {
-    const { options, membership, links, antiEntropy, background } = this.#deps
+    const { options, membership, links, antiEntropy, syncSoon } = this.#deps
     // If one member's syncs keep failing, the requests go on, and must not keep the others syncing without a pause.
     if (sync && this.#ageOf(this.#wokenAt) > options.timings.repairBudgetMs / 2) {
       this.#wokenAt = options.clock.monotonic()
-      background.wake('anti-entropy')
+      syncSoon()
     }
     const others = membership.peers.map(({ name }) => name).filter((name) => name !== options.name)
     const sources = others.filter((name) => this.#isRead(name) && links.reachable(name) && !members.includes(name))

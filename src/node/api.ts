@@ -111,6 +111,17 @@ export interface DevLinks {
   readonly dropRate: number
 }
 
+/** Which repairs run. False pauses one. */
+export interface DevRepair {
+  readonly handoff: boolean
+  readonly antiEntropy: boolean
+}
+
+export interface DevRepairSwitches {
+  get(): DevRepair
+  set(wanted: DevRepair): void
+}
+
 export type Readiness =
   | { readonly ready: true }
   /** `finishes` is true if the node is shutting down but still serves requests that had begun to arrive. */
@@ -212,6 +223,8 @@ export interface NodeApi {
   stats(): Record<string, unknown>
   /** Injects network faults. Null unless the node runs in dev mode. */
   readonly devLinks: ((links: DevLinks) => void) | null
+  /** Pauses repairs on this node. Null unless the node runs in dev mode. */
+  readonly devRepair: DevRepairSwitches | null
   /** This node's clock, for HTTP dates and TTLs. */
   nowMs(): number
 }

@@ -1,7 +1,7 @@
 // The recent events of the cluster as this node saw them, so that an operator who opens the console after an incident
 // can read what happened. The log is in memory and begins when the node starts to serve.
 //
-// Links, members and buckets announce their changes. Alerts are conditions that only the affected member knows, so the
+// Links, members, buckets and repairs announce their changes. Alerts are conditions that only the affected member knows, so the
 // node reads its own vital signs and those of one other member at each check. That costs one request per check, however
 // large the cluster is.
 
@@ -13,6 +13,8 @@ import type { Components } from './components.ts'
 import { reportOf } from './overview.ts'
 
 export const EVENTS_MAX = 200
+/** A busy cluster repairs something every minute, which must not push its failures out of the log. */
+export const REPAIR_EVENTS_MAX = 20
 /** An alert is cleared once its condition has been absent for this long, so that one that flaps cannot flood the log. */
 const CLEAR_AFTER_MS = 5000
 const NEARLY_FULL = 0.9
@@ -43,6 +45,7 @@ export class EventLog {
     parts.membershipChanges.subscribe(() => this.#noteMembers())
     parts.removalNotices.onNews((host, text) => this.#add('membership', host, text))
     parts.setAside.onSaved(({ text }) => this.#add('bucket', self, `${self} ${text}.`))
+    parts.repairReports.onReport((text) => this.#addRepair(self, text))
     parts.buckets.onChange((bucket, before, after) => {
       const change = bucketChange(before, after)
       if (change !== null) this.#add('bucket', null, `The bucket "${bucket}" ${change}.`)
@@ -64,6 +67,12 @@ export class EventLog {
 
   #add(kind: ClusterEvent['kind'], member: string | null, text: string): void {
     this.events = [...this.events.slice(1 - EVENTS_MAX), { atMs: Math.round(this.#clock.now()), kind, member, text }]
+  }
+
+  #addRepair(member: string, text: string): void {
+    const repairs = this.events.filter(({ kind }) => kind === 'repair')
+    if (repairs.length >= REPAIR_EVENTS_MAX) this.events = this.events.filter((event) => event !== repairs[0])
+    this.#add('repair', member, text)
   }
 
   #noteLink(name: string, isReachable: boolean): void {

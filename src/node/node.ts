@@ -38,6 +38,7 @@ import type {
   ChangesOutcome,
   DeleteBucketOutcome,
   DevLinks,
+  DevRepairSwitches,
   FirstWriteOutcome,
   KeyEstimate,
   ListedBucket,
@@ -378,6 +379,14 @@ export class QuorateNode implements NodeApi {
         cut.some(([a, b]) => (a === this.name && b === member) || (b === this.name && a === member))
       for (const member of membership.table?.names ?? []) links.cut(member, isCut(member))
       links.impair(delayMs, dropRate)
+    }
+  }
+
+  get devRepair(): DevRepairSwitches | null {
+    if (!this.#options.dev) return null
+    return {
+      get: () => this.#opened().repairSwitches.current,
+      set: (wanted) => this.#opened().repairSwitches.set(wanted),
     }
   }
 

@@ -20,7 +20,9 @@ import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import { RemovalNotices } from './removal-notices.ts'
+import { RepairReports } from './repair-reports.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
+import { RepairSwitches } from './repair-switches.ts'
 import { hintReportOf } from './hint-status.ts'
 import { readForHint, sendHint } from './hint-writes.ts'
 import type { NodeOptions } from './options.ts'
@@ -32,6 +34,8 @@ const EXPIRY_MARKERS_LEVEL = 2
 
 export interface RepairLayer {
   readonly repairScheduler: RepairScheduler
+  readonly repairSwitches: RepairSwitches
+  readonly repairReports: RepairReports
   readonly absences: Absences
   readonly removalNotices: RemovalNotices
 }
@@ -125,9 +129,13 @@ export function buildRepairLayer(
     endedActorsMax: limits.endedActorsMax,
     epochMsMin: timings.epochMsMin,
   })
+  const repairSwitches = new RepairSwitches(options, below)
+  const repairReports = new RepairReports(options)
   const repairScheduler = new RepairScheduler({
     ...below,
     options,
+    switches: repairSwitches,
+    reports: repairReports,
     background: lifecycle.background,
     antiEntropy,
     rebuildTracker,
@@ -157,6 +165,14 @@ export function buildRepairLayer(
     progress: () => repairScheduler.progress,
   })
   below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))
-  const absences = new Absences({ ...below, options, background: lifecycle.background, antiEntropy })
-  return { repairScheduler, absences, removalNotices: new RemovalNotices(options, links) }
+  below.requests.register('repair-switches', (_from, request) => {
+    repairSwitches.receive(request)
+    return { type: 'repair-switches' }
+  })
+  links.onChange((member, isReachable) => {
+    if (isReachable) repairSwitches.tell(member)
+  })
+  const absences = new Absences({ ...below, options, antiEntropy, syncSoon: () => repairScheduler.syncSoon() })
+  const removalNotices = new RemovalNotices(options, links)
+  return { repairScheduler, repairSwitches, repairReports, absences, removalNotices }
 }

@@ -23,12 +23,16 @@ import type { Background } from './background.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { NodeOptions } from './options.ts'
+import type { RepairReports } from './repair-reports.ts'
+import type { RepairSwitches } from './repair-switches.ts'
 import { stallsOf } from './stalls.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface RepairSchedulerDeps extends StorageLayer, ControlPlane, DataPlane {
   readonly options: NodeOptions
   readonly background: Background
+  readonly switches: RepairSwitches
+  readonly reports: RepairReports
   readonly antiEntropy: AntiEntropy
   readonly rebuildTracker: RebuildTracker
   readonly handoff: HintDelivery
@@ -83,6 +87,8 @@ export class RepairScheduler {
   /** When scheduling began. A member without a successful round counts as overdue from then. */
   #begunAt: number | null = null
   #round: Promise<readonly string[]> | null = null
+  /** Another member waits for the next regular round, which must therefore run even if anti-entropy is paused. */
+  #isRoundAwaited = false
   /** The running hint delivery for each target. */
   readonly #delivering = new Map<string, Promise<void>>()
   /** A bucket has been deleted since the last complete sweep began. */
@@ -99,9 +105,10 @@ export class RepairScheduler {
       this.#deps
     const { timings, repairOptions } = options
     this.#begunAt = options.clock.monotonic()
+    this.#deps.switches.onResumed((repair) => background.wake(repair === 'handoff' ? 'hints' : 'anti-entropy'))
     if (repairOptions.handoff) {
       background.every('hints', timings.hintIntervalMs, () => {
-        background.own(this.#deliverAll())
+        if (this.#deps.switches.current.handoff) background.own(this.#deliverAll())
         return Promise.resolve()
       })
       background.every('hint trimming', timings.purgeIntervalMs, (signal) => this.#deps.hintTrimming.pass(signal))
@@ -116,11 +123,16 @@ export class RepairScheduler {
     this.#sweepIfDue()
     background.every('partition handoff', timings.heartbeatMs, (signal) => {
       this.#beginReclaiming()
+      this.#deps.reports.reportIfDue()
       for (const stall of this.stalls) if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
       return partitionHandoff.pass(signal)
     })
     if (repairOptions.antiEntropy) {
-      background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))
+      background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => {
+        const mayRun = this.#deps.switches.current.antiEntropy || this.#isRoundAwaited
+        this.#isRoundAwaited = false
+        if (mayRun) await this.#roundWithAll()
+      })
       let beatsWithJoiningNodes = 0
       background.every('bootstrap', timings.heartbeatMs, async () => {
         beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
@@ -150,6 +162,12 @@ export class RepairScheduler {
    */
   onMembersChanged(): void {
     this.#deps.background.wake('actor retirement')
+  }
+
+  /** Starts the next regular round now, for a member that waits for it. */
+  syncSoon(): void {
+    this.#isRoundAwaited = true
+    this.#deps.background.wake('anti-entropy')
   }
 
   onBucketDeleted(): void {
@@ -233,6 +251,7 @@ export class RepairScheduler {
         resync.noteRound(peer, outcome)
         this.#comparisons++
         this.#keysRepaired += outcome.keysMerged
+        this.#deps.reports.noteSync(peer, outcome.keysMerged)
         const lastAt = options.clock.monotonic()
         this.#peers.set(peer, {
           lastAt,
@@ -287,10 +306,11 @@ export class RepairScheduler {
 
   /** Delivers hints until none is left or the target stops accepting them. */
   async #deliver(target: string): Promise<void> {
-    const { handoff, links, clusterView } = this.#deps
+    const { handoff, links, clusterView, reports } = this.#deps
     // This node can hold a hint for itself, if its own replica refused a write that another primary accepted.
     const here = target === clusterView().self
     for (let more = true; more && (here || links.reachable(target));) more = await handoff.deliver(target)
+    reports.noteDelivery(target, handoff.takeDelivered(target))
   }
 
   get stalls(): string[] {

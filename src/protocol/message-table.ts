@@ -4,6 +4,7 @@
 
 import { ACCEPT, COMMAND, FLOOR, OPTIONAL_BALLOT, PREPARE } from './atomic-formats.ts'
 import type { AtomicBatchReply, AtomicBatchRequest } from './batch-messages.ts'
+import { REPAIR_SWITCHES } from './dev-messages.ts'
 import { VERDICTS } from './history-messages.ts'
 import { INCREMENT } from './increment-messages.ts'
 import {
@@ -219,6 +220,7 @@ const MESSAGES: Table = {
     reply: { source: nullable(BINARY) },
   },
   'removal-notes': { code: 76, ...REMOVAL_NOTES },
+  'repair-switches': { code: 77, ...REPAIR_SWITCHES },
   sentinel: {
     code: 79,
     request: { host: LABEL, respPort: INTEGER, sentinelPort: INTEGER, isMaster: BOOLEAN, wasAsked: BOOLEAN },

@@ -24,6 +24,7 @@ import type {
   WriteBatchRequest,
   BatchType,
 } from './batch-messages.ts'
+import type { RepairSwitchesReply, RepairSwitchesRequest } from './dev-messages.ts'
 import type { RunPosition, VerdictsReply, VerdictsRequest } from './history-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
@@ -266,6 +267,7 @@ export type Request =
   | CancelRequest
   | RemovalNotesRequest
   | VerdictsRequest
+  | RepairSwitchesRequest
   | RatesRequest
   | SizeRequest
   | ScriptRequest
@@ -470,6 +472,7 @@ export type Reply =
   | CancelReply
   | RemovalNotesReply
   | VerdictsReply
+  | RepairSwitchesReply
   | RatesReply
   | SizeReply
   | ScriptReply

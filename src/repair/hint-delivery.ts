@@ -40,6 +40,7 @@ const OWN_BYTES = 1 << 20
 export class HintDelivery {
   readonly #deps: HintDeliveryDeps
   readonly #passes = new Map<string, Pass>()
+  readonly #delivered = new Map<string, number>()
 
   constructor(deps: HintDeliveryDeps) {
     this.#deps = deps
@@ -77,6 +78,13 @@ export class HintDelivery {
     return !pass.passedOver && storage.hints.next(target, 1).length > 0
   }
 
+  /** The number of hints that the target has acknowledged since the last call. */
+  takeDelivered(target: string): number {
+    const delivered = this.#delivered.get(target) ?? 0
+    this.#delivered.delete(target)
+    return delivered
+  }
+
   async #deliverOne(hint: Hint): Promise<boolean> {
     const { send, budgetMs, onDelivered, onSkipped, now } = this.#deps
     if (!(await send(hint, budgetMs))) {
@@ -84,6 +92,7 @@ export class HintDelivery {
       return false
     }
     if (!this.#remove(hint)) return false
+    this.#delivered.set(hint.target, (this.#delivered.get(hint.target) ?? 0) + 1)
     onDelivered(Math.max(0, now() - hint.sinceMs))
     return true
   }

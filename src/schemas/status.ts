@@ -311,7 +311,7 @@ export const OverviewJson = Type.Object({
   events: rows(
     {
       atMs: count('When the node noticed the event, in milliseconds since the Unix epoch.'),
-      kind: oneOf(['started', 'down', 'up', 'membership', 'bucket', 'alert', 'cleared']),
+      kind: oneOf(['started', 'down', 'up', 'membership', 'bucket', 'repair', 'alert', 'cleared']),
       member: orNull(text(), 'The member that the event is about, or null.'),
       text: text('For people; its wording may change. A `cleared` event repeats the text of its `alert`.'),
     },
@@ -365,6 +365,13 @@ export const LinksJson = Type.Object({
   unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
 })
 
+export const DevRepairJson = Type.Object({
+  handoff: flag('False while hinted handoff is paused on the answering node.'),
+  antiEntropy: flag('False while anti-entropy is paused on the answering node.'),
+  members: rows({ name: text(), handoff: flag(), antiEntropy: flag() }),
+  unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
+})
+
 export type BucketSize = Shape<typeof BucketSizeJson>
 export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
@@ -386,4 +393,5 @@ export type MemberReport = Overview['reports'][number]
 export type ClusterEvent = Overview['events'][number]
 export type HotKeyReport = Shape<typeof HotKeysJson>
 export type Identity = Shape<typeof WhoamiJson>
+export type DevRepairStatus = Shape<typeof DevRepairJson>
 export type Links = Shape<typeof LinksJson>

@@ -56,7 +56,7 @@ export interface Host {
   readonly runsAs: string
   /** The options for the node's next start. */
   attributes: Pick<NodeOptions, 'weight' | 'zone'> &
-    Partial<Pick<NodeOptions, 'partitions' | 'expect' | 'featureLevel'>>
+    Partial<Pick<NodeOptions, 'partitions' | 'expect' | 'featureLevel' | 'dev'>>
   readonly disk: SimulatedDisk
   process: SimulatedProcess | null
   node: QuorateNode | null
@@ -241,8 +241,8 @@ export class SimulatedCluster {
       advertisedPeerAddress: `${host.name}:${PEER_PORT}`,
       clientAddress: `${host.name}:7480`,
       ...(this.autoRemoval && { autoRemoval: this.autoRemoval }),
-      ...host.attributes,
       dev: false,
+      ...host.attributes,
       programs: new SimulatedPrograms(process.clock, this.random.fork(`programs ${label}`)),
       clock: process.clock,
       transport: withFrameCheck(this.network.transport(host.name, process)),

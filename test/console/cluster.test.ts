@@ -200,6 +200,34 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await cluster.heal()
   })
 
+  test('repairs are paused and resumed by clicking, and a delivered hint leaves an event', async () => {
+    const hasSwitches = (handoff: boolean, antiEntropy: boolean) => async (): Promise<boolean> => {
+      const { members } = await (await fetch(`${cluster.urls[3]}/v1/dev/repair`)).json()
+      return members.every((one) => one.handoff === handoff && one.antiEntropy === antiEntropy)
+    }
+    await goTo('Playground')
+    await page.getByLabel('Hinted handoff').uncheck()
+    await page.getByLabel('Anti-entropy').uncheck()
+    await until('both repairs are paused', hasSwitches(false, false), WAIT_MS)
+    await page.getByLabel('Through').selectOption('node-0')
+    await press(page, 'Isolate node-0')
+    await shows(page, '4 links cut')
+    await page.getByLabel('Key', { exact: true }).fill('paused')
+    await page.getByLabel('W', { exact: true }).selectOption('one')
+    await press(page, 'Write')
+    await page.locator('.exchange', { hasText: /paused through node-0.*20[14]/ }).waitFor()
+    await press(page, 'Heal all')
+    await shows(page, /0 links cut, [1-9] hints? waiting/)
+    await page.getByLabel('Hinted handoff').check()
+    await shows(page, '0 links cut, 0 hints waiting')
+    await page.getByLabel('Anti-entropy').check()
+    await until('both repairs run', hasSwitches(true, true), WAIT_MS)
+    await goTo('Overview')
+    await page.getByRole('button', { name: /^Show all \d+$/ }).click()
+    await shows(page, /node-0 delivered \d+ hints? to node-/)
+    await cluster.heal()
+  })
+
   test('a weight change, a leave and a removal each show a plan, and start only when confirmed', async () => {
     await goTo('Members')
     await shows(page, /quorate start --join 127\.0\.0\.1:\d+/)

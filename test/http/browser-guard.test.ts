@@ -43,6 +43,7 @@ describe('Origin', () => {
     'PUT /v1/buckets/b',
     'PATCH /v1/cluster/members/node-1',
     'PUT /v1/dev/links',
+    'PUT /v1/dev/repair',
   ]
 
   test.for([

@@ -81,6 +81,7 @@ test('every route and request header is documented', async () => {
     '/v1/cluster/plan post',
     '/v1/dev/links get,put',
     '/v1/dev/relay/{member} post',
+    '/v1/dev/repair get,put',
     '/v1/hints get',
     '/v1/hot-keys get',
     '/v1/kv/{bucket} get',
@@ -220,6 +221,7 @@ test('every field of a status response is documented, and additional fields are 
     ['get', '/v1/stats', '/v1/stats'],
     ['get', '/healthz', '/healthz'],
     ['get', '/readyz', '/readyz'],
+    ['get', '/v1/dev/repair', '/v1/dev/repair'],
     ['put', '/v1/dev/links', '/v1/dev/links'],
   ] as const) {
     const payload = method === 'put' ? { payload: { cut: [['node-1', 'node-2']] } } : {}

@@ -322,6 +322,34 @@ test('the receiving node forwards dev links to every member', async () => {
   expect((await ask('PUT', '/v1/dev/links', {})).body['unreached']).toEqual(['node-2'])
 })
 
+test('dev repair pauses either repair on every member, and is absent outside dev mode', async () => {
+  const nodes = await useCluster()
+  const servers = await Promise.all(
+    [nodes[1], await startNode({ dev: false })].map((other) =>
+      createHttpServer({ node: other, host: '127.0.0.1', port: 0, logger: null }),
+    ),
+  )
+  onTestFinished(async () => void (await Promise.all(servers.map((one) => one.close(0)))))
+  vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => new AbortController().signal)
+  const cluster = node.cluster()
+  const members = cluster.members.map((member, at) => ({ ...member, clientUrl: servers[at - 1]?.address ?? '' }))
+  vi.spyOn(node, 'cluster').mockReturnValue({ ...cluster, members })
+
+  const paused = { handoff: false, antiEntropy: true }
+  expect((await ask('PUT', '/v1/dev/repair', { handoff: false })).body).toEqual({ ...paused, unreached: ['node-2'] })
+  for (const bad of [{ handoff: 'no' }, { readRepair: false }, { antiEntropy: null }])
+    expect((await ask('PUT', '/v1/dev/repair', bad)).status, JSON.stringify(bad)).toBeOneOf([400, 422])
+  expect((await ask('PUT', '/v1/dev/repair', {}, { 'quorate-forwarded': 'x' })).body['code']).toBe('bad-header')
+  expect((await ask('GET', '/v1/dev/repair')).body).toEqual({
+    ...paused,
+    members: ['node-0', 'node-1'].map((name) => ({ name, ...paused })),
+    unreached: ['node-2'],
+  })
+  await ask('PUT', '/v1/dev/repair', {})
+  expect(nodes[1].devRepair?.get()).toEqual({ handoff: true, antiEntropy: true })
+  expect((await fetch(`${servers[1].address}/v1/dev/repair`)).status).toBe(404)
+})
+
 test('health, readiness and metrics', async () => {
   expect(await ask('GET', '/healthz')).toMatchObject({ status: 200, body: { status: 'alive', recovered: true } })
   expect((await ask('GET', '/readyz')).status).toBe(200)

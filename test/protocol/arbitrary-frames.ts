@@ -210,6 +210,12 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('progress' as const) }),
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('stalls' as const) }),
+  fc.record({
+    type: fc.constant('repair-switches' as const),
+    handoff: fc.boolean(),
+    antiEntropy: fc.boolean(),
+    setAtMs: amount,
+  }),
   fc.record({ type: fc.constant('absence' as const), members: fc.array(bucket), sync: fc.boolean() }),
   fc.record({
     type: fc.constant('removals' as const),
@@ -443,6 +449,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('removals' as const) }),
   fc.record({ type: fc.constant('cancel' as const) }),
   fc.record({ type: fc.constant('verdicts' as const) }),
+  fc.record({ type: fc.constant('repair-switches' as const) }),
   fc.record({ type: fc.constant('removal-notes' as const), notes: fc.array(bucket, { maxLength: 3 }) }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({

@@ -58,6 +58,7 @@ export const path: fc.Arbitrary<string> = fc.oneof(
     weight: 3,
     arbitrary: fc.constantFrom(
       ...['/v1/buckets', '/v1/cluster', '/v1/ring', '/v1/hints', '/v1/repair', '/v1/stats', '/v1/dev/links'],
+      '/v1/dev/repair',
       ...['/healthz', '/readyz', '/metrics', '/openapi.json', '/docs', '/console', '/v1/batch', '/v1/transfers'],
       '/v1/transactions/b',
       ...['/v1/hot-keys', '/v1/cluster/plan', '/v1/cluster/leave', '/v1/cluster/members/node-0/remove', '/', '//', '*'],

@@ -16,6 +16,7 @@ const KINDS: Readonly<Record<ClusterEvent['kind'], readonly [Tone, string]>> = {
   up: ['ok', 'Back'],
   membership: ['info', 'Members'],
   bucket: ['info', 'Settings'],
+  repair: ['ok', 'Repair'],
   alert: ['warn', 'Alert'],
   cleared: ['ok', 'Cleared'],
 }

@@ -11,6 +11,7 @@ import { ExchangeView } from '../ui/receipt.tsx'
 import { Visible } from '../ui/text.tsx'
 import { between, cutsIn, isCut, lab, type Pair, readLinks, readPlacement, type Result, setCuts } from './lab.ts'
 import { Network } from './network.tsx'
+import { RepairCard } from './repair-card.tsx'
 import { RequestCard } from './request-card.tsx'
 import { WalkCard, walking } from './walk-card.tsx'
 import { STEPS } from './walk.ts'
@@ -104,7 +105,10 @@ export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
         </p>
       </Card>
       <WalkCard />
-      <RequestCard names={names} chosen={chosen} onChoose={setChoice} />
+      <div class="controls">
+        <RequestCard names={names} chosen={chosen} onChoose={setChoice} />
+        <RepairCard snapshot={snapshot} hints={hints} />
+      </div>
       <Card title="Responses" note="Newest first.">
         {log.length === 0 && <Empty title="No requests yet">Start the walk, or send one.</Empty>}
         <ul class="exchanges">

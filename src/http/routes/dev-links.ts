@@ -1,28 +1,18 @@
-// /v1/dev/links (dev mode only): injects faults into the peer links, and shows their effect. Both methods go to the
-// client ports of all other members, so they work across a cut. A forwarded request is never forwarded again.
+// /v1/dev/links (dev mode only): injects faults into the peer links of all members, and shows their effect.
 
-import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { Type } from 'typebox'
-import { Check } from 'typebox/value'
+import type { FastifyInstance } from 'fastify'
 import type { DevLinks, NodeApi } from '../../node/api.ts'
-import { optional, text } from '../../schemas/parts.ts'
 import { LinksJson, type Links } from '../../schemas/status.ts'
 import { jsonDoc } from '../docs.ts'
 import { jsonRoutes } from '../json-routes.ts'
-import type { MemberAnswer, MemberPorts } from '../member-ports.ts'
+import type { MemberPorts } from '../member-ports.ts'
 import { Refusal } from '../problems.ts'
-import { readFlag } from '../request-headers.ts'
 import { DevLinksJson, LinksSetJson } from '../schemas.ts'
 import { quoted } from '../wording.ts'
+import { DevForwarding, FORWARDING_HEADERS } from './dev-forwarding.ts'
 
 const PATH = '/v1/dev/links'
-/** A request with this header set to `?1` applies only to the node that receives it. */
-const FORWARDED = 'quorate-forwarded'
-const FORWARD_WITHIN_MS = 1000
 
-const headers = Type.Object({
-  [FORWARDED]: optional(text('`?1` limits the request to this node.')),
-})
 type MemberLinks = Links['members'][number]
 
 export function devLinksRoutes(
@@ -32,19 +22,7 @@ export function devLinksRoutes(
   ports: MemberPorts,
 ): void {
   let current: DevLinks = { cut: [], delayMs: 0, dropRate: 0 }
-
-  const forward = (request: FastifyRequest, links?: DevLinks): Promise<[string, MemberAnswer | null][]> => {
-    const isForwarded = readFlag(FORWARDED, request.headers[FORWARDED], 'bad-header')
-    const others = isForwarded ? [] : node.cluster().members.filter(({ name }) => name !== node.name)
-    const forwarded = {
-      method: links ? 'PUT' : 'GET',
-      path: PATH,
-      headers: { 'content-type': 'application/json', [FORWARDED]: '?1', authorization: request.headers.authorization },
-      body: links && JSON.stringify(links),
-      withinMs: FORWARD_WITHIN_MS,
-    } as const
-    return Promise.all(others.map(async (member) => [member.name, await ports.ask(member, forwarded)]))
-  }
+  const forwarding = new DevForwarding(node, ports, PATH)
 
   const ownLinks = (): MemberLinks => ({
     name: node.name,
@@ -61,10 +39,11 @@ export function devLinksRoutes(
     operationId: 'getLinks',
     summary: 'Shows each member’s link faults, reachable peers and hints',
     description: 'The receiving node asks all other members, with the request’s token, and waits up to a second.',
-    headers,
+    headers: FORWARDING_HEADERS,
     answer: jsonDoc('The links, as each member sees them.', LinksJson),
     handler: async (request) => {
-      const others = (await forward(request)).map(([name, answer]) => ({ name, links: linksIn(answer, name) }))
+      const answers = await forwarding.get(request, LinksJson)
+      const others = answers.map(({ name, body }) => ({ name, links: body?.members.find((one) => one.name === name) }))
       return {
         members: [ownLinks(), ...others.flatMap(({ links }) => links ?? [])],
         unreached: others.flatMap(({ name, links }) => (links ? [] : [name])),
@@ -77,31 +56,20 @@ export function devLinksRoutes(
     summary: 'Cuts or slows peer links, for experiments',
     description:
       'Applies to the whole cluster. The receiving node forwards the request, with its token, to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
-    headers,
+    headers: FORWARDING_HEADERS,
     body: DevLinksJson,
     answer: jsonDoc('The state of the links.', LinksSetJson),
     handler: async (request) => {
       const { cut = [], delayMs = 0, dropRate = 0 } = request.body
       const links = { cut, delayMs, dropRate }
-      readFlag(FORWARDED, request.headers[FORWARDED], 'bad-header')
       checkPairs(links, node)
-      setLinks(links)
-      current = links
-      const answers = await forward(request, links)
-      const unreached = answers.flatMap(([name, answer]) => (answer?.status === 200 ? [] : [name]))
+      const unreached = await forwarding.put(request, links, () => {
+        setLinks(links)
+        current = links
+      })
       return { ...links, unreached }
     },
   })
-}
-
-function linksIn(answer: MemberAnswer | null, name: string): MemberLinks | undefined {
-  if (answer?.status !== 200) return undefined
-  try {
-    const body: unknown = JSON.parse(answer.text)
-    return Check(LinksJson, body) ? body.members.find((member) => member.name === name) : undefined
-  } catch {
-    return undefined
-  }
 }
 
 /** Throws unless every pair names two different members. */
