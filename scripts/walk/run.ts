@@ -13,7 +13,7 @@ const { values, positionals } = readArguments(
 )
 const file = resolve(positionals[0] ?? resolve(import.meta.dirname, '../../docs/guides/tutorial.md'))
 const markdown = readFileSync(file, 'utf8')
-const played = await play(markdown, values.write ?? false)
+const played = await play(markdown, { isRecording: values.write ?? false })
 if (values.write) {
   const steps = played.map(({ command, recorded }) => ({ command, expected: recorded }))
   writeFileSync(file, rewritten(markdown, steps))

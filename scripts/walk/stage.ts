@@ -44,6 +44,11 @@ export class Stage {
     return new Stage(mkdtempSync(join(tmpdir(), 'quorate-walk-')), basePort)
   }
 
+  /** The address of the cluster's first node. */
+  get url(): string {
+    return `http://${HOST}:${this.#basePort}`
+  }
+
   /** Runs a command and returns its stdout with the page's ports. A server is left running once it is ready. */
   async run(command: string): Promise<readonly string[]> {
     if (command === START) {
@@ -72,7 +77,7 @@ export class Stage {
   }
 
   #serve(command: string, lastLine: RegExp): Promise<readonly string[]> {
-    writeFileSync(join(this.#folder, '.curlrc'), 'header = "Quorate-Sloppy: ?0"\n')
+    writeFileSync(join(this.#folder, '.curlrc'), 'header = "Quorate-Sloppy: false"\n')
     const { child, ended } = this.#spawn(command)
     return new Promise((done, fail) => {
       let printed = ''
@@ -98,7 +103,7 @@ export class Stage {
   }
 
   #spawn(command: string): Running {
-    const env = { ...process.env, CURL_HOME: this.#folder, QUORATE_URL: `http://${HOST}:${this.#basePort}` }
+    const env = { ...process.env, CURL_HOME: this.#folder, QUORATE_URL: this.url }
     const child = spawn('bash', ['-c', command], { cwd: this.#folder, env, stdio: ['ignore', 'pipe', 'pipe'] })
     const running = { child, ended: new Promise<void>((done) => child.once('close', () => done())) }
     this.#running.push(running)

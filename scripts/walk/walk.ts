@@ -22,8 +22,15 @@ const RETRY_FOR_MS = 20_000
 const WAITS = /^(?:sleep|kill) /
 const WRITES = /-X (?:PUT|POST|DELETE)/
 
+export interface PlayOptions {
+  readonly isRecording?: boolean
+  /** Runs on the cluster that the page has left behind, if the page's output matched. */
+  readonly afterwards?: (url: string) => Promise<void>
+}
+
 /** Stops at the first difference, unless the output is being recorded. */
-export async function play(markdown: string, isRecording = false): Promise<readonly Played[]> {
+export async function play(markdown: string, options: PlayOptions = {}): Promise<readonly Played[]> {
+  const { isRecording = false, afterwards } = options
   const played: Played[] = []
   const matcher = new OutputMatcher()
   const stage = await Stage.open()
@@ -35,9 +42,10 @@ export async function play(markdown: string, isRecording = false): Promise<reado
     for (const step of steps) {
       const outcome = await once(stage, matcher, step, mayRetry && !WRITES.test(step.command), isRecording)
       played.push(outcome)
-      if (outcome.difference !== null && !isRecording) break
+      if (outcome.difference !== null && !isRecording) return played
       mayRetry = WAITS.test(step.command)
     }
+    await afterwards?.(stage.url)
     return played
   } finally {
     await stage.clear()
