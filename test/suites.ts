@@ -14,7 +14,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/resp/{clients,cluster,collections,differential,first-use,libraries,scripts,security,several-keys,small-heap}.test.ts',
   'test/deploy/{image,monitoring,nginx}.test.ts',
   'test/console/{cluster,data,editor,processes}.test.ts',
-  'test/client/{applications,atomic,buckets,calls,codecs,failover,routing}.test.ts',
+  'test/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-log,start-resources}.test.ts',
   // Tests that need Linux, root, GNU tools, Helm or the Docker client.
   'test/deploy/{helm,stack,swarm-functions}.test.ts',

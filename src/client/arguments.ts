@@ -3,12 +3,13 @@
 import { inspect } from 'node:util'
 import { InvalidRequestError } from './errors.ts'
 import { prefixOf } from './http.ts'
-import type { CallOptions, Duration } from './types.ts'
+import type { CallOptions, ClientOptions, Duration } from './types.ts'
 
 export const CLIENT_OPTIONS: readonly string[] = [
   'token',
   'ca',
   'tlsName',
+  'dispatcher',
   'timeout',
   'discover',
   'batch',
@@ -54,6 +55,20 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
     throw invalid(`options must be an object with any of: ${known.join(', ')} (got ${shown(options)})`)
   for (const name in options)
     if (!known.includes(name)) throw invalid(`unknown option ${shown(name)}; use any of: ${known.join(', ')}`)
+}
+
+export function checkDispatcher({ dispatcher, ca, tlsName }: ClientOptions): void {
+  if (dispatcher === undefined) return
+  // The message must not show the value, which may be a proxy's URL with its password.
+  if (typeof dispatcher?.dispatch !== 'function')
+    throw invalid(
+      'dispatcher must be an undici Dispatcher, such as an Agent or a ProxyAgent; it has no method dispatch',
+    )
+  if (ca === undefined && tlsName === undefined) return
+  const [option, theirs] = ca === undefined ? ['tlsName', 'servername'] : ['ca', 'ca']
+  throw invalid(
+    `${option} cannot be used with a dispatcher, which makes the connections; give it to the dispatcher, as in new Agent({ connect: { ${theirs} } }) or new ProxyAgent({ uri, requestTls: { ${theirs} } })`,
+  )
 }
 
 export function checkQuorum({ r, w, sloppy }: CallOptions): void {

@@ -3,6 +3,7 @@
 import type { Client } from './api.ts'
 import {
   baseUrlsOf,
+  checkDispatcher,
   checkFlag,
   checkHeaderName,
   checkHeaderText,
@@ -81,6 +82,14 @@ export function createClient(urls: Urls, options: ClientOptions = {}): Client {
   return new ClusterClient(openSession(urls, options))
 }
 
+/**
+ * For the command line, which has checked its options. It passes `ca` beside its dispatcher, so that the client follows
+ * members to HTTPS.
+ */
+export function createUncheckedClient(urls: Urls, options: ClientOptions): Client {
+  return new ClusterClient(new Session(baseUrlsOf(urls), options))
+}
+
 function openSession(urls: Urls, options: ClientOptions): Session {
   checkOptions(options, CLIENT_OPTIONS)
   const { tlsName, contextBytesMax } = options
@@ -94,6 +103,7 @@ function openSession(urls: Urls, options: ClientOptions): Session {
   if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
     throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
   checkFlag('warnings', options.warnings)
+  checkDispatcher(options)
   return new Session(baseUrlsOf(urls), { ...options, token })
 }
 

@@ -4,13 +4,16 @@
 // it again (`topology.ts`), so no call waits on an address that is dead or belongs to another cluster. Another process
 // may take over an address at any time, so a probe's result also lapses when the last connection closes.
 
-import { checkServerIdentity, type PeerCertificate } from 'node:tls'
+import type { PeerCertificate } from 'node:tls'
+import { checkNames } from './certificate-names.ts'
 import { ConnectionPool } from './connection-pool.ts'
-import { hostOf, type HttpRequest, type HttpResponse } from './http.ts'
+import { DispatcherTransport } from './dispatcher-transport.ts'
+import type { HttpRequest, HttpResponse } from './http.ts'
 import { NodeClock } from './node-clock.ts'
 import type { Failure } from './operations.ts'
 import { Pace } from './pace.ts'
 import { clock } from './time.ts'
+import type { Transport } from './transport.ts'
 import type { ClientOptions } from './types.ts'
 
 const OPEN_MS_MIN = 50
@@ -42,7 +45,7 @@ export class Endpoint {
   unanswered = 0
   readonly clock: NodeClock = new NodeClock()
   readonly pace: Pace = new Pace()
-  readonly #pool: ConnectionPool
+  readonly #transport: Transport
   readonly #authorization: string | null
   readonly #needsProbe: boolean
   #isProbed = false
@@ -50,26 +53,28 @@ export class Endpoint {
   #failures = 0
   #openUntil = 0
 
-  /** A certificate for one of `otherHosts` is accepted here too. */
+  /** A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. */
   constructor(
     url: string,
     isSeed: boolean,
-    { token, ca, tlsName, discover = true }: ClientOptions,
+    { token, ca, tlsName, dispatcher, discover = true }: ClientOptions,
     otherHosts: readonly string[] = [],
   ) {
     this.url = url
     this.isSeed = isSeed
     this.#authorization = token === undefined ? null : `Bearer ${token}`
     this.#needsProbe = discover
-    const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
-    const names = (tlsName === undefined ? otherHosts : [tlsName, ...otherHosts]).map(hostOf)
-    const checkName = (host: string, certificate: PeerCertificate): Error | undefined =>
-      names.some((other) => !checkServerIdentity(other, certificate))
-        ? undefined
-        : checkServerIdentity(host, certificate)
-    this.#pool = new ConnectionPool(url, { checkServerIdentity: checkName, ...trusted }, () => {
+    const onConnect = (): void => {
       if (this.#hasLapsed(clock.now())) this.#isProbed = false
-    })
+    }
+    if (dispatcher === undefined) {
+      const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
+      const checkServerIdentity = (host: string, certificate: PeerCertificate): Error | undefined =>
+        checkNames(host, certificate, [tlsName, ...otherHosts])
+      this.#transport = new ConnectionPool(url, { checkServerIdentity, ...trusted }, onConnect)
+    } else {
+      this.#transport = new DispatcherTransport(url, dispatcher, onConnect)
+    }
   }
 
   /** When the breaker lets the next request or probe through, on the `performance.now()` clock. */
@@ -82,14 +87,14 @@ export class Endpoint {
   }
 
   #hasLapsed(now: number): boolean {
-    return this.#pool.connections === 0 && now - this.#answeredAt > PROBE_GRACE_MS
+    return !this.#transport.isConnected && now - this.#answeredAt > PROBE_GRACE_MS
   }
 
   async send(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
     const authorization = request.isAnonymous === true ? null : this.#authorization
     const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
     const sentAt = clock.now()
-    const response = await this.#pool.exchange(sent, timeoutMs, signal)
+    const response = await this.#transport.exchange(sent, timeoutMs, signal)
     if (!response.ok) return response
     this.#answeredAt = clock.now()
     this.clock.noteDate(response.headers['date'], sentAt)
@@ -124,6 +129,6 @@ export class Endpoint {
 
   /** Without `force`, requests in flight finish first. */
   close(force: boolean): Promise<void> {
-    return this.#pool.close(force)
+    return this.#transport.close(force)
   }
 }

@@ -131,7 +131,7 @@ export function isConflict(error: unknown, code: string): error is ConflictError
 }
 
 export function errorClassOf(status: number): typeof QuorateError {
-  if (status === 401 || status === 403) return AuthError
+  if (status === 401 || status === 403 || status === 407) return AuthError
   if (status === 409 || status === 412) return ConflictError
   if (status === 410) return CursorExpiredError
   if (status === 503) return UnavailableError

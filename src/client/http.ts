@@ -3,6 +3,11 @@
 import { isUtf8 } from 'node:buffer'
 import { type Failure, failureOf, type Fields, isRecord } from './operations.ts'
 import type { Method } from './types.ts'
+import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from './wrong-port.ts'
+
+export const GATEWAY_STATUSES: readonly number[] = [502, 503, 504]
+/** The start of the `type` of each problem that a node sends. */
+export const PROBLEM_TYPE_PREFIX = 'urn:quorate:error:'
 
 export interface HttpRequest {
   readonly method: Method
@@ -39,7 +44,7 @@ export function kvPath(bucket: string, key: string): string {
   return `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }
 
-export function headerOf({ headers }: HttpResponse, name: string): string | undefined {
+export function headerOf({ headers }: Pick<HttpResponse, 'headers'>, name: string): string | undefined {
   const value = headers[name]
   return Array.isArray(value) ? value.join(', ') : value
 }
@@ -54,7 +59,16 @@ export function jsonOf({ body }: HttpResponse): unknown {
 }
 
 export function failureOfResponse(response: HttpResponse): Failure {
-  return failureOf(response.status, jsonOf(response), headerOf(response, 'retry-after'))
+  const { status } = response
+  const json = jsonOf(response)
+  // A gateway's own JSON may have a `code` too, and its `Retry-After` does not mean that no node got the request.
+  const isFromNode = isRecord(json) && String(json['type']).startsWith(PROBLEM_TYPE_PREFIX)
+  const problem = GATEWAY_STATUSES.includes(status) && !isFromNode ? undefined : json
+  const failure = failureOf(status, problem, headerOf(response, 'retry-after'))
+  const port = wrongPortOf(status, response.body, headerOf(response, 'upgrade'))
+  if (port === null) return failure
+  const message = `this is ${PORT_DESCRIPTIONS[port]}; use its client port (${CLIENT_PORT_HINTS[port]})`
+  return { ...failure, message, isWrongPort: true }
 }
 
 export interface JsonReply {

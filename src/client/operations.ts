@@ -100,6 +100,8 @@ export interface Failure {
   /** The text of the receipt, if the failure has one. */
   readonly receipt?: string | undefined
   readonly cause?: unknown
+  /** The address is one of a node's other ports, so no retry there can succeed. */
+  readonly isWrongPort?: boolean
 }
 
 export type Result = Success | Failure
@@ -115,6 +117,8 @@ export function mapValues(meta: Meta, map: (value: string) => string): Meta {
   return Object.fromEntries(Object.entries(meta).map(([name, value]) => [name, map(value)]))
 }
 
+export const PROXY_WANTS_CREDENTIALS = 'the proxy asks for a valid user name and password (HTTP 407)'
+
 const NODE_FAULTS = ['not-ready', 'too-many-connections', 'slow-request', 'tls-required']
 
 /** Classifies a response that is not a success. `problem` is its parsed body. */
@@ -123,8 +127,9 @@ export function failureOf(status: number, problem: unknown, retryAfter?: string)
   if (!isRecord(problem) || typeof problem['code'] !== 'string') {
     // The response comes from a proxy, which may have passed the request on before it failed.
     const isRefusal = status >= 400 && status < 500
-    const fault = status === 429 ? 'busy' : [401, 403, 413, 414, 431].includes(status) ? 'request' : 'node'
-    const message = `the response (HTTP ${status}) is not from a Quorate node`
+    const fault = status === 429 ? 'busy' : [401, 403, 407, 413, 414, 431].includes(status) ? 'request' : 'node'
+    const message =
+      status === 407 ? PROXY_WANTS_CREDENTIALS : `the response (HTTP ${status}) is not from a Quorate node`
     const outcome = isRefusal ? 'not-applied' : 'unknown'
     return { ok: false, code: 'unexpected-response', message, outcome, fault, status, retryAfterMs }
   }

@@ -109,20 +109,23 @@ async function untilUsable(topology: Topology, call: Call, now: number): Promise
   const { endpoints, probes, seeds } = topology
   const refusal = seeds.map(({ lastFailure }) => lastFailure).find((failure) => failure?.fault === 'request')
   if (refusal && probes.length === 0) throw call.refused(refusal)
+  const first = seeds[0]
   // While a cluster moves to TLS, some addresses are refused. If all are, the URLs are wrong.
-  const plainText = endpoints.every(({ lastFailure }) => lastFailure?.code === 'tls-required') && seeds[0]?.lastFailure
-  if (plainText) throw call.refused(plainText)
-  const [seed] = seeds
-  const noTls = probes.length === 0 && endpoints.every(({ lastFailure }) => isTlsFailure(lastFailure?.code ?? ''))
-  if (noTls && seed?.lastFailure)
-    throw call.refused({
-      ...seed.lastFailure,
-      code: 'unavailable',
-      message: `${seed.url}: ${seed.lastFailure.message}`,
-    })
+  if (first?.lastFailure && endpoints.every(isMisaddressed)) {
+    if (first.lastFailure.code === 'tls-required') throw call.refused(first.lastFailure)
+    const { cause, message } = first.lastFailure
+    const failure = { ...NOT_SENT, code: 'unavailable', message: `${first.url}: ${message}`, cause }
+    if (probes.length === 0) throw call.refused(failure)
+  }
   const leftMs = call.deadline - now - MARGIN_MS
   const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
   if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()
   if (now >= call.deadline) throw call.timedOut()
   await call.pause(Math.ceil(Math.min(waitMs, call.timeoutMs)), probes)
+}
+
+/** Whether the address last failed because of its scheme, its port or its certificate, which no retry changes. */
+function isMisaddressed({ lastFailure }: Endpoint): boolean {
+  if (lastFailure === null) return false
+  return lastFailure.code === 'tls-required' || lastFailure.isWrongPort === true || isTlsFailure(lastFailure.code)
 }

@@ -13,6 +13,8 @@ export interface ClientOptions {
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
   /** A host name to accept in a node's certificate, besides the hosts of the given URLs. */
   readonly tlsName?: string | undefined
+  /** Carries the requests instead of `node:http`. The caller closes it, and gives it the TLS options instead of `ca` and `tlsName`. */
+  readonly dispatcher?: Dispatcher | undefined
   /** The default time limit of a call, retries included. A number is milliseconds. Default: 10 s. */
   readonly timeout?: Duration | undefined
   /** With `false`, the client uses only the given URLs and never asks for members or the ring. */
@@ -23,6 +25,11 @@ export interface ClientOptions {
   readonly contextBytesMax?: number | undefined
   /** With `false`, there is no process warning about a lossy `update`, an inexact condition or kept settings. */
   readonly warnings?: boolean | undefined
+}
+
+/** A `Dispatcher` of undici 6, 7 or 8, such as an `Agent` or a `ProxyAgent`. */
+export interface Dispatcher {
+  dispatch(options: object, handler: object): unknown
 }
 
 export interface WaitOptions {

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, createClient, type Transaction, UnavailableError } from '../../src/client/index.ts'
 import { clock } from '../../src/client/time.ts'
 import { type Answer, problem, type StubNode, stubNode } from './stub-node.ts'
+import { transport } from './transports.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
 
@@ -21,7 +22,7 @@ function done(status: number, revision: number, body?: unknown): Answer {
 async function atomicBucket(...answers: Parameters<typeof stubNode>): Promise<[Bucket<number>, StubNode]> {
   const node = await stubNode(...answers)
   node.settings = { n: 1, conflict: 'atomic' }
-  const db = createClient(node.url, { discover: false, timeout: '50s' })
+  const db = createClient(node.url, { discover: false, timeout: '50s', ...transport() })
   onTestFinished(() => db.close())
   return [db.bucket('b'), node]
 }

@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { type Client, type ClientOptions, connect, UnavailableError } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { transport } from './transports.ts'
 
 const WORKERS = 32
 const CALLS = 3000
@@ -20,7 +21,7 @@ const range = (length: number): number[] => Array.from({ length }, (_, index) =>
 const union = (lists: number[][]): number[] => [...new Set(lists.flat())].sort((a, b) => a - b)
 
 async function open(options: ClientOptions = {}, url = cluster.urls[0]): Promise<Client> {
-  const db = await connect(url, { timeout, ...options })
+  const db = await connect(url, { timeout, ...transport(), ...options })
   onTestFinished(() => db.close())
   return db
 }

@@ -4,12 +4,13 @@ import { Readable } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Client, createClient, CursorExpiredError, UnavailableError } from '../../src/client/index.ts'
 import { type Answer, problem, stubNode, success } from './stub-node.ts'
+import { transport } from './transports.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
 const POLL = { timeout: 50_000 }
 
 function open(url: string): Client {
-  const db = createClient(url, { discover: false, timeout: '50s' })
+  const db = createClient(url, { discover: false, timeout: '50s', ...transport() })
   onTestFinished(() => db.close())
   return db
 }

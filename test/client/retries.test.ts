@@ -14,12 +14,13 @@ import {
 } from '../../src/client/index.ts'
 import { clock } from '../../src/client/time.ts'
 import { problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
+import { transport } from './transports.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
 
 function open(nodes: StubNode | StubNode[], options: ClientOptions = {}): Client {
   const urls = [nodes].flat().map(({ url }) => url)
-  const db = createClient(urls, { timeout: '50s', discover: false, ...options })
+  const db = createClient(urls, { timeout: '50s', discover: false, ...transport(), ...options })
   onTestFinished(() => db.close())
   return db
 }

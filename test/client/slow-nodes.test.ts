@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { type ClientOptions, connect } from '../../src/client/index.ts'
 import { Pace } from '../../src/client/pace.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
+import { transport } from './transports.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 const patiently = { timeout: 50_000 }
@@ -14,7 +15,7 @@ const threeNodes = (): Promise<StubNode[]> => Promise.all([0, 1, 2].map(() => st
 async function clientOf(nodes: readonly StubNode[], options: ClientOptions): Promise<() => Promise<boolean[]>> {
   const db = await connect(
     nodes.map(({ url }) => url),
-    { timeout: '60s', ...options },
+    { timeout: '60s', ...transport(), ...options },
   )
   onTestFinished(() => db.close())
   return async () => {

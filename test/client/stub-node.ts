@@ -42,7 +42,7 @@ export function problem(
   fields: object = {},
   headers: Record<string, string> = {},
 ): Answer {
-  return { status, headers, body: { code, detail: `detail of ${code}`, ...fields } }
+  return { status, headers, body: { type: `urn:quorate:error:${code}`, code, detail: `detail of ${code}`, ...fields } }
 }
 
 function bodyOf({ body }: { readonly body?: unknown }): Buffer | string {

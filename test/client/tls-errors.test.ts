@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { connect, UnavailableError } from '../../src/client/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
+import { transport } from './transports.ts'
 
 async function httpsUrlOf(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -16,7 +17,7 @@ async function httpsUrlOf(server: Server): Promise<string> {
 
 /** The timeout is longer than that of the test, so the call must not wait for it. */
 async function expectRefusal(url: string, discover: boolean, advice: string): Promise<void> {
-  const error = await connect(url, { timeout: '1h', discover }).catch((error: unknown) => error)
+  const error = await connect(url, { timeout: '1h', discover, ...transport() }).catch((error: unknown) => error)
   expect(error).toBeInstanceOf(UnavailableError)
   expect(error).toMatchObject({ code: 'unavailable', message: expect.stringContaining(advice) as unknown })
 }
