@@ -81,7 +81,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     values: ['service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
     types: ['atomic'],
   },
-  command: { values: ['client', 'io'], packages: [] },
+  command: { values: ['client', 'io'], packages: ['undici'] },
   transfer: { values: ['command', 'client', 'resp', 'service', 'io', 'core', 'key-record'], packages: ['csv-parse'] },
   cli: {
     values: [

@@ -3,7 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { fingerprintOf } from '../client/probes.ts'
-import { expectJson, failure, GATEWAY_STATUSES, isFromNode } from '../command/answers.ts'
+import { expectJson, failure, hasOutageStatus, isFromNode } from '../command/answers.ts'
 import { CommandError, NoAnswerError } from '../command/exit-status.ts'
 import { type JsonObject, objectsAt, textAt } from '../command/json-object.ts'
 import { escapeText } from '../command/text.ts'
@@ -85,7 +85,7 @@ export class ChangeObserver {
     const headers = { 'expect-cluster': this.#clusterId }
     const answer = await node.ask('GET', '/v1/transfers', { headers, timeoutMs: ANSWER_TIMEOUT_MS }).catch(asResult)
     if (answer instanceof NoAnswerError) return { type: 'silent', error: answer }
-    if (GATEWAY_STATUSES.includes(answer.status))
+    if (hasOutageStatus(answer))
       return isFromNode(answer) ? { type: 'not-ready' } : { type: 'silent', error: failure(answer) }
     const transfers = expectJson(answer, 'nodes')
     // A node that joins may be the only one that stays.

@@ -98,11 +98,11 @@ function withSwitchValues(argv: readonly string[], { command, uses, operands }: 
   return words.filter((word) => word !== null)
 }
 
-/** `--url` and `--json` are accepted before any command's name. `start` prints errors in its settings as JSON. */
+/** `--url`, `--proxy` and `--json` are accepted before any command's name. `start` prints errors in its settings as JSON. */
 function inapplicable({ command, uses }: Scan): string[] {
   return uses
     .map(({ option }) => option.long ?? '')
-    .filter((flag) => flag === '--url' || (flag === '--json' && command.name() !== 'start'))
+    .filter((flag) => flag === '--url' || flag === '--proxy' || (flag === '--json' && command.name() !== 'start'))
     .filter((flag) => findOption(command, flag) === undefined)
     .map((flag) => `${flag} has no effect on "quorate ${command.name()}"`)
 }
@@ -117,7 +117,8 @@ function repeated({ uses }: Scan): string[] {
     const spell = ({ option, value }: Use): string => `${option.long}${value === undefined ? '' : ` ${quote(value)}`}`
     const used = same.findLast(({ command }) => command === same[0]?.command)
     if (used === undefined || new Set(same.map(spell)).size === 1) return []
-    if (used.option.long === '--token') return ['--token is given more than once; only one is used']
+    const { long } = used.option
+    if (long === '--token' || long === '--proxy') return [`${long} is given more than once; only one is used`]
     return [`--${used.option.name().replace(/^no-/, '')} is given more than once; only ${spell(used)} is used`]
   })
 }

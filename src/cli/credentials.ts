@@ -1,23 +1,18 @@
-// What a command needs to reach a secured node: the token, and the certificates that it trusts.
+// Reads what a command needs to reach a node: the token, the certificates that it trusts, and the proxy.
 
+import type { Credentials } from '../command/credentials.ts'
 import { UsageError } from '../command/exit-status.ts'
 import { readNamedFile } from '../command/file-errors.ts'
 import { quote } from '../command/text.ts'
 import { decodeText } from '../config/text-file.ts'
 import type { CommandIo } from './command-io.ts'
+import { proxyOf } from './proxy-address.ts'
 
 export interface CredentialFlags {
   readonly token?: string | undefined
   readonly tlsCa?: string | undefined
   readonly tlsName?: string | undefined
-}
-
-export interface Credentials {
-  readonly token?: string
-  /** Certificates in PEM form, trusted instead of the system's. */
-  readonly ca?: string
-  /** A certificate for this host name is accepted too, whatever the address. */
-  readonly tlsName?: string
+  readonly proxy?: string | undefined
 }
 
 /** A path, or the certificates themselves. */
@@ -33,10 +28,12 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
   }
   const ca = caOf(flags, io)
   const { tlsName } = flags
+  const proxy = (flags.proxy ?? io.env['QUORATE_PROXY'] ?? '').trim()
   return {
     ...(token !== '' && { token }),
     ...(ca !== null && { ca: ca.includes('-----BEGIN ') ? ca : readCa(ca) }),
     ...(tlsName && { tlsName }),
+    ...(proxy !== '' && { proxy: proxyOf(proxy, flags.proxy === undefined ? 'QUORATE_PROXY' : '--proxy') }),
   }
 }
 

@@ -21,6 +21,7 @@ type SideName = 'from' | 'to'
 type CredentialFlag = `${SideName}${'Token' | 'TlsCa' | 'TlsName'}` | 'token' | 'tlsCa'
 
 interface MirrorFlags extends MirrorOptions, Record<SideName, string>, Partial<Record<CredentialFlag, string>> {
+  readonly proxy?: string
   readonly quiet?: boolean
   readonly json?: boolean
   readonly metricsHost: string
@@ -66,9 +67,14 @@ async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Prom
     token: flags[`${side}Token`],
     tlsCa: flags[`${side}TlsCa`],
     tlsName: flags[`${side}TlsName`],
+    proxy: flags.proxy,
     retryFor: flags.retryFor ?? (flags.once ? 30 : Infinity),
   }
-  const env = { QUORATE_TOKEN: io.env[`${variable}_TOKEN`], QUORATE_TLS_CA: io.env[`${variable}_TLS_CA`] }
+  const env = {
+    QUORATE_TOKEN: io.env[`${variable}_TOKEN`],
+    QUORATE_TLS_CA: io.env[`${variable}_TLS_CA`],
+    QUORATE_PROXY: io.env['QUORATE_PROXY'],
+  }
   const connection = await ask(openConnection(options, { ...io, env }, (message) => warn(io, reworded(message))))
   const isDue = every(WARNING_MS)
   connection.onRetry = (reason) => {

@@ -1,12 +1,14 @@
-// One node as the commands see it. `quorate/client` sends each request once, to this node only; this file turns its
-// errors into the command line's diagnosis of a wrong address.
+// One node, or the whole cluster, as the commands see it. To one node `quorate/client` sends each request once, and this
+// file turns its errors into the command line's diagnosis of a wrong address.
 
-import { type Client, createClient, type Method, QuorateError } from '../client/index.ts'
+import { createUncheckedClient } from '../client/client.ts'
+import { type Client, type Method, QuorateError } from '../client/index.ts'
+import { ClusterAgent } from '../command/agent.ts'
 import { type Answer, answerOf, expectJson } from '../command/answers.ts'
+import type { Credentials } from '../command/credentials.ts'
 import { CommandError, NoAnswerError } from '../command/exit-status.ts'
 import type { JsonObject } from '../command/json-object.ts'
 import { noAnswer } from '../command/wrong-endpoint.ts'
-import type { Credentials } from './credentials.ts'
 import { originOf } from './node-address.ts'
 
 /** Longer than any operation may take (Quorate-Timeout is at most 60 s). */
@@ -27,13 +29,15 @@ export class NodeClient {
   readonly origin: string
   /** Whether the command prints JSON. A node's error response is then printed as JSON too. */
   readonly isJson: boolean
+  readonly #agent: ClusterAgent
   readonly #client: Client
   readonly #closing = new AbortController()
 
   constructor(url: string, credentials: Credentials = {}, isJson = false) {
     this.isJson = isJson
     this.origin = originOf(url)
-    this.#client = createClient(this.origin, { ...credentials, discover: false })
+    this.#agent = new ClusterAgent([this.origin], credentials)
+    this.#client = createUncheckedClient(this.origin, { ...this.#agent.options, discover: false })
   }
 
   /** Throws a NoAnswerError if no HTTP response arrives. */
@@ -44,10 +48,10 @@ export class NodeClient {
     }
     const options = { ...request, ...content, timeout: timeoutMs ?? ANSWER_TIMEOUT_MS, signal: this.#closing.signal }
     try {
-      return answerOf(this.origin, await this.#client.request(method, path, options))
+      return answerOf(this.origin, await this.#client.request(method, path, options), this.#agent.proxy)
     } catch (error) {
       const cause = error instanceof QuorateError ? (error.cause ?? error) : error
-      throw new NoAnswerError(this.origin, noAnswer(this.origin, cause))
+      throw new NoAnswerError(this.origin, noAnswer(this.origin, cause, this.#agent.proxy))
     }
   }
 
@@ -67,8 +71,25 @@ export class NodeClient {
   }
 
   /** Abandons the requests in flight. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#closing.abort()
-    return this.#client.close()
+    await this.#client.close()
+    await this.#agent[Symbol.asyncDispose]()
+  }
+}
+
+/** A client that finds the other members and retries, with the agent that it needs. */
+export class ClusterClient implements AsyncDisposable {
+  readonly client: Client
+  readonly #agent: ClusterAgent
+
+  constructor(origins: readonly string[], credentials: Credentials) {
+    this.#agent = new ClusterAgent(origins, credentials)
+    this.client = createUncheckedClient(origins, this.#agent.options)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.client.close()
+    await this.#agent[Symbol.asyncDispose]()
   }
 }

@@ -1,15 +1,14 @@
-// Shared by all commands that contact a node: the options --url, --token, --tls-ca and --json, and a client that is
-// closed when the command ends.
+// Shared by all commands that contact a node: the options --url, --token, --tls-ca, --proxy and --json, and a
+// client that is closed when the command ends.
 
 import type { Command } from 'commander'
-import type { Client } from '../client/api.ts'
 import { bucketPath } from '../client/http.ts'
 import { UsageError } from '../command/exit-status.ts'
 import type { JsonObject } from '../command/json-object.ts'
 import { printJson, warn, type CommandIo } from './command-io.ts'
 import { caOf, type CredentialFlags, credentialsOf } from './credentials.ts'
 import { originOf, splitAddresses, unusedParts } from './node-address.ts'
-import type { AskOptions, NodeClient } from './node-client.ts'
+import type { AskOptions, ClusterClient, NodeClient } from './node-client.ts'
 
 export interface NodeFlags extends CredentialFlags {
   readonly url?: string
@@ -17,6 +16,8 @@ export interface NodeFlags extends CredentialFlags {
 }
 
 const ADDRESS_DEFAULT = '127.0.0.1:7480'
+
+export const PROXY_HELP = 'an HTTP proxy for the requests, as http://[user:password@]host:port (default: QUORATE_PROXY)'
 
 export function addNodeFlags(command: Command): Command {
   return command
@@ -30,6 +31,7 @@ export function addNodeFlags(command: Command): Command {
       'certificates to trust, in PEM form; makes https the default scheme (default: QUORATE_TLS_CA)',
     )
     .option('--tls-name <host>', "a name to accept in the node's certificate besides the host of --url")
+    .option('--proxy <url>', PROXY_HELP)
     .option('--json', 'print JSON')
 }
 
@@ -76,12 +78,12 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
 }
 
 /** A client of the whole cluster. It would keep retrying a wrong address, so one plain request reports that first. */
-export async function clientFor(bucket: string, flags: NodeFlags, io: CommandIo): Promise<Client> {
+export async function clientFor(bucket: string, flags: NodeFlags, io: CommandIo): Promise<ClusterClient> {
   const origins = originsOf(flags, io)
   if (origins.length === 1)
     await withNode({ ...flags, url: origins.join() }, io, (node) => node.askJson('GET', bucketPath(bucket), 'conflict'))
-  const { createClient } = await import('../client/index.ts')
-  return createClient(origins, credentialsOf(flags, io))
+  const clients = await import('./node-client.ts')
+  return new clients.ClusterClient(origins, credentialsOf(flags, io))
 }
 
 type Show = (io: CommandIo, body: JsonObject) => Promise<void>

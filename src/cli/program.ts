@@ -7,6 +7,7 @@ import { COMMANDS, commandOf } from './catalogue.ts'
 import { printJson, processIo, printStatus, styled, warn, type CommandIo } from './command-io.ts'
 import { readCommandLine } from './command-line.ts'
 import { addNodeFlags } from './node-command.ts'
+import { withoutUrlCredentials } from './proxy-address.ts'
 import { packageVersion } from './version.ts'
 
 /** Runs one command line (without `node` and the script) to its end. Never throws; the result is the exit status. */
@@ -35,7 +36,13 @@ async function assemble(argv: readonly string[], io: CommandIo): Promise<Command
       getOutHasColors: () => io.stdout.isTTY === true,
       getErrHasColors: () => io.stderr.isTTY === true,
       // Commander quotes the user's words unescaped. Keep only its own line break, which precedes a suggestion.
-      outputError: (text) => printError(io, text.trimEnd().split(/\n(?=\(Did you mean [^\n]*$)/)),
+      outputError: (text) =>
+        printError(
+          io,
+          withoutUrlCredentials(text)
+            .trimEnd()
+            .split(/\n(?=\(Did you mean [^\n]*$)/),
+        ),
     })
   addNodeFlags(program)
   const chosen = commandOf(argv)

@@ -1,30 +1,34 @@
 // Parses a node's responses (JSON bodies, RFC 9457 problem details, RFC 9651 receipts) and maps failures to exit
 // statuses.
 
-import type { HttpResponse } from '../client/http.ts'
+import { GATEWAY_STATUSES, headerOf, type HttpResponse, PROBLEM_TYPE_PREFIX } from '../client/http.ts'
 import type { NodeResponse } from '../client/types.ts'
+import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../client/wrong-port.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
 import { escapeText, quote } from './text.ts'
 import { CHECK_URL } from './wrong-endpoint.ts'
 
 const EXCERPT_LENGTH_MAX = 100
-export const GATEWAY_STATUSES: readonly number[] = [502, 503, 504]
 
 /** A buffered HTTP response. */
 export interface Answer {
   readonly origin: string
+  /** The origin of `--proxy`, which may have made up the response. */
+  readonly proxy: string | null
   readonly status: number
   /** Keyed by lower-case name. Repeated headers are joined (RFC 9110, section 5.3). */
   readonly headers: ReadonlyMap<string, string>
   readonly body: Buffer
 }
 
-export function answerOf(origin: string, { status, headers, body }: NodeResponse | HttpResponse): Answer {
+export function answerOf(origin: string, response: NodeResponse | HttpResponse, proxy: string | null): Answer {
+  const { status, headers, body } = response
   return {
     origin,
+    proxy,
     status,
-    headers: new Map(Object.entries(headers).map(([name, value = '']) => [name, String(value)])),
+    headers: new Map(Object.keys(headers).map((name) => [name, headerOf(response, name) ?? ''])),
     body: Buffer.from(body.buffer, body.byteOffset, body.byteLength),
   }
 }
@@ -101,21 +105,30 @@ function bareItem(text: string | undefined): string | number | boolean {
 /** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
 export function isFromNode(answer: Answer): boolean {
   if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
-  return textAt(jsonObject(parseJson(answer.body.toString())), 'type')?.startsWith('urn:quorate:error:') === true
+  return textAt(jsonObject(parseJson(answer.body.toString())), 'type')?.startsWith(PROBLEM_TYPE_PREFIX) === true
+}
+
+/** Whether the status is one by which a gateway reports that a node is down. Some forward proxies use 500 for that. */
+export function hasOutageStatus({ status, proxy }: Answer): boolean {
+  return proxy === null ? GATEWAY_STATUSES.includes(status) : status >= 500
 }
 
 /** Describes an HTTP response that did not come from a node's client port. */
-export function foreignAnswer({ origin, status, headers, body }: Answer): string {
-  if (status === 426 && headers.get('upgrade')?.toLowerCase() === 'quorate') {
-    const url = new URL(origin)
-    url.port = String(Number(url.port) - 1)
-    return `${origin} is the peer port of a Quorate node, which only other nodes use; give --url its client port (usually ${url.origin})`
+export function foreignAnswer({ origin, proxy, status, headers, body }: Answer): string {
+  const port = wrongPortOf(status, body, headers.get('upgrade'))
+  if (port !== null) {
+    const below = new URL(origin)
+    below.port = String(Number(below.port) - 1)
+    const hint = port === 'peer' ? `usually ${below.origin}` : CLIENT_PORT_HINTS[port]
+    return `${origin} is ${PORT_DESCRIPTIONS[port]}; give --url its client port (${hint})`
   }
   const location = headers.get('location')
   const text =
     location === undefined ? body.toString('utf8', 0, 4 * EXCERPT_LENGTH_MAX).trim() : `Location: ${location}`
   const excerpt = text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}…` : text
   const answered = `answered ${status}${excerpt === '' ? '' : ` ${quote(excerpt)}`}`
+  if (proxy !== null)
+    return `the proxy ${proxy} ${answered} for ${origin}, which is not a Quorate node's answer; check that the proxy may reach this address, and that a node serves there`
   return GATEWAY_STATUSES.includes(status)
     ? `${origin} ${answered}, which is not a Quorate node's answer; if it is a proxy, check the nodes behind it`
     : `${origin} is not a Quorate node: it ${answered}; ${CHECK_URL}`

@@ -1,16 +1,23 @@
 // Explains why no HTTP response came from an address that should be the client port of a node.
 
-import { NOT_TLS, UNTRUSTED } from '../client/tls-failures.ts'
+import { isTlsFailure, NOT_TLS, UNTRUSTED } from '../client/tls-failures.ts'
 import { codeOf, messageOf } from '../errors.ts'
+import { PROXY_UNREACHABLE } from './credentials.ts'
 import { escapeText } from './text.ts'
 
 export const CHECK_URL = 'check --url or QUORATE_URL'
+const CHECK_PROXY = 'check --proxy or QUORATE_PROXY'
 /** The address is wrong or its node is down, as opposed to one request having failed. */
 const UNREACHABLE = /^(EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ETIMEDOUT)$|CERT/
 
-/** Describes an error of the HTTP client, with advice. */
-export function noAnswer(origin: string, error: unknown): string {
+/** Describes an error of the HTTP client, with advice. `proxy` is the origin of `--proxy`. */
+export function noAnswer(origin: string, error: unknown, proxy: string | null): string {
   const code = codeOf(error)
+  const message = escapeText(messageOf(error))
+  if (code === PROXY_UNREACHABLE) return `${message}; ${CHECK_PROXY}`
+  // In a tunnel, the handshake is with the node itself.
+  if (proxy !== null && !isTlsFailure(code))
+    return `no answer from ${origin} through the proxy ${proxy}: ${message}; ${CHECK_PROXY}, and that the proxy may reach this address`
   const { hostname, protocol } = new URL(origin)
   if (code === 'ECONNREFUSED')
     return `no node serves at ${origin} (connection refused); is one running? "quorate dev" starts a cluster, --url names a node`
@@ -20,7 +27,6 @@ export function noAnswer(origin: string, error: unknown): string {
   const isNotTls = code === 'EPROTO' || NOT_TLS.test(code)
   if (protocol === 'https:' && isNotTls)
     return `${origin} does not speak TLS; a node without --tls-cert serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
-  const message = escapeText(messageOf(error))
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return `the certificate of ${origin} is not valid for ${hostname} (${message}); give a name that it lists to --url or --tls-name`
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')

@@ -3,7 +3,7 @@
 import type { Endpoint } from '../client/endpoint.ts'
 import { failureOfResponse, type HttpRequest, type HttpResponse } from '../client/http.ts'
 import type { Failure } from '../client/operations.ts'
-import { type Answer, foreignAnswer, GATEWAY_STATUSES, isFromNode } from '../command/answers.ts'
+import { type Answer, answerOf, foreignAnswer, hasOutageStatus, isFromNode } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { isHeaderText } from '../command/header-text.ts'
 import { escapeText, quote } from '../command/text.ts'
@@ -11,6 +11,8 @@ import { escapeText, quote } from '../command/text.ts'
 /** What all attempts of a connection share. */
 export interface Cluster {
   readonly clusterId: string
+  /** The origin of `--proxy`. */
+  readonly proxy: string | null
   readonly timeoutMs: number
   readonly signal: AbortSignal
   /** False once a node has turned out to lack `POST /v1/batch`. */
@@ -51,6 +53,10 @@ export class Attempt {
     this.#noAnswer = { ...response, code: 'unavailable', message }
     return this.#noAnswer
   }
+
+  answerOf(response: HttpResponse): Answer {
+    return answerOf(this.endpoint.url, response, this.cluster.proxy)
+  }
 }
 
 /** Words a failure for the user, given the answer that it came from. */
@@ -60,7 +66,7 @@ export function explain(failure: Failure, answer: Answer | null): Failure {
   if (failure.code !== 'unexpected-response' && (status === 200 || isFromNode(answer)))
     return { ...failure, message: `${failure.code}: ${failure.message}` }
   // A proxy that refuses one key would otherwise hold up the rest of its batch for all of `--retry-for`.
-  const mayPass = status === 408 || status === 429 || GATEWAY_STATUSES.includes(status)
+  const mayPass = status === 408 || status === 429 || hasOutageStatus(answer)
   return {
     ...failure,
     code: 'unexpected-response',

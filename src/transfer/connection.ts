@@ -1,4 +1,4 @@
-// The cluster as a transfer reaches it. The client's `Topology` holds the connections and circuit breakers, and its
+// The cluster as a transfer reaches it. The client's `Topology` holds the addresses and circuit breakers, and its
 // `withRetries` chooses the node for each attempt and backs off. This file sets the time limit, which counts from the first
 // failure and may be infinite, and explains wrong addresses.
 //
@@ -15,8 +15,9 @@ import { OTHER_CLUSTER, PROBE_TIMEOUT_MS } from '../client/probes.ts'
 import { backOff, withRetries } from '../client/retry.ts'
 import { clock } from '../client/time.ts'
 import { Topology } from '../client/topology.ts'
-import type { ClientOptions } from '../client/types.ts'
+import { ClusterAgent } from '../command/agent.ts'
 import { type Answer, answerOf, expectJson, failure as errorOf } from '../command/answers.ts'
+import type { Credentials } from '../command/credentials.ts'
 import { CommandError, UsageError } from '../command/exit-status.ts'
 import { type JsonObject, textAt } from '../command/json-object.ts'
 import { escapeText } from '../command/text.ts'
@@ -44,8 +45,10 @@ export class Connection implements Cluster, AsyncDisposable {
   retries = 0
   /** Gets the reason of a failure that is retried. */
   onRetry: ((reason: string) => void) | null = null
+  readonly proxy: string | null
   readonly timeoutMs: number
   readonly #retryMs: number
+  readonly #agent: ClusterAgent
   readonly #topology: Topology
   /** Awaited only once, because each later probe of a silent member would take its whole timeout again. */
   #firstProbes: Promise<unknown> | undefined
@@ -58,7 +61,7 @@ export class Connection implements Cluster, AsyncDisposable {
    */
   static async open(
     origins: readonly string[],
-    credentials: ClientOptions,
+    credentials: Credentials,
     retryMs: number,
     warn: (line: string) => void,
   ): Promise<Connection> {
@@ -72,8 +75,10 @@ export class Connection implements Cluster, AsyncDisposable {
     }
   }
 
-  private constructor(origins: readonly string[], credentials: ClientOptions, retryMs: number) {
-    this.#topology = new Topology([...new Set(origins)], credentials, () => this.noteReplaced())
+  private constructor(origins: readonly string[], credentials: Credentials, retryMs: number) {
+    this.#agent = new ClusterAgent(origins, credentials)
+    this.proxy = this.#agent.proxy
+    this.#topology = new Topology([...new Set(origins)], this.#agent.options, () => this.noteReplaced())
     this.#retryMs = retryMs
     this.timeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, retryMs))
     // Every request in flight listens.
@@ -84,7 +89,7 @@ export class Connection implements Cluster, AsyncDisposable {
     // Nothing reports these retries, so they must end.
     const call = this.#call(this.#retryMs === Infinity ? TIMEOUT_MS_MAX : this.#retryMs)
     for (let round = 0; ; round++) {
-      const probes = await Promise.all(this.#topology.seeds.map(probe))
+      const probes = await Promise.all(this.#topology.seeds.map((seed) => probe(seed, this.proxy)))
       const [first, ...others] = probes.filter((one) => 'id' in one)
       const failed = probes.filter((one) => 'error' in one)
       if (first !== undefined) {
@@ -170,7 +175,7 @@ export class Connection implements Cluster, AsyncDisposable {
       )
       answer = undefined
       if (!response.ok) return [response]
-      answer = answerOf(attempt.endpoint.url, response)
+      answer = attempt.answerOf(response)
       if (answer.status < 400) return []
       const failure = explain(failureOfResponse(response), answer)
       return failure.fault === 'request' ? [] : [{ ...failure, message: errorOf(answer).message }]
@@ -185,7 +190,7 @@ export class Connection implements Cluster, AsyncDisposable {
     const endpoint = this.#topology.endpoints.find(({ url }) => url === origin)
     if (endpoint !== undefined) {
       const response = await new Attempt(this, endpoint, 0).send(request)
-      if (response.ok && response.status === 200) return expectJson(answerOf(endpoint.url, response), field)
+      if (response.ok && response.status === 200) return expectJson(answerOf(endpoint.url, response, this.proxy), field)
     }
     return expectJson(await this.askWithQuorum(path), field)
   }
@@ -206,7 +211,7 @@ export class Connection implements Cluster, AsyncDisposable {
     for (const other of endpoints) {
       if (other === asked || !other.isUsable(clock.now()) || !(await hasQuorum(other))) continue
       const response = await get(other, path)
-      if (response.ok && response.status === 200) return answerOf(other.url, response)
+      if (response.ok && response.status === 200) return answerOf(other.url, response, this.proxy)
     }
     return answer
   }
@@ -230,19 +235,20 @@ export class Connection implements Cluster, AsyncDisposable {
     this.#aborted.abort(new CommandError('the request was aborted'))
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     this.abort()
-    return this.#topology.close()
+    await this.#topology.close()
+    await this.#agent[Symbol.asyncDispose]()
   }
 }
 
 type Probe = { readonly id: string; readonly url: string } | { readonly error: CommandError; readonly mayPass: boolean }
 
-async function probe(endpoint: Endpoint): Promise<Probe> {
+async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
   const { url } = endpoint
   const response = await endpoint.send({ method: 'GET', path: '/v1/cluster' }, TIMEOUT_MS_MIN)
-  if (!response.ok) return { error: new CommandError(noAnswer(url, response.cause)), mayPass: false }
-  const answer = answerOf(url, response)
+  if (!response.ok) return { error: new CommandError(noAnswer(url, response.cause, proxy)), mayPass: false }
+  const answer = answerOf(url, response, proxy)
   try {
     const id = textAt(expectJson(answer, 'members'), 'id')
     return id === null ? { error: new CommandError(`${url} is not part of a cluster yet`), mayPass: true } : { id, url }

@@ -7,7 +7,7 @@ import { encodeHeader } from '../client/http.ts'
 import type { Failure, Operation, Result, StoredSibling, Success } from '../client/operations.ts'
 import { BATCH_BYTES_MAX, estimatedBytes } from '../client/sender.ts'
 import { sendSingle, siblingsIn } from '../client/single-request.ts'
-import { type Answer, answerOf } from '../command/answers.ts'
+import type { Answer } from '../command/answers.ts'
 import { textOfHeader } from '../command/header-text.ts'
 import { jsonObject, type JsonObject, objectsAt, textAt } from '../command/json-object.ts'
 import { type Attempt, explain } from './attempt.ts'
@@ -197,7 +197,7 @@ export class KeyStore {
 
   /** Passes the client's requests to the attempt, and keeps the last answer to explain a failure with. */
   #channel(): Channel & { readonly explain: (result: Result) => Result } {
-    const { url, clock } = this.#attempt.endpoint
+    const { clock } = this.#attempt.endpoint
     let answer: Answer | null = null
     const send: Channel['send'] = async (request) => {
       const headers = { ...request.headers, ...this.#options.headers }
@@ -206,7 +206,7 @@ export class KeyStore {
       delete headers['quorate-deadline']
       const path = request.path + (this.#options.relaxesLimits ? '?relaxLimits=true' : '')
       const response = await this.#attempt.send({ ...request, path, headers })
-      answer = response.ok ? answerOf(url, response) : null
+      answer = response.ok ? this.#attempt.answerOf(response) : null
       return response
     }
     return { clock, send, explain: (result) => (result.ok ? result : explain(result, answer)) }

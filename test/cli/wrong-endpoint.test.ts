@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { SocketTransport } from '../../src/io/socket-transport.ts'
+import { peerPortUrl, redisPortUrl } from '../other-ports.ts'
 import { fakeCluster, fakeNode, httpServer, runCli, saying, type Reply } from './fake-node.ts'
 
 const COMMANDS = [
@@ -30,9 +30,11 @@ test('a closed port', async () => {
 })
 
 test('a peer port', async () => {
-  const listener = await new SocketTransport().listen('127.0.0.1:0', () => {})
-  onTestFinished(() => listener.close())
-  await expectAllToFail(listener.address, 'is the peer port of a Quorate node')
+  await expectAllToFail(await peerPortUrl(), 'is the peer port of a Quorate node')
+})
+
+test('a Redis port', async () => {
+  await expectAllToFail(await redisPortUrl(), 'is the Redis port of a Quorate node')
 })
 
 test.each<Reply>([

@@ -65,7 +65,8 @@ function waitMs(text: string): number {
 }
 
 async function runLocked(job: Job, flags: NodeFlags, io: CommandIo): Promise<void> {
-  const client = await clientFor(job.bucket, flags, io)
+  await using cluster = await clientFor(job.bucket, flags, io)
+  const { client } = cluster
   const interrupted = new AbortController()
   let child: GuardedCommand | null = null
   const stopListening = onSignals(io, (signal) => (child === null ? interrupted.abort(signal) : child.forward(signal)))

@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { integer, secondsUpTo, shard, SHARD_HELP } from '../flag-values.ts'
+import { PROXY_HELP } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   command
@@ -30,6 +31,7 @@ export function register(command: Command, io: CommandIo): void {
       .option(`--${side}-tls-name <host>`, `a further name to accept in the certificates of --${side}`)
   }
   command
+    .option('--proxy <url>', PROXY_HELP)
     .option('-q, --quiet', 'show no progress')
     .option('--json', 'print the summary as JSON')
     .action(async () => {

@@ -51,7 +51,8 @@ async function watch(bucket: string, key: string | undefined, flags: WatchFlags,
     throw new UsageError(
       '--prefix, --cursor, --print-cursor and --shard apply to a whole bucket; leave them out, or the key',
     )
-  await using client = await clientFor(bucket, flags, io)
+  await using cluster = await clientFor(bucket, flags, io)
+  const { client } = cluster
   const interrupted = new AbortController()
   const stopListening = onSignals(io, (signal) => {
     interrupted.abort(signal)

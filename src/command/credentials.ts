@@ -1,0 +1,20 @@
+// What a command needs to reach a cluster besides its addresses.
+
+export interface Credentials {
+  readonly token?: string
+  /** Certificates in PEM form, trusted instead of the system's. */
+  readonly ca?: string
+  /** A certificate for this host name is accepted too, whatever the address. */
+  readonly tlsName?: string
+  readonly proxy?: HttpProxy
+}
+
+export interface HttpProxy {
+  /** It has no user name or password, so messages may show it. */
+  readonly origin: string
+  /** The value of `Proxy-Authorization`. */
+  readonly authorization: string | null
+}
+
+/** The code of the error for a connection to the proxy that failed. */
+export const PROXY_UNREACHABLE = 'proxy-unreachable'
