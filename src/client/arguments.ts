@@ -1,6 +1,7 @@
 // Checks the arguments that a request could not carry faithfully, or that only the client uses. Nodes check the rest.
 
 import { inspect } from 'node:util'
+import type { KnownErrorCode } from './error-codes.ts'
 import { InvalidRequestError } from './errors.ts'
 import { prefixOf } from './http.ts'
 import type { CallOptions, ClientOptions, Duration } from './types.ts'
@@ -22,7 +23,7 @@ const NAME_BYTES_MAX = { bucket: 255, key: 1024, prefix: 1024, start: 1024, end:
 /** The longest delay of a Node timer. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
-export function invalid(message: string, code = 'bad-argument', cause?: unknown): InvalidRequestError {
+export function invalid(message: string, code: KnownErrorCode = 'bad-argument', cause?: unknown): InvalidRequestError {
   return new InvalidRequestError(code, message, { cause })
 }
 

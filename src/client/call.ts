@@ -24,6 +24,8 @@ export interface CallSpec {
   readonly isWrite: boolean
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
+  /** Words a failure for the caller. Default: the node's own message. */
+  readonly explain?: (failure: Failure) => string
 }
 
 /** One listener per signal, because many calls may share a signal and Node warns about more than ten listeners. */
@@ -127,9 +129,9 @@ export class Call {
 
   /** The error for a failure that no retry can cure. */
   refused(failure: Failure): QuorateError {
-    const { code, message, status, problem, cause } = failure
+    const { code, status, problem, cause } = failure
     const ErrorClass = status === undefined ? UnavailableError : errorClassOf(status)
-    const text = `${this.#spec.describe()} failed: ${message}${this.isInDoubt ? this.#fate() : ''}`
+    const text = `${this.#spec.describe()} failed: ${this.#explain(failure)}${this.isInDoubt ? this.#fate() : ''}`
     return new ErrorClass(code, text, { ...this.#details(), status, problem, cause })
   }
 
@@ -147,6 +149,10 @@ export class Call {
     return new TimeoutError('timeout', text + listed(details.attempts), details)
   }
 
+  #explain(failure: Failure): string {
+    return this.#spec.explain?.(failure) ?? failure.message
+  }
+
   #fate(): string {
     if (!this.#spec.isWrite) return ''
     return this.isInDoubt || this.isWriting ? '; the write may have been applied' : '; nothing was written'
@@ -158,14 +164,20 @@ export class Call {
       const skipped = endpoint.isUsable(now) ? undefined : (endpoint.lastFailure ?? NO_RESPONSE)
       const failure = endpoint === this.waitingFor ? NO_RESPONSE : (this.#failures?.get(endpoint) ?? skipped)
       if (failure === undefined) return []
-      return [{ url: endpoint.url, node: endpoint.name, code: failure.code, message: failure.message }]
+      return [{ url: endpoint.url, node: endpoint.name, code: failure.code, message: this.#explain(failure) }]
     })
     const outcome = this.isInDoubt || this.isWriting ? 'unknown' : 'not-applied'
     return { attempts, outcome: this.#spec.isWrite ? outcome : undefined }
   }
 }
 
-const NO_RESPONSE = { code: 'timeout', message: 'no response yet' }
+const NO_RESPONSE: Failure = {
+  ok: false,
+  code: 'timeout',
+  message: 'no response yet',
+  outcome: 'unknown',
+  fault: 'node',
+}
 
 function listed(attempts: readonly Attempt[]): string {
   const lines = attempts.map(({ url, node, message }) => `\n  ${url}${node === null ? '' : ` (${node})`}: ${message}`)

@@ -1,6 +1,7 @@
 // The errors that the client throws. The class says what the caller can do about it, and `code` names the exact cause.
 
 import { isNativeError } from 'node:util/types'
+import type { ErrorCode, KnownErrorCode } from './error-codes.ts'
 
 /** What became of a write that failed. One with an `unknown` outcome may still take effect later. */
 export type Outcome = 'not-applied' | 'unknown'
@@ -11,7 +12,7 @@ export interface Attempt {
   /** The member's name, if the client knows it. */
   readonly node: string | null
   /** The last failure at this address: a node's error code, or a system code such as `ECONNREFUSED`. */
-  readonly code: string
+  readonly code: ErrorCode
   readonly message: string
 }
 
@@ -25,7 +26,7 @@ export interface ErrorDetails {
 
 export class QuorateError extends Error {
   override readonly name: string = 'QuorateError'
-  readonly code: string
+  readonly code: ErrorCode
   /** Undefined for a read. */
   readonly outcome: Outcome | undefined
   /** The HTTP status, if a node refused the call. */
@@ -34,7 +35,7 @@ export class QuorateError extends Error {
   readonly problem: Readonly<Record<string, unknown>> | undefined
   readonly attempts: readonly Attempt[]
 
-  constructor(code: string, message: string, details: ErrorDetails = {}) {
+  constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })
     this.code = code
     this.outcome = details.outcome
@@ -126,7 +127,7 @@ for (const [name, ErrorClass] of Object.entries(CLASSES)) {
   })
 }
 
-export function isConflict(error: unknown, code: string): error is ConflictError {
+export function isConflict(error: unknown, code: KnownErrorCode): error is ConflictError {
   return error instanceof ConflictError && error.code === code
 }
 

@@ -3,6 +3,7 @@
 export type { Client } from './api.ts'
 export type { Bucket, Lock, Transaction } from './bucket-api.ts'
 export { connect, createClient } from './client.ts'
+export type { ErrorCode, KnownErrorCode } from './error-codes.ts'
 export {
   AbortError,
   type Attempt,

@@ -207,7 +207,7 @@ export async function create(session: Session, call: Call, put: Operation, verb:
 }
 
 function notAtomic(verb: string, bucket: string, state: string, outcome: Outcome): QuorateError {
-  const advice = 'use a bucket that was created with conflict=atomic'
+  const advice = 'use a bucket from db.atomic, which has conflict=atomic'
   const message = `${verb} needs an atomic bucket, but ${shown(bucket)} ${state}; ${advice}`
   return new ConflictError('bucket-not-atomic', message, { outcome })
 }

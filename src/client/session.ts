@@ -1,6 +1,7 @@
 // The state that all buckets of one client share, and the two ways to reach the cluster: an operation on a key, and a
 // JSON request to any node.
 
+import { inClientTerms } from './advice.ts'
 import { invalid, timeoutMsOf } from './arguments.ts'
 import { isLinearizable, WriteAttempts } from './atomic.ts'
 import { Call } from './call.ts'
@@ -85,7 +86,8 @@ export class Session {
     this.checkCall(describe, isWrite, signal)
     const timeoutMs = timeout === undefined ? this.timeoutMs : timeoutMsOf(timeout)
     this.#calls++
-    return new Call({ describe, isWrite, timeoutMs, signal }, this.topology).run(work, this.#endCall)
+    const spec = { describe, isWrite, timeoutMs, signal, explain: inClientTerms }
+    return new Call(spec, this.topology).run(work, this.#endCall)
   }
 
   /**
