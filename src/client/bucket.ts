@@ -33,6 +33,7 @@ import type { Locks } from './locks.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
 import type { Session } from './session.ts'
 import { unquoted } from './single-request.ts'
+import { isRecordKey, recordKeyOf } from './transaction-record.ts'
 import { transact, type TransactionBucket } from './transaction.ts'
 import type {
   BucketOptions,
@@ -56,9 +57,9 @@ import type {
   PageOptions,
   RemoveOptions,
   SetOptions,
+  TransactionOptions,
   UpdateOptions,
   ValueOptions,
-  WaitOptions,
   WatchOptions,
   WriteResult,
 } from './types.ts'
@@ -75,6 +76,8 @@ const COMPUTE = [...VALUE, 'lease', 'onError']
 const GET = ['context', ...CALL]
 const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
 const DELETE = ['context', 'ifMatch', ...CALL]
+const TRANSACTION = ['idempotencyKey', ...WAIT]
+const TRANSACTION_SET = ['keepTtl', ...STORED]
 const LOCK = ['ttl', ...CALL]
 const CHANGE = ['ttl', 'expiresAt', 'idempotencyKey', ...CALL]
 const REMOVE = ['context', ...CHANGE]
@@ -122,7 +125,7 @@ export class BucketHandle<T> implements Bucket<T> {
     this.#computations = computations
     this.#locks = locks
     this.#defaults = { ...options }
-    this.#values = new Values(name, options)
+    this.#values = new Values(name, options, session.warnings)
     this.#beforeClear = beforeClear
   }
 
@@ -248,15 +251,16 @@ export class BucketHandle<T> implements Bucket<T> {
     return next as T
   }
 
-  async transaction<R>(body: (tx: Transaction<T>) => R | PromiseLike<R>, options: WaitOptions = {}): Promise<R> {
-    beforeWrite(() => {
+  async transaction<R>(body: (tx: Transaction<T>) => R | PromiseLike<R>, options: TransactionOptions = {}): Promise<R> {
+    const recordKey = beforeWrite(() => {
       if (typeof body !== 'function') throw invalid(`transaction takes a function (got ${shown(body)})`)
-      checkOptions(options, WAIT)
+      checkOptions(options, TRANSACTION)
+      return options.idempotencyKey === undefined ? null : recordKeyOf(options.idempotencyKey)
     })
     const { timeout = this.#defaults.timeout, signal } = options
     const describe = (): string => `transaction in bucket ${shown(this.name)}`
     return this.#session.call(describe, true, { timeout, signal }, (call) =>
-      transact(this.#session, call, this.#inTransaction(call), body),
+      transact(this.#session, call, this.#inTransaction(call), body, recordKey),
     )
   }
 
@@ -278,7 +282,7 @@ export class BucketHandle<T> implements Bucket<T> {
       decode: (key, stored) => this.#values.value(key, stored),
       put: (key, value, options) => ({
         op: 'put',
-        ...expiring(key, options, STORED),
+        ...expiring(key, options, TRANSACTION_SET),
         content: this.#values.encode(key, value, options),
       }),
       increment: (key, by, options) => ({ op: 'increment', ...expiring(key, options, EXPIRY), by: amountOf(by) }),
@@ -442,7 +446,8 @@ export class BucketHandle<T> implements Bucket<T> {
       timeout,
       ended,
     })) {
-      const changes = keys.map((key): Change<T> => {
+      const ownKeys = keys.filter((key) => !isRecordKey(key))
+      const changes = ownKeys.map((key): Change<T> => {
         const item = items.get(key)
         if (item === undefined) return { key, deleted: true }
         const { value, ...rest } = this.#values.resolve(key, item.values)
@@ -453,7 +458,7 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   async #update(key: string, options: RemoveOptions, known: string[], changes: () => object): Promise<ChangeResult> {
-    const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(changes()) })
+    const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(changes(), this.#values.onLoss(key)) })
     const { context, receipt } = await this.#change('update', key, options, known, operand)
     return { context, receipt }
   }

@@ -1,9 +1,11 @@
 // The built-in codecs, which convert between a bucket's values and stored bytes. Each refuses a value of another kind
 // whose bytes it could decode by accident (`stored-forms.ts`).
 
+import { isAnyArrayBuffer, isDate, isNativeError, isRegExp } from 'node:util/types'
 import { Packr } from 'msgpackr'
 import { unpack } from '../message-pack.ts'
 import { invalid, shown } from './arguments.ts'
+import type { Fields } from './operations.ts'
 import {
   digitsOf,
   INCREMENT_TYPE,
@@ -23,14 +25,18 @@ const packr = new Packr({ useRecords: false, mapsAsObjects: true, copyBuffers: t
 const BINARY_TYPE = 'application/octet-stream'
 const UINT_8 = 0xcc
 
-const CODECS: Readonly<Record<CodecName, Codec<unknown>>> = {
+/** Is told which part of a value will not be read back as it was given. */
+export type OnLoss = (loss: string) => void
+
+/** Only a built-in codec gets `onLoss`, because an application's `encode` may give a second argument another meaning. */
+export interface BuiltInCodec<T> extends Codec<T> {
+  encode(value: T, onLoss?: OnLoss): Uint8Array | string
+}
+
+const CODECS: Readonly<Record<CodecName, BuiltInCodec<unknown>>> = {
   json: {
     contentType: 'application/json',
-    encode(value) {
-      const text: string | undefined = JSON.stringify(value, refuseLossy)
-      if (text === undefined) throw new TypeError(`JSON cannot represent ${shown(value)}`)
-      return text
-    },
+    encode: encodeJson,
     decode: decodeJson,
   },
   text: {
@@ -57,6 +63,35 @@ const CODECS: Readonly<Record<CodecName, Codec<unknown>>> = {
   },
 }
 
+export function encodeJson(value: unknown, onLoss?: OnLoss): string {
+  let loss: string | null = null
+  const text: string | undefined = JSON.stringify(value, function (this: Fields, name: string, part: unknown) {
+    refuseLossy(part)
+    loss ??= jsonLossOf(this, name, part)
+    return part
+  })
+  if (text === undefined) throw new TypeError(`JSON cannot represent ${shown(value)}`)
+  if (loss !== null) onLoss?.(loss)
+  return text
+}
+
+/** `part` is what `toJSON` has made of `holder[name]`. A property that is undefined is no loss, because it reads the same. */
+function jsonLossOf(holder: Fields, name: string, part: unknown): string | null {
+  if (typeof part === 'string' || typeof part === 'boolean' || Number.isFinite(part)) return null
+  const isElement = Array.isArray(holder)
+  const lost = (what: string, fate: string): string => {
+    const place = isElement ? ` at index ${name}` : ` in the property ${shown(name)}`
+    return `${what}${name === '' ? '' : place} is ${fate}`
+  }
+  if (typeof part === 'number') return lost(String(part), 'stored as null')
+  if (part === null) return isDate(holder[name]) ? lost('an invalid Date', 'stored as null') : null
+  if (part === undefined) return isElement ? lost('undefined', 'stored as null') : null
+  if (typeof part === 'function' || typeof part === 'symbol')
+    return lost(`a ${typeof part}`, isElement ? 'stored as null' : 'left out')
+  if (isRegExp(part) || isAnyArrayBuffer(part)) return lost(`the ${part.constructor.name}`, 'stored as {}')
+  return isNativeError(part) ? lost('an Error', 'stored without its message') : null
+}
+
 function decodeJson(bytes: Uint8Array, { contentType }: Labels): unknown {
   if (bytes.length === 1 && isMessagePackType(contentType)) throw new TypeError('it is MessagePack')
   const digits = digitsOf(bytes)
@@ -77,24 +112,26 @@ function decodeText(bytes: Uint8Array, labels: Labels): string {
   return text
 }
 
-function encodeMessagePack(value: unknown): Uint8Array {
+function encodeMessagePack(value: unknown, onLoss?: OnLoss): Uint8Array {
   if (typeof value === 'function') throw new TypeError('MessagePack cannot represent a function')
-  refuseWideArrays(value)
+  checkParts(value, onLoss)
   const bytes = packr.pack(value)
   // The shortest form of 50 is the text "2", which a node would increment to "3". The next longer form is not text.
   return isOneCharacter(bytes) ? Uint8Array.of(UINT_8, ...bytes) : bytes
 }
 
-/** msgpackr writes one byte for each element of a typed array, and nothing for a DataView. */
-function refuseWideArrays(value: unknown): void {
+/** msgpackr writes one byte for each element of a typed array, nothing for a DataView, and undefined for a function. */
+function checkParts(value: unknown, onLoss: OnLoss | undefined): void {
+  if (typeof value === 'function') onLoss?.('a function in it is stored as undefined')
   if (typeof value !== 'object' || value === null) return
+  if (value instanceof Promise) onLoss?.('a Promise is stored as {}')
   if (ArrayBuffer.isView(value)) {
     if ('BYTES_PER_ELEMENT' in value && value.BYTES_PER_ELEMENT === 1) return
     throw new TypeError(`MessagePack cannot represent a ${value.constructor.name}; use an array or a Uint8Array`)
   }
   if ('toJSON' in value) return
   const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set
-  for (const part of isCollection ? value.values() : Object.values(value)) refuseWideArrays(part)
+  for (const part of isCollection ? value.values() : Object.values(value)) checkParts(part, onLoss)
 }
 
 function decodeMessagePack(bytes: Uint8Array, labels: Labels): unknown {
@@ -110,13 +147,12 @@ function decodeMessagePack(bytes: Uint8Array, labels: Labels): unknown {
 }
 
 /** `JSON.stringify` writes a Map or a Set as `{}`, which would lose its contents without an error. */
-function refuseLossy(_name: string, value: unknown): unknown {
+function refuseLossy(value: unknown): void {
   if (value instanceof Map || value instanceof Set || value instanceof Promise)
     throw new TypeError(`JSON cannot represent a ${value.constructor.name}; convert it, or use a codec of your own`)
-  return value
 }
 
-export function codecOf<T>(codec: CodecName | Codec<T> = 'json'): Codec<T> {
+export function codecOf<T>(codec: CodecName | Codec<T> = 'json'): BuiltInCodec<T> {
   // The caller's type parameter is a claim about the stored values, which a built-in codec cannot check.
   if (typeof codec === 'string' && Object.hasOwn(CODECS, codec)) return CODECS[codec] as Codec<T>
   if (typeof codec === 'object' && typeof codec?.encode === 'function' && typeof codec.decode === 'function')

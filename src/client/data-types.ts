@@ -1,7 +1,7 @@
 // Checks and encodes the arguments of increments and of changes to sets and maps, and decodes their values.
 
 import { invalid, shown } from './arguments.ts'
-import { codecOf } from './codecs.ts'
+import { encodeJson, type OnLoss } from './codecs.ts'
 import { messageOf } from './errors.ts'
 import { type Content, isRecord, type StoredSibling } from './operations.ts'
 
@@ -40,9 +40,9 @@ export function fieldsOf(fields: unknown): object {
 }
 
 /** An update travels as JSON also in a MessagePack batch, so that it means the same either way. */
-export function updateContent(changes: object): Content {
+export function updateContent(changes: object, onLoss?: OnLoss): Content {
   try {
-    return { bytes: Buffer.from(codecOf<object>('json').encode(changes)), contentType: 'application/json' }
+    return { bytes: Buffer.from(encodeJson(changes, onLoss)), contentType: 'application/json' }
   } catch (error) {
     throw invalid(`the update cannot be stored: ${messageOf(error)}`, 'bad-value', error)
   }

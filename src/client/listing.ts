@@ -6,6 +6,7 @@ import { queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
 import { nodeTimeoutMs, siblingsIn } from './single-request.ts'
+import { isRecordKey } from './transaction-record.ts'
 import type { ListOptions, PageOptions } from './types.ts'
 
 const PAGE_SIZE_DEFAULT = 1000
@@ -54,7 +55,7 @@ export async function* pages(
     const keys = Array.isArray(page['keys']) ? page['keys'].map(String) : []
     if (!isInOrder(keys)) throw new ConflictError('upgrade-required', `${describe()} failed: ${ORDER_IGNORED}`)
     cursor = page['more'] === true && typeof page['cursor'] === 'string' ? page['cursor'] : undefined
-    yield { keys, items: itemsOf(page['items']), cursor: cursor ?? null }
+    yield { keys: keys.filter((key) => !isRecordKey(key)), items: itemsOf(page['items']), cursor: cursor ?? null }
   } while (cursor !== undefined && wanted() > 0)
 }
 

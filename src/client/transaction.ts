@@ -6,7 +6,7 @@
 // keys from one read-only transaction. If it reads no others and writes nothing, it has seen one instant and is done.
 
 import type { Transaction } from './bucket-api.ts'
-import { beforeWrite, checkName, invalid, shown, shownKey } from './arguments.ts'
+import { beforeWrite, checkFlag, checkName, invalid, shown, shownKey } from './arguments.ts'
 import type { Call } from './call.ts'
 import { ConflictError, isConflict, QuorateError } from './errors.ts'
 import { requireAtomic } from './key-operations.ts'
@@ -14,9 +14,11 @@ import { type Content, NO_META, type Operation, type StoredSibling, type Success
 import type { Session } from './session.ts'
 import { digitsOf, INCREMENT_TYPE } from './stored-forms.ts'
 import { clock } from './time.ts'
+import { recordedResult, recordPut } from './transaction-record.ts'
 import { sendTransaction } from './transaction-request.ts'
 import type { TransactionIncrementOptions, TransactionSetOptions } from './types.ts'
 import { afterConflict, conditionOn } from './update.ts'
+import { expiryOf } from './values.ts'
 
 /** What a transaction needs of its bucket's handle. The functions that return an operation check their arguments. */
 export interface TransactionBucket<T> {
@@ -32,11 +34,13 @@ export interface TransactionBucket<T> {
 
 type Reads = ReadonlyMap<string, Success>
 
+/** `recordKey` is null without an idempotency key. */
 export async function transact<T, R>(
   session: Session,
   call: Call,
   bucket: TransactionBucket<T>,
   body: (tx: Transaction<T>) => R | PromiseLike<R>,
+  recordKey: string | null,
 ): Promise<R> {
   const { name } = bucket
   await requireAtomic(session, call, name, 'transaction')
@@ -46,10 +50,16 @@ export async function transact<T, R>(
     const snapshot = await readSnapshot(session, call, name, snapshotKeys)
     call.throwIfStopped()
     const run = new Run(bucket, call, snapshot)
+    if (recordKey !== null) {
+      // Like every read, this one becomes a condition, so only one of several concurrent calls commits.
+      const [record] = (await run.read(recordKey)).values
+      if (record !== undefined) return recordedResult(name, recordKey, record) as R
+      call.throwIfStopped()
+    }
     const [outcome] = await Promise.allSettled([(async () => body(run.tx))()])
-    const { reads, writes: planned } = await run.end()
-    const writes = outcome.status === 'fulfilled' ? planned : []
-    if (writes.length > 0) await run.checkIncrements()
+    const { reads, writes } = await run.end(outcome.status === 'fulfilled')
+    if (recordKey !== null && outcome.status === 'fulfilled' && writes.length > 0)
+      writes.push(beforeWrite(() => recordPut(name, recordKey, outcome.value)))
     const sawOneInstant = [...reads.keys()].every((key) => snapshot.has(key))
     if ((writes.length === 0 && sawOneInstant) || (await commit(session, call, name, reads, writes))) {
       if (outcome.status === 'rejected') throw outcome.reason
@@ -102,6 +112,8 @@ class Run<T> {
   readonly #reads = new Map<string, Promise<Success>>()
   /** For each key: at most one put or delete, and then any increments. */
   readonly #writes = new Map<string, Operation[]>()
+  /** The keys whose put takes the expiry of the stored value, if there is one. */
+  readonly #keepingExpiry = new Set<string>()
   #hasEnded = false
 
   readonly tx: Transaction<T> = {
@@ -110,7 +122,7 @@ class Run<T> {
       this.#checkOpen()
       return Promise.all(this.#bucket.keysOf(keys).map((key) => this.#get(key)))
     },
-    set: (key, value, options = {}) => this.#write(key, () => this.#bucket.put(key, value, options)),
+    set: (key, value, options = {}) => this.#set(key, value, options),
     delete: (key) => this.#write(key, () => ({ op: 'delete', bucket: this.#bucket.name, key })),
     increment: (key, by = 1, options = {}) => this.#write(key, () => this.#bucket.increment(key, by, options)),
   }
@@ -121,16 +133,32 @@ class Run<T> {
     this.#snapshot = snapshot
   }
 
-  /** Waits for the reads that the function has left behind, because they share the call with the commit. */
-  async end(): Promise<{ readonly reads: Reads; readonly writes: readonly Operation[] }> {
+  /**
+   * Waits for the reads that the function has left behind, because they share the call with the commit. A function that has
+   * thrown has no writes.
+   */
+  async end(hasReturned: boolean): Promise<{ readonly reads: Reads; readonly writes: Operation[] }> {
     this.#hasEnded = true
+    if (hasReturned) for (const key of this.#keepingExpiry) void this.read(key)
     const settled = await Promise.allSettled([...this.#reads].map(async ([key, read]) => [key, await read] as const))
     const reads = new Map(settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])))
+    if (!hasReturned) return { reads, writes: [] }
+    await this.#copyExpiries()
+    await this.#checkIncrements()
     return { reads, writes: [...this.#writes.values()].flat() }
   }
 
+  async #copyExpiries(): Promise<void> {
+    for (const key of this.#keepingExpiry) {
+      const [stored] = (await this.read(key)).values
+      const [put, ...increments] = this.#writes.get(key) ?? []
+      if (stored === undefined || put === undefined) continue
+      this.#writes.set(key, [withExpiry(put, expiryOf({ expiresAt: stored.expiresAt }, null)), ...increments])
+    }
+  }
+
   /** Its reads do not become conditions of the commit, so that increments of one key still do not conflict. */
-  async checkIncrements(): Promise<void> {
+  async #checkIncrements(): Promise<void> {
     const { checkIncrement } = this.#bucket
     if (checkIncrement === null) return
     for (const [key, writes] of this.#writes) {
@@ -150,6 +178,19 @@ class Run<T> {
       )
   }
 
+  #set(key: string, value: T, options: TransactionSetOptions): void {
+    const earlier = this.#writes.get(key) ?? []
+    const isStoredExpiryInForce = this.#keepingExpiry.has(key) || earlier.every(({ op }) => op === 'increment')
+    this.#write(key, () => {
+      const put = this.#bucket.put(key, value, options)
+      checkFlag('keepTtl', options.keepTtl)
+      // After this run's own writes, the key has the expiry of the first that gave it a value.
+      const creating = earlier.find(({ op }) => op !== 'delete')
+      return options.keepTtl === true && creating !== undefined ? withExpiry(put, creating) : put
+    })
+    if (options.keepTtl === true && isStoredExpiryInForce) this.#keepingExpiry.add(key)
+  }
+
   #write(key: string, operationOf: () => Operation): void {
     this.#checkOpen()
     const operation = beforeWrite(() => {
@@ -157,8 +198,11 @@ class Run<T> {
       return operationOf()
     })
     const earlier = operation.op === 'increment' ? this.#writes.get(key) : undefined
-    if (earlier === undefined) this.#writes.set(key, [operation])
-    else earlier.push(operation)
+    if (earlier !== undefined) earlier.push(operation)
+    else {
+      this.#writes.set(key, [operation])
+      this.#keepingExpiry.delete(key)
+    }
   }
 
   async #get(key: string): Promise<T | undefined> {
@@ -166,7 +210,7 @@ class Run<T> {
     checkName('key', key)
     const writes = [...(this.#writes.get(key) ?? [])]
     const isReplaced = writes[0] !== undefined && writes[0].op !== 'increment'
-    let stored = isReplaced ? [] : (await this.#read(key)).values
+    let stored = isReplaced ? [] : (await this.read(key)).values
     for (const write of writes) {
       if (write.op === 'increment') this.#bucket.checkIncrement?.(key, stored)
       stored = applied(stored, write)
@@ -174,11 +218,16 @@ class Run<T> {
     return this.#bucket.decode(key, stored)
   }
 
-  #read(key: string): Promise<Success> {
+  /** The key's state before this run's writes. The commit requires that it is unchanged. */
+  read(key: string): Promise<Success> {
     const read = this.#reads.get(key) ?? Promise.resolve(this.#snapshot.get(key) ?? this.#bucket.read(key))
     this.#reads.set(key, read)
     return read
   }
+}
+
+function withExpiry(put: Operation, { ttlMs, expiresAtMs }: Pick<Operation, 'ttlMs' | 'expiresAtMs'>): Operation {
+  return { ...put, ttlMs, expiresAtMs }
 }
 
 /** What a key will hold after one of the function's own writes. */

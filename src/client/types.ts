@@ -23,7 +23,7 @@ export interface ClientOptions {
   readonly batch?: boolean | undefined
   /** The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. */
   readonly contextBytesMax?: number | undefined
-  /** With `false`, there is no process warning about a lossy `update`, an inexact condition or kept settings. */
+  /** With `false`, there is no process warning about a lossy `update` or value, an inexact condition or kept settings. */
   readonly warnings?: boolean | undefined
 }
 
@@ -76,9 +76,15 @@ export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | '
   readonly idempotencyKey?: string | undefined
 }
 
-export interface TransactionOptions extends WaitOptions {}
+export interface TransactionOptions extends WaitOptions {
+  /**
+   * Calls with the same key within 24 hours count once: after one has written, the others return a copy of its result and do
+   * not run their function. The result must be something that `structuredClone` can copy.
+   */
+  readonly idempotencyKey?: string | undefined
+}
 
-export type TransactionSetOptions = Omit<ValueOptions, keyof CallOptions>
+export type TransactionSetOptions = Omit<UpdateOptions, keyof CallOptions | 'keepMeta'>
 
 /** The expiry applies only if the increment creates the key. */
 export type TransactionIncrementOptions = Pick<ValueOptions, 'ttl' | 'expiresAt'>

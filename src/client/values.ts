@@ -3,28 +3,31 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { checkHeaderName, checkHeaderText, invalid, shown, shownKey, ttlMsOf } from './arguments.ts'
-import { codecOf } from './codecs.ts'
+import { type BuiltInCodec, codecOf, type OnLoss } from './codecs.ts'
 import { dataTypeValueOf } from './data-types.ts'
 import { ConflictError, DecodeError, messageOf } from './errors.ts'
 import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from './operations.ts'
 import { digitsOf, INCREMENT_TYPE, isTextType } from './stored-forms.ts'
-import type { BucketOptions, Codec, Duration, Entry, Merge, Sibling, ValueOptions } from './types.ts'
+import type { BucketOptions, Duration, Entry, Merge, Sibling, ValueOptions } from './types.ts'
+import type { Warnings } from './warnings.ts'
 
 export type Resolved<T> = Pick<Entry<T>, 'key' | 'value' | 'siblings' | 'expiresAt' | 'meta'>
 
 export class Values<T> {
   readonly #bucket: string
-  readonly #codec: Codec<T>
+  readonly #codec: BuiltInCodec<T>
+  readonly #warnings: Warnings
   readonly #merge: Merge<T> | undefined
   readonly #isOwnCodec: boolean
   /** Whether the codec may store a value as bytes that a node would take for the digits of another number. */
   readonly mayStoreFalseDigits: boolean
 
-  constructor(bucket: string, { codec, merge }: BucketOptions<T>) {
+  constructor(bucket: string, { codec, merge }: BucketOptions<T>, warnings: Warnings) {
     if (merge !== undefined && typeof merge !== 'function')
       throw invalid(`merge must be a function from an array of values to one value (got ${shown(merge)})`)
     this.#bucket = bucket
     this.#codec = codecOf(codec)
+    this.#warnings = warnings
     this.#merge = merge
     this.#isOwnCodec = typeof codec === 'object'
     this.mayStoreFalseDigits = codec !== 'bytes' && !isTextType(this.#codec.contentType ?? '')
@@ -37,10 +40,14 @@ export class Values<T> {
     return { bytes: this.#bytesOf(key, value), contentType, contentEncoding, meta: meta && metaOf(meta) }
   }
 
+  onLoss(key: string): OnLoss {
+    return (loss) => this.#warnings.lossyValue(this.#bucket, key, loss)
+  }
+
   #bytesOf(key: string, value: T): Uint8Array {
     try {
       if (value === undefined) throw new TypeError('it is undefined; use delete to remove a key')
-      const encoded = this.#codec.encode(value)
+      const encoded = this.#isOwnCodec ? this.#codec.encode(value) : this.#codec.encode(value, this.onLoss(key))
       // Bytes are copied, because the caller or the codec may reuse them before the request is sent.
       if (typeof encoded === 'string') return Buffer.from(encoded)
       if (ArrayBuffer.isView(encoded))

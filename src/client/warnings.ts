@@ -18,6 +18,11 @@ export class Warnings {
     this.#warn('QUORATE_LOSSY_UPDATE', bucket, `${why}, so update can lose a concurrent change; ${advice}`)
   }
 
+  lossyValue(bucket: string, key: string, loss: string): void {
+    const advice = 'check or convert the value before you write it'
+    this.#warn('QUORATE_LOSSY_VALUE', bucket, `cannot hold the value for ${shown(key)} exactly: ${loss}; ${advice}`)
+  }
+
   inexactCondition(bucket: string): void {
     const effect = 'ifMatch and ifNoneMatch are not exact, and two concurrent writes can both pass a condition'
     this.#warn('QUORATE_INEXACT_CONDITION', bucket, `is not atomic, so ${effect}; use a bucket with conflict=atomic`)

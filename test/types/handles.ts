@@ -1,6 +1,6 @@
 // What the client's types accept and refuse. `compile.test.ts` compiles this file, and nothing runs it.
 
-import type { AnyBucket, AtomicBucket, Bucket, Client, LwwBucket } from 'quorate/client'
+import type { AnyBucket, AtomicBucket, Bucket, Client, KnownErrorCode, LwwBucket, QuorateError } from 'quorate/client'
 import { expectTypeOf } from 'vitest'
 import type { OFFERED } from './offered.ts'
 
@@ -93,3 +93,11 @@ await atomic.transaction(async (tx) => {
   const text: string | undefined = await tx.get('k')
   return text
 })
+await atomic.transaction((tx) => tx.set('k', alice, { keepTtl: true, ttl: '1h' }), { idempotencyKey: 'once' })
+
+// An error's code admits any string, and keeps the known ones for an editor to complete.
+type Code = QuorateError['code']
+expectTypeOf<string>().toExtend<Code>()
+expectTypeOf<Extract<Code, KnownErrorCode>>().toEqualTypeOf<KnownErrorCode>()
+expectTypeOf<'quorum-not-met' | 'lock-held'>().toExtend<KnownErrorCode>()
+expectTypeOf<'no-such-code'>().not.toExtend<KnownErrorCode>()
