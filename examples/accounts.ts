@@ -17,8 +17,7 @@ await using cluster = given ? null : await startCluster()
 await using db = await connect(cluster?.urls ?? given, { timeout: '30s' })
 
 // A transaction stays in one bucket, so the accounts and the index of their addresses share one, under two prefixes.
-await db.createBucket('accounts', { conflict: 'atomic' })
-const accounts = db.bucket<Account | string>('accounts')
+const accounts = await db.atomic<Account | string>('accounts')
 
 /** Returns the key of the new account. Of several sign-ups with one address, exactly one succeeds. */
 function signUp(email: string): Promise<string> {
@@ -34,11 +33,12 @@ function signUp(email: string): Promise<string> {
 /** The function runs again if another transfer changes one of the two accounts first. */
 function transfer(fromKey: string, toKey: string, amount: number): Promise<void> {
   return accounts.transaction(async (tx) => {
-    const from = (await tx.get(fromKey)) as Account
-    if (from.balance < amount) throw new Refused('not enough funds')
+    const from = await tx.get<Account>(fromKey)
+    if (from === undefined || from.balance < amount) throw new Refused('not enough funds')
     tx.set(fromKey, { ...from, balance: from.balance - amount })
     // This read sees the write above, so a transfer to the same account creates no money.
-    const to = (await tx.get(toKey)) as Account
+    const to = await tx.get<Account>(toKey)
+    if (to === undefined) throw new Refused('no such account')
     tx.set(toKey, { ...to, balance: to.balance + amount })
   })
 }
@@ -64,5 +64,5 @@ const paid = await race(() => transfer(alice, bob, 30))
 console.log(`Of 5 transfers of 30 from a balance of 100, ${paid.length} succeeded.`)
 
 // A transaction that only reads sees both accounts at one instant.
-const both = (await accounts.transaction((tx) => tx.getMany([alice, bob]))) as Account[]
-console.log(`The balances are ${both.map(({ balance }) => balance).join(' and ')}.`)
+const both = await accounts.transaction((tx) => tx.getMany<Account>([alice, bob]))
+console.log(`The balances are ${both.map((account) => account?.balance).join(' and ')}.`)

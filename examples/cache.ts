@@ -7,10 +7,13 @@ import { connect } from 'quorate/client'
 import { startCluster } from 'quorate/testing'
 
 const db = await connect(process.env['QUORATE_URL'] ?? (await startCluster()).urls)
-await db.createBucket('prices', { preset: 'cache', staleWhileRevalidateSeconds: 300, negativeTtlSeconds: 30 })
-const prices = db.bucket<number>('prices')
+const prices = await db.cache<number>('prices', {
+  settings: { staleWhileRevalidateSeconds: 300, negativeTtlSeconds: 60 },
+})
 
 const database = new Map([['tea', 3]])
+// This database starts anew with each run, so the prices of an earlier run must go.
+await prices.deleteMany(await Array.fromAsync(prices.keys()))
 let queries = 0
 
 async function slowQuery(product: string): Promise<number | undefined> {

@@ -15,9 +15,8 @@ await using phoneDb = await connect(cluster?.node(0).url ?? given, { discover: f
 await using laptopDb = await connect(cluster?.node(1).url ?? given, { discover: false })
 
 // A map merges field by field, and even a lone node keeps serving it.
-await phoneDb.createBucket('carts', { conflict: 'map' })
-const phone = phoneDb.bucket<Cart>('carts')
-const laptop = laptopDb.bucket<Cart>('carts')
+const phone = await phoneDb.maps<Cart>('baskets')
+const laptop = await laptopDb.maps<Cart>('baskets')
 
 await phone.setFields('alice', { bread: 1, tea: 1 })
 

@@ -16,7 +16,8 @@ const DEFAULTS: Config = { logLevel: 'warn' }
 async function worker(url: string): Promise<void> {
   await using db = await connect(url)
   process.on('disconnect', () => void db.close())
-  for await (const { value = DEFAULTS } of db.bucket<Config>('config').watch('app')) process.send?.(value.logLevel)
+  const config = await db.atomic<Config>('config')
+  for await (const { value = DEFAULTS } of config.watch('app')) process.send?.(value.logLevel)
 }
 
 async function operator(): Promise<void> {
@@ -24,8 +25,9 @@ async function operator(): Promise<void> {
   await using cluster = given ? null : await startCluster({ nodes: 3 })
   const urls = cluster?.urls ?? [given, given, given]
   await using db = await connect(urls)
-  await db.createBucket('config', { conflict: 'atomic' })
-  const config = db.bucket<Config>('config')
+  const config = await db.atomic<Config>('config')
+  // Every run starts from the defaults.
+  await config.delete('app')
 
   const workers = urls.map((url) => fork(import.meta.filename, [url]))
   const reports = workers.map((child) => on(child, 'message', { close: ['exit'] }))

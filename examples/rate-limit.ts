@@ -9,8 +9,7 @@ const LIMIT = 5
 const WINDOW_SECONDS = Number(process.env['WINDOW_SECONDS'] ?? 10)
 
 const db = await connect(process.env['QUORATE_URL'] ?? (await startCluster()).urls)
-await db.createBucket('rate-limits', { conflict: 'atomic' })
-const requests = db.bucket<number>('rate-limits')
+const requests = await db.atomic<number>('rate-limits')
 
 const app = fastify()
 

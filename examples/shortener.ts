@@ -7,8 +7,7 @@ import { connect } from 'quorate/client'
 import { startCluster } from 'quorate/testing'
 
 const db = await connect(process.env['QUORATE_URL'] ?? (await startCluster()).urls)
-await db.createBucket('links', { conflict: 'lww' })
-const links = db.bucket('links', { codec: 'text', ttl: '30d' })
+const links = await db.lww('links', { codec: 'text', ttl: '30d' })
 
 const app = fastify()
 

@@ -68,12 +68,15 @@ it('brings each change of the configuration to three processes, also with a node
 })
 
 it.for([
+  ['accounts', 'The balances are 10 and 190.'],
   ['cart', '{ bread: 1, eggs: 12, milk: 2 }'],
   ['live-config', 'debug, debug, debug'],
-])('runs the %s example on the shared cluster', async ([example, result]) => {
+])('runs the %s example twice on the shared cluster, with the same output', async ([example, result]) => {
   const env = { ...options.env, QUORATE_URL: cluster.urls[0] }
-  const { stdout } = await promisify(execFile)('npm', ['run', '-s', `example:${example}`], { ...options, env })
-  expect(stdout).toContain(result)
+  const run = () => promisify(execFile)('npm', ['run', '-s', `example:${example}`], { ...options, env })
+  const first = await run()
+  expect(first.stdout).toContain(result)
+  expect(await run()).toEqual({ stdout: first.stdout, stderr: '' })
 })
 
 it.for([
@@ -113,6 +116,8 @@ it('asks the slow service once for many requests, and again after a change', asy
   expect([await get('cake'), await get('cake')]).toEqual([{ queries: 2 }, { queries: 2 }])
   expect((await fetch(`${url}/prices/tea/4`, { method: 'PUT' })).status).toBe(204)
   await expect.poll(() => get('tea'), { timeout: 60_000 }).toEqual({ price: 4, queries: 3 })
+  const nextRun = await serve('cache')
+  expect(await (await fetch(`${nextRun}/prices/tea`)).json()).toEqual({ price: 3, queries: 1 })
 })
 
 it('lets exactly five of many concurrent requests through', async () => {
