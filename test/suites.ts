@@ -17,6 +17,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-log,start-resources}.test.ts',
   // Tests that need Linux, root, GNU tools, Helm or the Docker client.
+  'test/cli/completion.test.ts',
   'test/deploy/{helm,stack,swarm-functions}.test.ts',
   'test/http/listeners.test.ts',
   'test/io/{data-directory,descriptors,directory-lock,full-disk}.test.ts',

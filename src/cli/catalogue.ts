@@ -72,6 +72,11 @@ export const COMMANDS: readonly CatalogueEntry[] = [
     summary: 'show the effective settings and their sources',
     load: () => import('./commands/config.ts'),
   },
+  {
+    name: 'completion',
+    summary: 'print a completion script for bash, zsh or fish',
+    load: async () => ({ register: (await import('./commands/completion.ts')).registerFor(COMMANDS) }),
+  },
   { name: 'version', summary: 'show the version', load: () => import('./commands/version.ts') },
 ]
 

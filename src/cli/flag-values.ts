@@ -11,13 +11,27 @@ const TIMEOUT_MS_MAX = 60_000
 export const R_HELP = 'replicas that a read waits for: a number, one, quorum or all'
 export const W_HELP = 'replicas that a write waits for: a number, one, quorum or all'
 
+type Parser<T> = (text: string) => T
+
+const CHOICES = new WeakMap<object, readonly string[]>()
+
+/** Records the words that shell completion offers for the values that `parse` reads. */
+function withChoices<T>(words: readonly string[], parse: Parser<T>): Parser<T> {
+  CHOICES.set(parse, words)
+  return parse
+}
+
+export function choicesOf(parse: object | undefined): readonly string[] | undefined {
+  return parse && CHOICES.get(parse)
+}
+
 /** A replica count. */
-export function level(given: string): Level {
+export const level: Parser<Level> = withChoices(['one', 'quorum', 'all'], (given) => {
   const text = unquote(given).toLowerCase()
   if (text === 'one' || text === 'quorum' || text === 'all') return text
   if (/^0*[1-9]\d?$/.test(text)) return Number(text)
   throw new InvalidArgumentError('Expected a number of replicas from 1, or one, quorum or all.')
-}
+})
 
 /** Returns milliseconds. */
 export function timeout(text: string): number {
@@ -55,11 +69,11 @@ export function integer(min: number, max: number): (text: string) => number {
 
 /** One of `names`, in any case. */
 export function oneOf(names: readonly string[]): (text: string) => string {
-  return (given) => {
+  return withChoices(names, (given) => {
     const text = unquote(given).toLowerCase()
     if (names.includes(text)) return text
     throw new InvalidArgumentError(`Expected one of: ${names.join(', ')}.`)
-  }
+  })
 }
 
 export const SHARD_HELP = 'only one share of the keys, from 0/4 to 3/4 for four processes'
