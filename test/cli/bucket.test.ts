@@ -1,7 +1,7 @@
-// `quorate bucket --delete`, `--clear` and `--all`.
+// `quorate bucket --delete`, `--clear` and `--all`, and what the command says about unconfigured buckets.
 
 import { afterEach, expect, test } from 'vitest'
-import { type FakeNode, fakeNode, runCli } from './fake-node.ts'
+import { type FakeNode, fakeNode, problem, runCli, saying } from './fake-node.ts'
 
 let node: FakeNode | undefined
 
@@ -43,4 +43,35 @@ test('--all asks for the unconfigured buckets too', async () => {
   }))
   expect((await runCli(['bucket', '--all', '--url', node.url])).stdout).toContain('stray')
   expect((await runCli(['bucket', '--url', node.url])).stderr).toContain('--all')
+})
+
+test('a list of configured buckets points to --all on stderr', async () => {
+  node = await fakeNode(() => ({ status: 200, body: { buckets: [{ name: 'carts', settings: { n: 3 } }] } }))
+  const listed = await runCli(['bucket', '--url', node.url])
+  expect(listed).toEqual({ status: 0, stdout: saying('carts'), stderr: saying('--all adds those that a first write') })
+  expect(await runCli(['bucket', '--all', '--url', node.url])).toEqual({ ...listed, stderr: '' })
+})
+
+test.for([
+  [undefined, '"quorate bucket --all" lists it if it holds keys'],
+  ['lww', 'its first write sets conflict=lww'],
+  ['refuse', 'writes are refused until it is configured'],
+] as const)('with --new-buckets %s, stderr says that a name has no settings', async ([policy, advice]) => {
+  node = await fakeNode(({ url }) => ({
+    status: 200,
+    headers: policy === undefined ? {} : { 'quorate-new-buckets': policy },
+    body: url === '/v1/buckets' ? { buckets: [{ name: 'carts', configured: true }] } : { n: 3 },
+  }))
+  const configured = await runCli(['bucket', 'carts', '--url', node.url])
+  expect(configured).toMatchObject({ status: 0, stderr: '' })
+  const mistyped = await runCli(['bucket', 'crats', '--url', node.url])
+  expect(mistyped).toEqual({ ...configured, stderr: saying('the bucket "crats" has no settings of its own') })
+  expect(mistyped.stderr).toContain(advice)
+})
+
+test('the settings are shown without a claim about them if the buckets cannot be listed', async () => {
+  node = await fakeNode(({ url }) =>
+    url === '/v1/buckets' ? problem(503, 'not-ready') : { status: 200, body: { n: 3 } },
+  )
+  expect(await runCli(['bucket', 'b', '--url', node.url])).toEqual({ status: 0, stdout: saying('n  '), stderr: '' })
 })

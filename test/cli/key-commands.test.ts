@@ -1,7 +1,7 @@
 // The client commands: the request that each flag produces, and what goes to stdout and stderr.
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { fakeNode, runCli, type FakeNode, type Ran, type Reply, type Seen } from './fake-node.ts'
+import { fakeNode, problem, runCli, saying, type FakeNode, type Ran, type Reply, type Seen } from './fake-node.ts'
 
 let node: FakeNode
 let reply: (request: Seen, count: number) => Reply
@@ -15,6 +15,11 @@ async function cli(...argv: string[]): Promise<Ran> {
 }
 
 const RECEIPT = 'n=3, required=2, replied=3, hinted=0, durable=2, guarantee="strict", node="node-0", ring=17'
+
+const SIBLINGS: Reply = {
+  status: 300,
+  body: { siblings: ['v1', 'v2'].map((version) => ({ version, text: version })) },
+}
 
 describe('get', () => {
   it('prints the bytes and nothing else to standard output', async () => {
@@ -77,6 +82,47 @@ describe('get', () => {
     ])
     expect(stderr).toContain('Both')
     expect(stderr).toContain('--sibling')
+  })
+
+  it('says in one line that a table of siblings is not the value, also with --quiet', async () => {
+    reply = () => SIBLINGS
+    const { stdout } = await cli('get', 'b', 'k')
+    expect(await cli('get', 'b', 'k', '--quiet')).toEqual({ status: 0, stdout, stderr: saying(/^2 siblings: .*\n$/) })
+  })
+})
+
+describe('get --value', () => {
+  const onTerminal = (): Promise<Ran> => runCli(['get', 'b', 'k', '--value', '--url', node.url], { terminal: true })
+
+  it.for(['tea', 'tea\n', '', '\x1b[2J\0'])('prints exactly %j', async (body) => {
+    reply = () => ({ status: 200, body })
+    expect(await cli('get', 'b', 'k', '--value', '--quiet')).toEqual({ status: 0, stdout: body, stderr: '' })
+  })
+
+  it('prints no siblings, explains how to choose one, and exits with 1', async () => {
+    reply = ({ url }) => (url.endsWith('?sibling=v1') ? { status: 200, body: 'one' } : SIBLINGS)
+    const stderr = saying(/has 2 siblings.*--sibling <version>/)
+    expect(await cli('get', 'b', 'k', '--value', '--quiet')).toEqual({ status: 1, stdout: '', stderr })
+    expect(await cli('get', 'b', 'k', '--value', '--sibling', 'v1')).toMatchObject({ status: 0, stdout: 'one' })
+  })
+
+  it('prints nothing for a missing key, and exits with 3', async () => {
+    reply = () => problem(404, 'not-found')
+    expect(await cli('get', 'b', 'k', '--value')).toEqual({ status: 3, stdout: '', stderr: saying('not-found') })
+  })
+
+  it('does not go with --json, before or after the command', async () => {
+    const refused = { status: 2, stdout: '', stderr: saying('give only one of the two') }
+    expect(await cli('get', 'b', 'k', '--value', '--json')).toEqual(refused)
+    expect(await cli('--json', 'get', 'b', 'k', '--value')).toEqual(refused)
+    expect(node.seen).toEqual([])
+  })
+
+  it('adds no line end on a terminal, but escapes control characters and fails for binary data', async () => {
+    reply = () => ({ status: 200, body: 'tea\x1b[2J' })
+    expect(await onTerminal()).toMatchObject({ status: 0, stdout: 'tea\\u001b[2J' })
+    reply = () => ({ status: 200, body: Buffer.from([0xff]) })
+    expect(await onTerminal()).toEqual({ status: 1, stdout: '', stderr: saying('the value is binary') })
   })
 })
 

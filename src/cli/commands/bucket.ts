@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander'
 import { bucketPath } from '../../client/http.ts'
-import { failure } from '../../command/answers.ts'
+import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
@@ -39,7 +39,7 @@ export function register(command: Command, io: CommandIo): void {
     .argument('[bucket]', 'the bucket to show or change (default: list all configured buckets)')
     .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`)
     .option('--preset <name>', `start from a preset: ${Object.keys(PRESETS).join(', ')}`, oneOf(Object.keys(PRESETS)))
-    .option('--all', 'also list the unconfigured buckets that hold keys')
+    .option('--all', 'also list the buckets that a first write made, which have no settings of their own')
     .option('--delete', 'delete the bucket with all its keys and settings')
     .option('--clear', 'drop all keys of the bucket and keep its settings')
     .option('--without-absent', 'delete or clear although members are unreachable, if every key has a quorum')
@@ -64,16 +64,35 @@ export function register(command: Command, io: CommandIo): void {
       const changes = parseChanges(pairs, io)
       await withNode(nodeFlags(command), io, async (node) => {
         if (bucket === undefined) return listBuckets(node, io, all)
-        const path = bucketPath(bucket)
-        const settings = await (pairs.length === 0
-          ? node.askJson('GET', path, 'n')
-          : node.askJson('PUT', path, 'n', { json: changes }))
-        await present(node, io, settings, showSettings)
-        if (pairs.length > 0) await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
+        if (pairs.length === 0) await showBucket(node, io, bucket)
+        else await configureBucket(node, io, bucket, changes)
         if ((pairs.length === 0 && VERBS.test(bucket)) || PROPERTIES.some((name) => bucket.startsWith(`${name}=`)))
           printStatus(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
       })
     })
+}
+
+async function showBucket(node: NodeClient, io: CommandIo, bucket: string): Promise<void> {
+  const answer = await node.ask('GET', bucketPath(bucket))
+  await present(node, io, expectJson(answer, 'n', node.isJson), showSettings)
+  // A node answers with the defaults for any name, also a mistyped one. Only its listing tells the two apart.
+  const listing = await node.lookUp('/v1/buckets', 'buckets')
+  if (listing === null || objectsAt(listing, 'buckets').some((one) => nameOf(one) === bucket)) return
+  const defaults = `the bucket ${quote(bucket)} has no settings of its own, so these are the defaults`
+  printStatus(io, `${defaults}; ${aboutFirstWrite(answer.headers.get('quorate-new-buckets'))}`)
+}
+
+/** `policy` is the node's `--new-buckets`, which it leaves out if that is `siblings`. */
+function aboutFirstWrite(policy: string | undefined): string {
+  if (policy === undefined) return '"quorate bucket --all" lists it if it holds keys'
+  if (policy === 'refuse') return 'if it holds no keys, writes are refused until it is configured'
+  return `if it holds no keys, its first write sets conflict=${policy}`
+}
+
+async function configureBucket(node: NodeClient, io: CommandIo, bucket: string, changes: object): Promise<void> {
+  const settings = await node.askJson('PUT', bucketPath(bucket), 'n', { json: changes })
+  await present(node, io, settings, showSettings)
+  await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
 }
 
 async function dropKeys(
@@ -109,13 +128,18 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promi
   const listed = [...LISTED, ...(hasEviction ? ['eviction', 'maxBytes'] : []), ...inUse]
   const rows = buckets.map((one) => {
     const settings = withValues(settingsOf(one))
-    return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...listed.map((name) => cell(settings.get(name)))]
+    return [nameOf(one), ...listed.map((name) => cell(settings.get(name)))]
   })
   await printTable(io, ['bucket', ...listed], rows)
   if (body.get('more') === true) warn(io, 'there are more unconfigured buckets than a node lists')
-  if (rows.length > 0) return
-  if (all) printStatus(io, 'no bucket is configured or holds keys')
-  else printStatus(io, 'no bucket is configured; buckets that use the default settings are not listed without --all')
+  if (!all) {
+    const shown = rows.length === 0 ? 'no bucket is configured' : 'only configured buckets are listed'
+    printStatus(io, `${shown}; --all adds those that a first write made, which use the default settings`)
+  } else if (rows.length === 0) printStatus(io, 'no bucket is configured or holds keys')
+}
+
+function nameOf(bucket: JsonObject): string | null {
+  return textAt(bucket, 'name') ?? textAt(bucket, 'bucket')
 }
 
 function showSettings(io: CommandIo, settings: JsonObject): Promise<void> {
