@@ -14,6 +14,7 @@ export interface ResponseDoc {
 
 interface HeaderDoc {
   readonly type: 'string' | 'integer'
+  readonly enum?: readonly string[]
   readonly description: string
 }
 
@@ -64,6 +65,9 @@ export function jsonDoc(description: string, schema: TSchema, headers?: Response
 }
 
 const text = (description: string): HeaderDoc => ({ type: 'string', description })
+const word = (words: readonly string[], description: string): HeaderDoc => ({ ...text(description), enum: words })
+/** A response spells true as RFC 9651 does, which a generated client could not read as a boolean. */
+const TRUE = ['?1']
 const count = (description: string): HeaderDoc => ({ type: 'integer', description })
 
 const ALL = {
@@ -81,14 +85,18 @@ const ALL = {
   'Quorate-Generation': count(
     '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
   ),
-  'Quorate-New-Buckets': text(
+  'Quorate-New-Buckets': word(
+    ['lww', 'atomic', 'refuse'],
     'If the bucket is not configured: the node’s `--new-buckets`, unless that is `siblings`. It applies if the bucket has no keys.',
   ),
   'Quorate-Lease-Token': text(
     'On a lease read: the caller holds the lease, and should compute the value and PUT it with this token.',
   ),
-  'Quorate-Stale': text('`?1` on a lease read: the value has expired, and is within the stale window of its bucket.'),
-  'Quorate-Negative': text('`?1` on a lease read: a lease holder has reported that the value does not exist.'),
+  'Quorate-Stale': word(
+    TRUE,
+    '`?1` on a lease read: the value has expired, and is within the stale window of its bucket.',
+  ),
+  'Quorate-Negative': word(TRUE, '`?1` on a lease read: a lease holder has reported that the value does not exist.'),
   'Quorate-Expires': text('When the version expires, in RFC 3339 format.'),
   'Quorate-Explain': text('With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB.'),
   'Quorate-Meta-*': text('The metadata headers that were stored with the value.'),

@@ -5,6 +5,7 @@
 import type { FastifyInstance, RouteOptions } from 'fastify'
 import { SECURITY_SCHEMES } from './authorization.ts'
 import { addBodyExamples } from './body-examples.ts'
+import { withParameterTypes } from './parameters.ts'
 import { ProblemJson } from './schemas.ts'
 import { validatingFastify } from './validation.ts'
 
@@ -47,7 +48,7 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
   })
   app.addSchema(ProblemJson)
   for (const { method, url, schema = {}, config = {}, handler } of routes)
-    app.route({ method, url, schema, config, handler })
+    app.route({ method, url, schema: withParameterTypes(schema), config, handler })
   await app.ready()
   return Buffer.from(`${JSON.stringify(app.swagger())}\n`)
 }

@@ -11,20 +11,27 @@ export interface OptionType<T> {
   readonly parse: (text: string) => T | undefined
   /** The schema of the option as a field of a batch. */
   readonly schema: TSchema
+  /** The schema of the option as a header or query parameter, if its value is more than text. */
+  readonly parameterSchema?: TSchema | undefined
   /** What the option's header must match. */
   readonly pattern?: RegExp | undefined
 }
 
+const LEVEL_WORDS = wordsSchema(['one', 'quorum', 'all'])
+
 export const LEVEL: OptionType<Level> = {
   wanted: 'a number of replicas from 1 to N, or one of: one, quorum, all',
   parse: parseLevel,
-  schema: Type.Union([Type.Number({ minimum: 1 }), Type.String()]),
+  // Clients that were generated from a released document have a `number` in this field.
+  schema: Type.Union([Type.Number({ minimum: 1, multipleOf: 1 }), LEVEL_WORDS]),
+  parameterSchema: Type.Union([Type.Integer({ minimum: 1 }), LEVEL_WORDS]),
 }
 
 export const BOOLEAN: OptionType<boolean> = {
   wanted: 'one of: ?1, ?0, true, false, 1, 0',
   parse: parseBoolean,
   schema: Type.Boolean(),
+  parameterSchema: Type.Boolean(),
 }
 
 /** Parses to milliseconds. `unit` is that of a bare number. */
@@ -36,22 +43,25 @@ export function duration(
 ): OptionType<number> {
   const unitMs = unit === 'seconds' ? 1000 : 1
   const [minimum, maximum] = [minMs / unitMs, maxMs / unitMs]
+  const schema = Type.Union([Type.Number({ minimum, maximum }), Type.String()])
   return {
     wanted: `from ${minimum} to ${maximum} ${unit}, as a number or with a unit such as ${examples}`,
     parse(text) {
       const ms = parseDurationMs(text, unitMs)
       return ms !== undefined && ms >= minMs && ms <= maxMs ? ms : undefined
     },
-    schema: Type.Union([Type.Number({ minimum, maximum }), Type.String()]),
+    schema,
+    parameterSchema: schema,
   }
 }
 
 /** Null: no expiry, whatever the bucket's default. */
-export function orNoExpiry({ wanted, parse, schema }: OptionType<number>): OptionType<number | null> {
+export function orNoExpiry({ wanted, parse, schema, parameterSchema }: OptionType<number>): OptionType<number | null> {
   return {
     wanted: `${wanted}, or none for no expiry`,
     parse: (text) => (text.toLowerCase() === 'none' ? null : parse(text)),
     schema,
+    parameterSchema,
   }
 }
 
@@ -59,8 +69,13 @@ export function word<const Word extends string>(words: readonly Word[]): OptionT
   return {
     wanted: `${words.length > 1 ? 'one of: ' : ''}${words.join(', ')}`,
     parse: (text) => words.find((one) => one === text.toLowerCase()),
-    schema: Type.String(),
+    schema: wordsSchema(words),
+    parameterSchema: wordsSchema(words),
   }
+}
+
+export function wordsSchema(words: readonly string[]): TSchema {
+  return Type.Unsafe<string>({ type: 'string', enum: words })
 }
 
 /** Text that is checked where it is used, by code that single requests and batches share. */

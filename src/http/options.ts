@@ -26,6 +26,7 @@ import {
   token,
   word,
 } from './option-values.ts'
+import { parameterOf } from './parameters.ts'
 
 /** `batch` and `transaction` stand for the headers and query of those requests, which their operations inherit. */
 const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch', 'transaction'] as const
@@ -234,7 +235,9 @@ export function schemasOf(operation: OperationName, place: 'header' | 'parameter
     if (name === undefined || !operations.includes(operation)) continue
     const note = header && parameter ? ' If given as both header and query parameter, the two must agree.' : ''
     const pattern = type.pattern && { pattern: type.pattern.source }
-    schemas[name] = optional(Type.String({ description: description + note, ...pattern }))
+    schemas[name] = type.parameterSchema
+      ? parameterOf(type.parameterSchema, description + note)
+      : optional(Type.String({ description: description + note, ...pattern }))
   }
   return schemas
 }

@@ -24,6 +24,7 @@ import {
 } from '../service/limits.ts'
 import { PAGE_BYTES_MAX, WAIT_MS_MAX, WATCH_WAIT_MS } from './limits.ts'
 import { FIELD_SCHEMAS, schemasOf } from './options.ts'
+import { flagParameter, parameterOf } from './parameters.ts'
 import { PROBLEMS } from './problems.ts'
 
 const LevelJson = Type.Union([
@@ -121,13 +122,13 @@ export const BucketsJson = Type.Object({
   partial: optional(flag('With `salvage`: whether some partition has no complete replica within reach.')),
 })
 
-const salvage = optional(
-  text('`true` needs no quorum, and returns what the reachable replicas hold, which may be stale or never committed.'),
+const salvage = flagParameter(
+  '`true` needs no quorum, and returns what the reachable replicas hold, which may be stale or never committed.',
 )
 
 export const BucketsQuery = Type.Object({
   salvage,
-  all: optional(text('`true` also lists the unconfigured buckets that hold keys on any member.')),
+  all: flagParameter('`true` also lists the unconfigured buckets that hold keys on any member.'),
 })
 
 const bucketName = text(`1–${BUCKET_BYTES_MAX} bytes of UTF-8, percent-encoded; not "." or "..".`)
@@ -167,7 +168,7 @@ const waitOf = (byDefault: string): string =>
 
 export const WatchQuery = Type.Object({
   after: optional(text('The ETag that the client has, or `none` for no value. Without it, the answer comes at once.')),
-  wait: optional(text(waitOf(`${WATCH_WAIT_MS / 1000} s`))),
+  wait: parameterOf(Type.Union([number(), text()]), waitOf(`${WATCH_WAIT_MS / 1000} s`)),
   ...schemasOf('watch', 'parameter'),
 })
 
@@ -186,10 +187,10 @@ const feedOptions = {
 }
 
 export const ChangesQuery = Type.Object({
-  skipLost: optional(text('`true` names the keys with a lost value in `lost` instead of failing. Not for streams.')),
+  skipLost: flagParameter('`true` names the keys with a lost value in `lost` instead of failing. Not for streams.'),
   cursor: optional(text(FEED_CURSOR)),
   ...feedOptions,
-  wait: optional(text(waitOf('0'))),
+  wait: parameterOf(Type.Union([number(), text()]), waitOf('0')),
   ...schemasOf('changes', 'parameter'),
 })
 
@@ -219,7 +220,7 @@ export const ListQuery = Type.Object({
     }),
   ),
   ...schemasOf('list', 'parameter'),
-  values: optional(text('`true`, `1` or `?1` adds `items`, the keys with their values.')),
+  values: flagParameter('`true` adds `items`, the keys with their values.'),
   salvage,
 })
 

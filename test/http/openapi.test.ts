@@ -2,7 +2,9 @@
 // responses.
 
 import { Compile } from 'typebox/compile'
-import { afterAll, expect, test } from 'vitest'
+import { Value } from 'typebox/value'
+import { afterAll, describe, expect, test } from 'vitest'
+import { CONFLICT_MODES } from '../../src/core/causality/merge-policy.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { HEADER_NAMES } from '../../src/http/options.ts'
 import { PROBLEMS } from '../../src/http/problems.ts'
@@ -10,7 +12,12 @@ import { startCluster } from './in-memory-node.ts'
 
 interface Operation {
   readonly operationId: string
-  readonly parameters?: readonly { readonly in: string; readonly name: string }[]
+  readonly parameters?: readonly {
+    readonly in: string
+    readonly name: string
+    readonly description?: string
+    readonly schema: object
+  }[]
   readonly requestBody?: object
   readonly responses: Readonly<
     Record<string, { readonly description: string; readonly content?: object; readonly headers?: object }>
@@ -343,4 +350,79 @@ test('every JSON request body has an example that its schema accepts', async () 
     expect(example, operationId).toBeDefined()
     expect(Compile(schema).Check(example), operationId).toBe(true)
   }
+})
+
+describe('booleans, replica counts and modes', () => {
+  const BOOLEANS = [
+    'sloppy',
+    'explain',
+    'relaxlimits',
+    'values',
+    'salvage',
+    'all',
+    'skiplost',
+    'withoutabsent',
+    'quorum',
+    'joined',
+    'complete',
+  ]
+  /** The values that each kind of option must accept, and some that it must not. */
+  const KINDS = [
+    { names: BOOLEANS, valid: [true, false], invalid: ['yes', 2] },
+    { names: ['r', 'w'], valid: [1, 2, 'one', 'quorum', 'all'], invalid: [0, 1.5, 'most', true] },
+    { names: ['expectconflict'], valid: CONFLICT_MODES, invalid: ['cache'] },
+    { names: ['resolve'], valid: ['newest'], invalid: ['oldest'] },
+    { names: ['timeout', 'ttl', 'lease', 'wait'], valid: [5, '5s'], invalid: [true] },
+  ]
+
+  /** Returns the names that were checked, without prefix, dashes and capitals. */
+  function expectTypes(schemas: readonly (readonly [name: string, schema: object])[]): Set<string> {
+    const checked = new Set<string>()
+    for (const [name, schema] of schemas) {
+      const plain = name.toLowerCase().replaceAll(/^quorate-|-/g, '')
+      const kind = KINDS.find(({ names }) => names.includes(plain))
+      if (kind === undefined) continue
+      const accepted = [...kind.valid, ...kind.invalid].filter((value) => Value.Check(schema, value))
+      expect(accepted, name).toEqual(kind.valid)
+      checked.add(plain)
+    }
+    return checked
+  }
+
+  test('have their types as headers and query parameters', async () => {
+    const { paths } = await openApi()
+    const operations = Object.values(paths).flatMap((item) => Object.values(item))
+    const parameters = operations.flatMap((operation) => operation.parameters ?? [])
+    const checked = expectTypes(parameters.map(({ name, schema }) => [name, schema]))
+    expect(checked).toEqual(new Set(KINDS.flatMap(({ names }) => names)))
+    const untyped = parameters.filter(
+      ({ description = '', schema }) => description.includes('`true`') && !Value.Check(schema, true),
+    )
+    expect(untyped).toEqual([])
+    expect(JSON.stringify(paths)).not.toContain('x-parsed')
+  })
+
+  test.for(['/v1/batch', '/v1/transactions/{bucket}'])('have their types in the operations of %s', async (path) => {
+    const { content } = ((await openApi()).paths[path]?.['post']?.requestBody ?? {}) as {
+      content: Record<string, { schema: FieldsSchema }>
+    }
+    const fields = content['application/json']?.schema.properties?.['ops']?.items?.properties ?? {}
+    expect(expectTypes(Object.entries(fields))).toContain(path === '/v1/batch' ? 'w' : 'ttl')
+  })
+
+  test('have their values as response headers', async () => {
+    const { paths } = await openApi()
+    expect(paths['/v1/buckets/{bucket}']?.['get']?.responses['200']?.headers).toMatchObject({
+      'Quorate-New-Buckets': { schema: { enum: ['lww', 'atomic', 'refuse'] } },
+    })
+    expect(paths['/v1/kv/{bucket}/{key}']?.['get']?.responses['200']?.headers).toMatchObject({
+      'Quorate-Stale': { schema: { enum: ['?1'] } },
+    })
+  })
+
+  test('keep their other spellings and their own errors on the node', async () => {
+    for (const query of ['values=true', 'values=1', 'values=%3F1', 'values=TRUE&r=ONE', 'values=true&r=01'])
+      expect((await app.inject(`/v1/kv/spellings?${query}`)).json(), query).toHaveProperty('items')
+    expect((await app.inject('/v1/kv/spellings?r=0')).json()).toMatchObject({ code: 'bad-quorum' })
+  })
 })

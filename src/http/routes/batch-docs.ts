@@ -2,7 +2,7 @@
 
 import type { FastifySchema } from 'fastify'
 import { type TSchema, Type } from 'typebox'
-import { optional, text, flag, integer, listOf, only } from '../../schemas/parts.ts'
+import { optional, text, flag, integer, listOf, oneOf, only } from '../../schemas/parts.ts'
 import { TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from '../../service/limits.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUE_BYTES_MAX } from '../batch/limits.ts'
 import { OPERATIONS } from '../batch/operations.ts'
@@ -40,7 +40,7 @@ const ResultJson = Type.Object({
   superseded: optional(integer('Of a delete: how many live versions it superseded; 0 if the key had no value.')),
   code: optional(text('From status 400 on: the code of the problem, whose other fields are included too.')),
   detail: optional(text('From status 400 on: what went wrong.')),
-  outcome: optional(text('Of a failed write: `not-applied`, or `unknown` if it may surface later.')),
+  outcome: optional(oneOf(['not-applied', 'unknown'], 'Of a failed write: `unknown` if it may surface later.')),
   retryAfter: optional(integer('As Retry-After.')),
 })
 

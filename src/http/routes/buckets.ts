@@ -25,6 +25,7 @@ import { headerDocs, jsonDoc } from '../docs.ts'
 import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../failures.ts'
 import { jsonRoutes, sendJson } from '../json-routes.ts'
 import { parseDurationMs, parseLevel } from '../option-values.ts'
+import { flagParameter } from '../parameters.ts'
 import { type Problem, Refusal, sendProblem } from '../problems.ts'
 import { readFlag, readPrecondition } from '../request-headers.ts'
 import {
@@ -46,8 +47,8 @@ const DROPPING = {
   permission: 'admin',
   params: BucketPath,
   querystring: Type.Object({
-    withoutAbsent: optional(
-      text('`true` goes ahead while every key has a quorum. Absent members drop what they hold when they return.'),
+    withoutAbsent: flagParameter(
+      '`true` goes ahead while every key has a quorum. Absent members drop what they hold when they return.',
     ),
   }),
   headers: CONDITIONS,

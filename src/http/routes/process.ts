@@ -5,21 +5,21 @@ import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
-import { optional, text } from '../../schemas/parts.ts'
 import { HealthJson, ReadyJson, RedisJson, type RedisSettings, WhoamiJson } from '../../schemas/status.ts'
 import type { AccessControl } from '../../service/access-control.ts'
 import type { Metrics } from '../../telemetry/metrics.ts'
 import { jsonDoc } from '../docs.ts'
 import { notReady } from '../failures.ts'
 import { jsonRoutes } from '../json-routes.ts'
+import { flagParameter } from '../parameters.ts'
 import { sendProblem } from '../problems.ts'
 import { readFlag } from '../request-headers.ts'
 import { FreeJson } from '../schemas.ts'
 
 const ReadyQuery = Type.Object({
-  quorum: optional(text('`true` also fails while this node reaches no majority of replicas for most partitions.')),
-  joined: optional(text('`true` also fails until this process has passed the check of `quorum` once.')),
-  complete: optional(text('`true` also fails while this node rebuilds or resyncs.')),
+  quorum: flagParameter('`true` also fails while this node reaches no majority of replicas for most partitions.'),
+  joined: flagParameter('`true` also fails until this process has passed the check of `quorum` once.'),
+  complete: flagParameter('`true` also fails while this node rebuilds or resyncs.'),
 })
 
 export function processRoutes(
