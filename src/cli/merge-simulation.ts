@@ -1,6 +1,6 @@
 // `simulate --merge FILE`: loads and validates the user's merge module, runs it under the faults of several
-// seeds and prints a report. The exit status is 0 only if the merge converged, no edit was lost and the store violated
-// no guarantee.
+// seeds and prints a report. The exit status is 0 only if the merge converged, every edit is known to be kept and
+// the store violated no guarantee.
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -12,7 +12,6 @@ import {
   addToList,
   type Json,
   type Limit,
-  lostByName,
   MergeFailed,
   MergeFunction,
   type MergeModule,
@@ -25,7 +24,7 @@ import type { Seeds } from './seed-range.ts'
 
 const TIME_LIMIT_MS = 2000
 
-export const MERGE_CONTRACT: string = `A merge is a module like this one (.js, .mjs or .ts):
+export const MERGE_CONTRACT: string = `A merge is a module like this one (JavaScript or TypeScript, an ES module or CommonJS):
 
   export default function merge(siblings) {   // JSON values, two or more; returns the value that replaces them
     return [...new Set(siblings.flat())].sort()
@@ -35,7 +34,19 @@ If the values are not lists, it may also export:
 
   initial                     the value before the first write (default [])
   change(value, edit, random) returns the value after a client's edit (default: appends edit.id)
-  lost(edits, value)          ids of the edits that the value does not show (default: those whose id is nowhere in it)`
+  lost(edits, value)          ids of the edits that the value does not show (default: those whose id is nowhere in it)
+
+An edit is { id, client, number }, and random() returns a number from 0 to below 1. docs/guides/testing-merges.md has an example.`
+
+type Exports = Readonly<Record<string, unknown>>
+
+/** To `import`, the default export of a CommonJS module is all of `module.exports`. */
+function exportsOf(namespace: Exports): Exports {
+  const { default: exported } = namespace
+  if (typeof exported === 'function') return { ...Object.fromEntries(Object.entries(exported)), ...namespace }
+  const isCompiled = typeof exported === 'object' && exported !== null && 'default' in exported
+  return isCompiled ? exported : namespace
+}
 
 /** If the module is unusable, prints the reason to stderr and returns null. */
 async function loadMerge(file: string, io: CommandIo): Promise<MergeModule | null> {
@@ -45,16 +56,16 @@ async function loadMerge(file: string, io: CommandIo): Promise<MergeModule | nul
     return null
   }
   if (!existsSync(path)) return refuse(`there is no ${path}`)
-  let module: Readonly<Record<string, unknown>>
+  let module: Exports
   try {
-    module = (await import(pathToFileURL(path).href)) as Readonly<Record<string, unknown>>
+    module = exportsOf((await import(pathToFileURL(path).href)) as Exports)
   } catch (error) {
     return refuse(`${path} cannot be loaded: ${String(error)}`)
   }
-  const { default: merge, change = addToList, initial = [], lost = lostByName } = module
+  const { default: merge, change = addToList, initial = [], lost = null } = module
   if (typeof merge !== 'function') return refuse(`${path} has no function as its default export`)
   if (typeof change !== 'function') return refuse(`${path}: change is not a function`)
-  if (typeof lost !== 'function') return refuse(`${path}: lost is not a function`)
+  if (lost !== null && typeof lost !== 'function') return refuse(`${path}: lost is not a function`)
   if (JSON.stringify(initial) === undefined) return refuse(`${path}: initial is not JSON`)
   return {
     merge: merge as MergeModule['merge'],

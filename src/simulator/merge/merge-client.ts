@@ -104,7 +104,7 @@ export class MergeClient {
     const edit: Edit = { id: this.#nextId(), client: this.name, number }
     const value = merging.change(read.value, edit, () => this.#random.next())
     const write = this.#newWrite(key, edit.id, read)
-    ledger.edits.push({ ...edit, key, write })
+    ledger.edits.push({ ...edit, key, write, isJudged: merging.canJudge(edit, value) })
     await this.#write(write, read, value, key, through)
   }
 

@@ -19,8 +19,8 @@ export interface MergeModule {
   readonly change: (value: Json, edit: Edit, random: () => number) => unknown
   /** The value of a key that has not been written yet. */
   readonly initial: Json
-  /** Returns the ids of the edits that the value does not reflect. */
-  readonly lost: (edits: readonly Edit[], value: Json) => unknown
+  /** Returns the ids of the edits that the value does not reflect. Null if the module leaves that to `lostByName`. */
+  readonly lost: ((edits: readonly Edit[], value: Json) => unknown) | null
 }
 
 /** Runs the user's code, and throws if it takes too long. */
@@ -72,10 +72,16 @@ export class MergeFunction {
   }
 
   lost(edits: readonly Edit[], value: Json): ReadonlySet<string> {
-    const ids = this.limited(() => this.#call(() => this.#module.lost([...edits], copyOf(value)), 'lost', [value]))
+    const lost = this.#module.lost ?? lostByName
+    const ids = this.limited(() => this.#call(() => lost([...edits], copyOf(value)), 'lost', [value]))
     if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string'))
       throw new MergeFailed('lost must return the ids of edits, as an array of strings', [value])
     return new Set(ids)
+  }
+
+  /** Whether `lost` can judge an edit that resulted in `value`. The default cannot if the edit left no id there. */
+  canJudge(edit: Edit, value: Json): boolean {
+    return this.#module.lost !== null || lostByName([edit], value).length === 0
   }
 
   #call(call: () => unknown, name: string, given: readonly Json[]): Json {

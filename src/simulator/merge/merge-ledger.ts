@@ -7,6 +7,8 @@ import type { Edit, Json, MergeFunction } from './merge-function.ts'
 export interface MadeEdit extends Edit {
   readonly key: KeyHistory
   readonly write: WriteRecord
+  /** False if no value can show whether the edit survived. */
+  readonly isJudged: boolean
 }
 
 export interface Merge {
@@ -36,11 +38,17 @@ export class MergeLedger {
     return this.edits.filter(({ write }) => write.fate === fate).length
   }
 
+  /** The number of acknowledged edits that are neither known to be lost nor known to be kept. */
+  get unjudged(): number {
+    return this.edits.filter(({ write, isJudged }) => write.fate === 'acknowledged' && !isJudged).length
+  }
+
   /** The key's acknowledged edits that its final value does not reflect. */
   lostFrom(key: KeyHistory, value: Json, merging: MergeFunction): LostEdit[] {
     const acknowledged = this.edits.filter((edit) => edit.key === key && edit.write.fate === 'acknowledged')
     const ids = merging.lost(acknowledged.map(plain), value)
-    return acknowledged.filter(({ id }) => ids.has(id)).map((edit) => ({ edit, by: this.#loserOf(edit, merging) }))
+    const lost = acknowledged.filter(({ id, isJudged }) => isJudged && ids.has(id))
+    return lost.map((edit) => ({ edit, by: this.#loserOf(edit, merging) }))
   }
 
   #loserOf(edit: MadeEdit, merging: MergeFunction): Merge | null {

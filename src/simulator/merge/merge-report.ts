@@ -1,6 +1,7 @@
 // The report of `--merge`: whether the merge converges, which laws it breaks and on which values, and which
 // acknowledged edits it dropped.
 
+import { counted } from '../counted.ts'
 import type { Json, MergeFailed } from './merge-function.ts'
 import { type Law, LAWS, type LawVerdict, type MergeLaws } from './merge-laws.ts'
 import type { LostEdit } from './merge-ledger.ts'
@@ -24,10 +25,11 @@ export class MergeReport {
     this.#laws = laws
   }
 
-  /** True if the merge converges, no edit is lost and the store violated no guarantee. */
+  /** True if the merge converges, every edit is known to be kept and the store violated no guarantee. */
   get isGood(): boolean {
     return (
       this.#laws.hold &&
+      this.#sum(({ ledger }) => ledger.unjudged) === 0 &&
       this.#results.every(
         ({ seed, lost, notConverged, failure }) =>
           failure === null && lost.length === 0 && notConverged.length === 0 && seed.violations.length === 0,
@@ -44,15 +46,21 @@ export class MergeReport {
     return `${lines.join('\n')}\n`
   }
 
+  #sum(of: (result: MergeResult) => number): number {
+    return this.#results.reduce((all, one) => all + of(one), 0)
+  }
+
   #totals(): string[] {
-    const sum = (of: (result: MergeResult) => number): number => this.#results.reduce((all, one) => all + of(one), 0)
-    const fates = (fate: 'acknowledged' | 'unknown' | 'void'): number => sum(({ ledger }) => ledger.count(fate))
+    const fates = (fate: 'acknowledged' | 'unknown' | 'void'): number => this.#sum(({ ledger }) => ledger.count(fate))
     const most = Math.max(...this.#results.map(({ ledger }) => ledger.siblingsMax))
-    const seconds = Math.round(sum(({ seed }) => seed.simulatedMs) / 1000)
+    const seconds = Math.round(this.#sum(({ seed }) => seed.simulatedMs) / 1000)
+    const operations = this.#sum((result) => result.operations)
+    const faults = this.#sum(({ seed }) => seed.faultCount)
+    const merges = this.#sum(({ ledger }) => ledger.merges.length)
     return [
-      `${this.#results.length} seeds, ${sum((r) => r.operations)} operations, ${sum((r) => r.seed.faultCount)} faults, ${seconds} simulated seconds`,
+      `${counted(this.#results.length, 'seed')}, ${counted(operations, 'operation')}, ${counted(faults, 'fault')}, ${counted(seconds, 'simulated second')}`,
       `edits      ${fates('acknowledged')} acknowledged, ${fates('unknown')} with an unknown outcome, ${fates('void')} not applied`,
-      `conflicts  ${sum(({ ledger }) => ledger.merges.length)} merges of 2 to ${most} siblings`,
+      `conflicts  ${describeMerges(merges, most)}`,
     ]
   }
 
@@ -69,7 +77,7 @@ export class MergeReport {
     const [first] = notConverged
     if (first) {
       lines.push(
-        `  NO   ${notConverged.length} keys did not converge after all edits had ended; seed ${first.seed}, ${first.key}:`,
+        `  NO   ${counted(notConverged.length, 'key')} did not converge after all edits had ended; seed ${first.seed}, ${first.key}:`,
       )
       for (const value of first.values.slice(0, 3)) lines.push(`         ${show(value)}`)
     } else lines.push('  yes  after all edits had ended all clients converged on one stable value')
@@ -78,18 +86,18 @@ export class MergeReport {
 
   #losses(): string[] {
     const lost = this.#results.flatMap((result) => result.lost.map((one) => ({ ...one, seed: result.seed.seed })))
-    const acknowledged = this.#results.reduce((sum, { ledger }) => sum + ledger.count('acknowledged'), 0)
-    if (lost.length === 0) return [`lost       nothing: the last values show all ${acknowledged} acknowledged edits`]
-    const byMerge = lost.filter(({ by }) => by !== null)
-    const lines = [
-      `lost       ${lost.length} of ${acknowledged} acknowledged edits are not in the last values; ${byMerge.length} of them were dropped by a merge`,
-    ]
-    const example = byMerge.toSorted((a, b) => sizeOf(a) - sizeOf(b))[0]
-    if (!example?.by) return lines
-    const { edit, by, seed } = example
-    lines.push(`  ${edit.id} in ${edit.key.name}, seed ${seed}: ${by.client} merged at ${(by.at / 1000).toFixed(1)} s`)
-    for (const sibling of by.siblings) lines.push(`         ${show(sibling)}`)
-    lines.push('       into', `         ${show(by.merged)}`)
+    const acknowledged = this.#sum(({ ledger }) => ledger.count('acknowledged'))
+    const unjudged = this.#sum(({ ledger }) => ledger.unjudged)
+    const all = counted(acknowledged, 'acknowledged edit')
+    if (lost.length === 0 && unjudged === 0) return [`lost       nothing: the last values show all ${all}`]
+    const lines = lost.length > 0 ? describeLost(lost, all) : []
+    if (unjudged > 0) {
+      const which = unjudged === acknowledged ? 'every edit' : `${unjudged} of ${all}`
+      lines.push(
+        `lost       UNKNOWN: for ${which}, \`change\` left no \`edit.id\` in the value to look for`,
+        '           export `lost(edits, value)`, which returns the ids of the edits that the value does not reflect',
+      )
+    }
     return lines
   }
 
@@ -97,17 +105,37 @@ export class MergeReport {
     const bad = this.#results.filter(({ seed }) => seed.violations.length > 0)
     if (bad.length === 0) return ['store      kept its guarantees: no violation']
     return [
-      `store      VIOLATED ITS GUARANTEES in ${bad.length} seeds; this is Quorate's fault, not the merge's:`,
+      `store      VIOLATED ITS GUARANTEES in ${counted(bad.length, 'seed')}; this is Quorate's fault, not the merge's:`,
       ...bad.map(({ seed }) => `  seed ${seed.seed}: ${seed.violations[0]?.guarantee} ${seed.violations[0]?.what}`),
     ]
   }
+}
+
+function describeMerges(count: number, siblingsMax: number): string {
+  if (count === 0) return 'no merges'
+  const sizes = count === 1 || siblingsMax === 2 ? siblingsMax : `2 to ${siblingsMax}`
+  return `${counted(count, 'merge')} of ${sizes} siblings`
+}
+
+function describeLost(lost: readonly (LostEdit & { readonly seed: number })[], all: string): string[] {
+  const byMerge = lost.filter(({ by }) => by !== null)
+  const missing = `${lost.length} of ${all} ${lost.length === 1 ? 'is' : 'are'} not in the last values`
+  const dropped = `${byMerge.length} of them ${byMerge.length === 1 ? 'was' : 'were'} dropped by a merge`
+  const lines = [`lost       ${missing}; ${dropped}`]
+  const example = byMerge.toSorted((a, b) => sizeOf(a) - sizeOf(b))[0]
+  if (!example?.by) return lines
+  const { edit, by, seed } = example
+  lines.push(`  ${edit.id} in ${edit.key.name}, seed ${seed}: ${by.client} merged at ${(by.at / 1000).toFixed(1)} s`)
+  for (const sibling of by.siblings) lines.push(`         ${show(sibling)}`)
+  lines.push('       into', `         ${show(by.merged)}`)
+  return lines
 }
 
 function describeLaw(law: Law, { tried, broken, smallest }: LawVerdict): string[] {
   if (broken === 0 || smallest === null) return [`  ${tried > 0 ? 'yes' : '-  '}  ${LAW_TEXT[law]} (${tried} tried)`]
   const { siblings, ways, values } = smallest
   return [
-    `  NO   ${LAW_TEXT[law]}: broken ${broken} times of ${tried}; the smallest case has these siblings`,
+    `  NO   ${LAW_TEXT[law]}: broken ${counted(broken, 'time')} of ${tried}; the smallest case has these siblings`,
     ...siblings.map((sibling, i) => `         #${i + 1} ${show(sibling)}`),
     ...ways.map((way, i) => `       ${way}: ${show(values[i] as Json)}`),
   ]

@@ -1,6 +1,6 @@
 // Tests `--merge FILE` from the command line, with the shipped examples and with faulty modules.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -22,8 +22,8 @@ async function simulate(file: string): Promise<Ended> {
   return { status, stdout: stdout.mock.calls.map(([text]) => text).join(''), stderr: stderr.mock.calls.join('') }
 }
 
-function fileWith(source: string): string {
-  const file = join(folder.path, `${Math.random().toString(36).slice(2)}.mjs`)
+function fileWith(source: string, extension = 'mjs'): string {
+  const file = join(folder.path, `${Math.random().toString(36).slice(2)}.${extension}`)
   writeFileSync(file, source)
   return file
 }
@@ -40,7 +40,7 @@ describe('examples', { timeout: 180_000 }, () => {
       '1',
     )
     expect([status, stdout]).toEqual([0, expect.stringContaining('converges  yes')])
-    expect(stdout).toMatch(/1 seeds, \d{3,} operations, \d{2,} faults/)
+    expect(stdout).toMatch(/^1 seed, \d{3,} operations, \d{2,} faults/)
     expect(stdout).toMatch(/conflicts {2}\d{2,} merges of 2 to \d+ siblings/)
     expect(stdout).toMatch(/lost {7}nothing: the last values show all \d{2,} acknowledged edits/)
     expect(stdout).toContain('no violation')
@@ -52,6 +52,47 @@ describe('examples', { timeout: 180_000 }, () => {
     expect(stdout).toMatch(/lost {7}\d+ of \d+ acknowledged edits/)
     expect(stdout).toMatch(/seed 1: c\d merged at/)
     expect(stdout).toContain('no violation')
+  })
+})
+
+describe('the guide', { timeout: 180_000 }, () => {
+  const guide = readFileSync(join(import.meta.dirname, '../../../docs/guides/testing-merges.md'), 'utf8')
+  const [union = '', cart = '', lost = ''] = [...guide.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
+
+  test('has a union that passes', async () => {
+    expect((await simulateText(union)).status).toBe(0)
+  })
+
+  test('has a cart whose report asks for `lost`, and calls no edit lost without it', async () => {
+    const { status, stdout } = await simulateText(cart)
+    expect([status, stdout]).toEqual([1, expect.stringContaining('converges  yes')])
+    expect(stdout).toMatch(/UNKNOWN: for every edit.*\n +export `lost\(edits, value\)`/)
+    expect(stdout).not.toContain('not in the last values')
+    expect(guide).toContain(/^lost .*\n.*/m.exec(stdout)?.[0])
+  })
+
+  test('has a `lost` with which the cart passes, and a careless merge does not', async () => {
+    expect((await simulateText(cart + lost)).status).toBe(0)
+    const careless = `${cart.replace('export default', '')}${lost}export default (siblings) => siblings[0]`
+    expect((await simulateText(careless)).stdout).toMatch(/[1-9]\d* of them were dropped by a merge/)
+  })
+})
+
+describe('a CommonJS module', { timeout: 180_000 }, () => {
+  const UNION = '(siblings) => [...new Set(siblings.flat())].sort()'
+  /** The report says that these were found, because the default `lost` would accept every value. */
+  const LOST = '(edits) => edits.map(({ id }) => id)'
+
+  test.for([
+    [
+      'from tsc',
+      `Object.defineProperty(exports, '__esModule', { value: true }); exports.default = ${UNION}; exports.lost = ${LOST}`,
+    ],
+    ['from a bundler', `module.exports = Object.assign({}, { __esModule: true, default: ${UNION}, lost: ${LOST} })`],
+    ['that is the function', `module.exports = Object.assign(${UNION}, { lost: ${LOST} })`],
+  ])('%s is loaded with all its exports', async ([, source = '']) => {
+    const { stdout } = await runScript('scripts/simulate.ts', '--merge', fileWith(source, 'cjs'), '--seed', '1')
+    expect(stdout).toMatch(/converges {2}yes.*lost +(\d+) of \1 acknowledged/s)
   })
 })
 
@@ -72,10 +113,19 @@ describe('a custom merge', { timeout: 180_000 }, () => {
     expect(stdout).toContain('no violation')
   })
 
+  test('whose edits leave an id only at times is not blamed for the others', async () => {
+    const { status, stdout } = await simulateText(`
+      export const change = (value, edit) => (edit.number % 2 === 0 ? value : [...value, edit.id])
+      export default (siblings) => [...new Set(siblings.flat())].sort()`)
+    expect([status, stdout]).toEqual([1, expect.stringMatching(/UNKNOWN: for \d+ of \d+ acknowledged edits/)])
+    expect(stdout).not.toContain('not in the last values')
+  })
+
   test('that throws is reported with its input', async () => {
     const { status, stdout } = await simulateText(`export default () => { throw new RangeError('no merge today') }`)
     expect(status).toBe(1)
     expect(stdout).toMatch(/failed {5}seed 1: merge threw RangeError: no merge today; it was given\n +\[/)
+    expect(stdout).toContain('conflicts  no merges\n')
   })
 
   test('that never returns is interrupted', async () => {

@@ -132,7 +132,7 @@ test('a lost edit is attributed to the first merge that dropped it, and unacknow
   const ledger = new MergeLedger()
   const edit = (id: string, fate: 'acknowledged' | 'unknown'): void => {
     const { write } = scene.write(id, { fate })
-    ledger.edits.push({ id, client: 'c0', number: ledger.edits.length + 1, key: scene.key, write })
+    ledger.edits.push({ id, client: 'c0', number: ledger.edits.length + 1, key: scene.key, write, isJudged: true })
   }
   edit('kept', 'acknowledged')
   edit('dropped', 'acknowledged')
