@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, assert, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { formatAuthFile, hashToken } from '../../src/cli/auth-file.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
@@ -330,11 +330,58 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     expect(reader.incidents).toEqual([])
   })
 
+  test('the buttons of a member keep apart when they wrap on a phone', async () => {
+    await page.setViewportSize({ width: 360, height: 740 })
+    await page.goto(`${cluster.urls[0]}/console#/members`)
+    const above = await page.getByRole('button', { name: 'Weight node-0' }).boundingBox()
+    const below = await page.getByRole('button', { name: 'Remove node-0' }).boundingBox()
+    await page.setViewportSize({ width: 1360, height: 900 })
+    assert(above && below)
+    expect(below.y - above.y - above.height).toBeGreaterThanOrEqual(6)
+  })
+
+  test('an atomic bucket is not described by the quorum settings that it ignores', async () => {
+    await api('PUT', 'buckets/exact', '{"conflict": "atomic", "sloppy": true, "r": 1}', JSON_TYPE)
+    await open('exact')
+    await shows(page, 'N=3 · majority quorums · no fallbacks · durable')
+  })
+
+  test.for([
+    [
+      'hash',
+      '[["age","7"],[{"base64":"/w=="},"<b>"]]',
+      'hash with 2 fields',
+      ['age', '7', '/w==binary, in base64', '<b>'],
+    ],
+    ['set', '["red"]', 'set with 1 member', ['red']],
+    ['zset', '[["ada",1.5],["bob","inf"]]', 'sorted set with 2 members', ['ada', '1.5', 'bob', 'inf']],
+  ] as const)('a Redis %s is shown as a table, and as JSON on request', async ([type, stored, title, cells]) => {
+    await api('PUT', pathOf('redis', type), stored, { 'content-type': `application/vnd.quorate.${type}+json` })
+    await open('redis', type)
+    await shows(page, `A Redis ${title}`)
+    expect(await page.getByRole('table', { name: 'Redis' }).getByRole('cell').allTextContents()).toEqual(cells)
+    await press(page, 'JSON')
+    expect(JSON.parse(await page.getByRole('group', { name: 'Value' }).innerText())).toEqual(JSON.parse(stored))
+  })
+
+  test('a long Redis set is cut and can be filtered, and a malformed one is shown as it is', async () => {
+    const headers = { 'content-type': 'application/vnd.quorate.set+json' }
+    await api('PUT', pathOf('redis', 'long'), JSON.stringify(Array.from({ length: 150 }, (_, i) => `m${i}`)), headers)
+    await api('PUT', pathOf('redis', 'malformed'), '["twice","twice"]', headers)
+    await open('redis', 'long')
+    await shows(page, '50 more')
+    await page.getByLabel('Filter', { exact: true }).fill('m149')
+    await shows(page, 'm149')
+    await open('redis', 'malformed')
+    await shows(page, '"twice"')
+  })
+
   test('no screen scrolls sideways on a phone', async () => {
     await page.setViewportSize({ width: 360, height: 740 })
     const screens = {
       overview: 'Hot keys',
       'data?bucket=carts&key=phone': 'Saving creates it',
+      'data?bucket=carts': 'Delete bucket…',
       members: 'Add a member',
       playground: '0 links cut',
     }

@@ -77,7 +77,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     const contentType = `application/vnd.quorate.${type}+json`
     await put('lww', type, stored, { 'content-type': contentType })
     await open('lww', type)
-    await shows(page, '"<b>red</b>"')
+    await shows(page, '<b>red</b>')
     await press(page, 'Edit')
     await editor().fill(malformed)
     await press(page, 'Save')

@@ -189,12 +189,19 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
   )
 }
 
-function inWords({ n, r, w, sloppy, durability, ttlSeconds, ordered, changesSeconds }: Settings): string {
-  const facts = [`N=${n}`, `R=${r}`, `W=${w}`, sloppy ? 'sloppy' : 'no fallbacks', durability]
+function inWords(settings: Settings): string {
+  const { n, durability, ttlSeconds, ordered, changesSeconds } = settings
+  const facts = [`N=${n}`, ...quorumInWords(settings), durability]
   if (ttlSeconds !== null) facts.push(`TTL ${formatSpan(1000 * ttlSeconds)}`)
   if (ordered) facts.push('ordered')
   if (changesSeconds) facts.push(`change feed for ${formatSpan(1000 * changesSeconds)}`)
   return facts.join(' · ')
+}
+
+/** An atomic bucket stores `r`, `w` and `sloppy` like any other, but does not use them. */
+function quorumInWords({ conflict, r, w, sloppy }: Settings): string[] {
+  if (conflict === 'atomic') return ['majority quorums', 'no fallbacks']
+  return [`R=${r}`, `W=${w}`, sloppy ? 'sloppy' : 'no fallbacks']
 }
 
 /** The complete list needs most members, and all of them upgraded. The configured buckets are always known. */

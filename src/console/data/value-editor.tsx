@@ -8,8 +8,9 @@ import { formatBytes } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Button, Failure, IconButton, Loading, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
-import { bestFormat, brokenRedisRule, type Format, FORMATS, fromEditable, isJson, toEditable } from './bytes.ts'
+import { bestFormat, type Format, FORMATS, fromEditable, isJson, toEditable } from './bytes.ts'
 import { headersOf, type NewValue, remainingTtl } from './new-value.ts'
+import { brokenRedisRule } from './redis-types.ts'
 
 const TYPES: Readonly<Record<Format, string>> = {
   Text: 'text/plain; charset=utf-8',

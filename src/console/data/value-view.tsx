@@ -1,4 +1,5 @@
-// Shows one version as text, JSON or hex. A large value is shown a part at a time, so its size does not matter.
+// Shows one version as text, JSON or hex, and a Redis collection also as a table. A large value is shown a part at a
+// time, so its size does not matter.
 
 import { useMemo, useState } from 'preact/hooks'
 import { type Bytes, type KeyApi, type Version, WHOLE_BYTES_MAX } from '../api/keys.ts'
@@ -8,12 +9,14 @@ import { formatBytes, formatCount, formatSpan, formatTime } from '../ui/format.t
 import { Button, Empty, Failure, Loading } from '../ui/parts.tsx'
 import { Visible, withEscapes } from '../ui/text.tsx'
 import { bestFormat, type Format, FORMATS, hexDump, indented, isJson, textOf } from './bytes.ts'
+import { RedisCollectionView } from './redis-collection.tsx'
+import { redisCollectionOf } from './redis-types.ts'
 
 const PART_BYTES = 32 * 1024
 
 export function ValueView({ api, version, revision }: { api: KeyApi; version: Version; revision?: string | null }) {
   const [part, setPart] = useState(0)
-  const [chosen, setChosen] = useState<Format | null>(null)
+  const [chosen, setChosen] = useState<Format | 'Table' | null>(null)
   const download = useAction()
   const known = version.content
   const loaded = useLoad(async () => {
@@ -26,14 +29,19 @@ export function ValueView({ api, version, revision }: { api: KeyApi; version: Ve
   const bytes = loaded.value?.head
   const isPart = bytes === undefined || bytes.length !== size
   const best = useMemo(() => (bytes ? bestFormat(bytes, isPart) : 'Text'), [bytes, isPart])
-  const format = chosen ?? best
-  const shown = useMemo(() => bytes && render(bytes, format, isPart, part * PART_BYTES), [bytes, format, isPart])
+  const collection = useMemo(() => (isPart ? null : redisCollectionOf(version.contentType, bytes)), [bytes, isPart])
+  const formats = collection ? (['Table', ...FORMATS] as const) : FORMATS
+  const format = chosen ?? (collection ? 'Table' : best)
+  const shown = useMemo(() => {
+    if (format === 'Table') return collection && <RedisCollectionView collection={collection} />
+    return bytes && render(bytes, format, isPart, part * PART_BYTES)
+  }, [bytes, format, isPart])
   const parts = Math.ceil((size ?? 0) / PART_BYTES)
   const save = async (): Promise<void> => saveAs(api.key, (await api.content(version)).head)
   return (
     <div class="stack tight">
       <div class="row spread">
-        <Segments label="Format" options={FORMATS} value={format} onChange={setChosen} />
+        <Segments label="Format" options={formats} value={format} onChange={setChosen} />
         <Button class="quiet" disabled={download.isBusy} onClick={() => download.run(save)}>
           Download
         </Button>

@@ -12,7 +12,7 @@ import { Storage } from '../overview/storage.tsx'
 import type { Snapshot } from '../state/feed.ts'
 import { hostOf, onHostOf } from '../state/hosts.ts'
 import { consoleOf, hrefOf } from '../state/route.ts'
-import { byName, formatCount, formatShare, formatSpan, listed, sentence } from '../ui/format.ts'
+import { counted, byName, formatCount, formatShare, formatSpan, listed, sentence } from '../ui/format.ts'
 import { Card, Empty, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { Progress, useActions } from './actions.tsx'
@@ -127,7 +127,7 @@ function Details({ snapshot, member, vitals }: { snapshot: Snapshot; member: Mem
         <dt>Weight</dt>
         <dd>{member.weight}</dd>
         <dt>Share</dt>
-        <dd>{`${formatCount(ownedPartitions)} of ${formatCount(partitions)} partitions (${formatShare(ownedPartitions, partitions)})`}</dd>
+        <dd>{`${formatCount(ownedPartitions)} of ${counted(partitions, 'partition')} (${formatShare(ownedPartitions, partitions)})`}</dd>
       </dl>
     </Card>
   )

@@ -247,10 +247,11 @@ function* errors({ history }: Pick<Facts, 'history'>, who = 'The cluster'): Gene
       what: `Requests are failing, at ${formatRate(rate('failed'))} a second.`,
       advice: 'The error responses name the cause. It is usually an unreachable, slow or full replica.',
     }
+  const shed = formatRate(rate('shed'))
   if (rate('shed') > 0)
     yield {
       tone: 'warn',
-      what: `${who} is overloaded and refuses ${formatRate(rate('shed'))} requests a second.`,
+      what: `${who} is overloaded and refuses ${shed} ${shed === '1' ? 'request' : 'requests'} a second.`,
       advice: 'Look for a hot key, slow the clients down or add members.',
     }
 }

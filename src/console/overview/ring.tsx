@@ -55,7 +55,7 @@ function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Rin
       <svg
         viewBox="-100 -100 200 200"
         role="img"
-        aria-label={`${ring.partitions} partitions with ${counted(ring.n, 'replica')} each`}
+        aria-label={`${counted(ring.partitions, 'partition')} with ${counted(ring.n, 'replica')} each`}
         onPointerMove={point}
         onPointerLeave={() => setPosition(-1)}
       >
