@@ -1,5 +1,6 @@
 // Compiles `src` into `dist`, adds the CommonJS entry points, and bundles the command and the console. npm runs it as
-// `prepare`: after `npm ci`, before `npm pack`, and during an install from a git URL.
+// `prepack` before `npm pack`, and as `postprepare` after an install in a clone, which an install from a git URL includes.
+// The manifest has no `prepare`, because npm takes that for an install script, and warns everyone who installs the package.
 // It is plain JavaScript because it must also run on the Node that runs npm, which may be too old for TypeScript.
 // Arguments go to the compiler.
 /// <reference types="node" />
@@ -10,7 +11,6 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const compiler = `${root}node_modules/typescript/bin/tsc`
-const isGlobal = process.env['npm_config_global'] === 'true'
 
 if (existsSync(compiler)) {
   // Otherwise the output of a deleted source would stay in the package.
@@ -19,11 +19,7 @@ if (existsSync(compiler)) {
   const step = (/** @type {string} */ name) => run([`${root}scripts/build/${name}.js`])
   process.exitCode = run(args) || step('commonjs') || step('server') || step('pages')
 } else {
-  // During a global install from a git URL, npm does not give the clone its development dependencies.
-  const advice = isGlobal
-    ? 'to install globally, run "npm pack <git URL>", then "npm install -g" with the file that it writes'
-    : 'run "npm ci --include=dev" first'
-  process.stderr.write(`dist was not built because TypeScript is not installed; ${advice}\n`)
+  process.stderr.write('dist was not built because TypeScript is not installed; run "npm ci --include=dev" first\n')
   // `npm ci --omit=dev` in a clone must succeed, since the sources run without a build. A package without `dist` must not be made.
   const isInstallInClone = ['ci', 'install'].includes(process.env['npm_command'] ?? '') && isStartedIn(root)
   process.exitCode = isInstallInClone ? 0 : 1
@@ -36,5 +32,5 @@ function run(args) {
 
 /** @param {string} folder */
 function isStartedIn(folder) {
-  return !isGlobal && `${process.env['INIT_CWD']}/`.startsWith(folder)
+  return `${process.env['INIT_CWD']}/`.startsWith(folder)
 }

@@ -122,6 +122,7 @@ it.for(Object.entries({ tarball: async () => project, ...(IS_RELEASE && { git: i
     const help = await quorate('--help')
     expect(help).toContain('  bench')
     expect(help + (await quorate('bench', '--help'))).not.toMatch(/clone|repository/)
+    expect(await quorate('completion', 'bash')).toContain("'quorate simulate --merge') offer=files")
 
     const port = await freeBasePort(2)
     const dev = spawn(command, ['dev', '--nodes', '2', '--base-port', String(port)], { cwd: project, env })
@@ -159,13 +160,19 @@ it.for(Object.entries({ tarball: async () => project, ...(IS_RELEASE && { git: i
   },
 )
 
+it('has no script of which npm would warn at an installation', () => {
+  const manifest = readFileSync(join(project, 'node_modules/quorate/package.json'), 'utf8')
+  const scripts = Object.keys((JSON.parse(manifest) as { scripts: object }).scripts)
+  expect(scripts.filter((name) => ['preinstall', 'install', 'postinstall', 'prepare'].includes(name))).toEqual([])
+})
+
 describe('simulate in the installed package', { timeout: TIMEOUT_MS }, () => {
   const simulate = (...args: string[]): Promise<string> =>
     run(project, join(project, 'node_modules/.bin/quorate'), 'simulate', ...args)
 
   it('passes a merge that loses nothing, and fails one that loses edits', async () => {
     cpSync(join(ROOT, 'scripts/simulate-merge/cart-union.ts'), join(project, 'union.mts'))
-    expect(await simulate('--merge', 'union.mts', '--seed', '1')).toMatch(/^1 seeds.*converges {2}yes.*no violation/ms)
+    expect(await simulate('--merge', 'union.mts', '--seed', '1')).toMatch(/^1 seed,.*converges {2}yes.*no violation/ms)
     writeFileSync(join(project, 'first.mjs'), 'export default (siblings) => siblings[0]')
     await expect(simulate('--merge', 'first.mjs', '--seeds', '1..1')).rejects.toMatchObject({
       code: 1,
