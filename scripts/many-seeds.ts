@@ -1,6 +1,7 @@
 // Runs many seeds in worker processes and reports progress. Results are sorted by seed, so the report does not depend
 // on the order in which workers finish.
 
+import { counted } from '../src/command/text.ts'
 import { SIMULATE } from '../src/simulator/describe.ts'
 import { Report } from '../src/simulator/report.ts'
 import type { SeedResult } from '../src/simulator/run.ts'
@@ -104,7 +105,7 @@ class SeedRuns {
     const now = performance.now()
     if (!process.stderr.isTTY && now - this.#reportedAt < PROGRESS_EVERY_MS) return
     this.#reportedAt = now
-    const line = `${this.#results.size} seeds, ${hours(this.#simulatedMs)}, ${whole(this.#operations)} operations, ${whole(this.#faults)} faults, ${this.#bad === 0 ? 'no violation' : `${this.#bad} with violations`}, ${((now - this.#begun) / 60_000).toFixed(1)} min`
+    const line = `${counted(this.#results.size, 'seed')}, ${hours(this.#simulatedMs)}, ${whole(this.#operations)} operations, ${whole(this.#faults)} faults, ${this.#bad === 0 ? 'no violation' : `${this.#bad} with violations`}, ${((now - this.#begun) / 60_000).toFixed(1)} min`
     process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${line}` : `${line}\n`)
   }
 

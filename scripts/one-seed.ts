@@ -2,6 +2,7 @@
 // shortest scenario found that still violates the guarantee, and `--html FILE` draws that scenario or the whole seed.
 
 import { writeFileSync } from 'node:fs'
+import { counted } from '../src/command/text.ts'
 import { planOf } from '../src/simulator/full-plan.ts'
 import { drawPicture, type HistoryEvent } from '../src/simulator/picture.ts'
 import { Report } from '../src/simulator/report.ts'
@@ -76,7 +77,7 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
     onProgress: (tries, { faults, operations }) => {
       if (!process.stderr.isTTY) return
       process.stderr.write(
-        `\r\x1b[K${tries} scenarios tried; ${faults.size} faults, ${operations.size} operations left `,
+        `\r\x1b[K${counted(tries, 'scenario')} tried; ${counted(faults.size, 'fault')}, ${counted(operations.size, 'operation')} left `,
       )
     },
   })
@@ -87,7 +88,7 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
   const { faults, operations } = reported.done
   const violation = reported.result.violations.find((one) => one.guarantee === name)
   const summary = [
-    `after ${shrinker.tries} tries: ${left.nodes} nodes, ${left.partitions} partitions, ${faults.size} faults, ${operations.size} operations`,
+    `after ${shrinker.tries} ${shrinker.tries === 1 ? 'try' : 'tries'}: ${counted(left.nodes, 'node')}, ${counted(left.partitions, 'partition')}, ${counted(faults.size, 'fault')}, ${counted(operations.size, 'operation')}`,
     ...settingsOf(left),
   ]
   const end = `${violation?.guarantee ?? 'nothing'}: ${violation?.what ?? ''}`

@@ -4,6 +4,7 @@ import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAst } from 'rolldown/parseAst'
 import type { ESTree } from 'rolldown/utils'
+import { counted } from '../../src/command/text.ts'
 import { PROJECT } from './process.ts'
 
 export interface Source {
@@ -32,7 +33,7 @@ export function parseSource(path: string, text: string): Source {
 export function checkSources(pattern: string, check: (sources: readonly Source[]) => Violation[]): void {
   const paths = globSync(pattern, { cwd: PROJECT }).map((path) => path.replaceAll('\\', '/'))
   const violations = check(paths.sort().map((path) => parseSource(path, readFileSync(join(PROJECT, path), 'utf8'))))
-  console.log(`${report(violations)}${paths.length} files, ${violations.length} violations`)
+  console.log(`${report(violations)}${counted(paths.length, 'file')}, ${counted(violations.length, 'violation')}`)
   process.exitCode = violations.length > 0 ? 1 : 0
 }
 

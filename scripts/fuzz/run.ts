@@ -3,6 +3,7 @@
 
 import { relative } from 'node:path'
 import { readFileSync } from 'node:fs'
+import { counted } from '../../src/command/text.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { keep } from './corpus.ts'
 import { judge, type Tally } from './engine.ts'
@@ -65,7 +66,7 @@ async function main(): Promise<number> {
       failures += await fuzzHttp({ ...options, printStatus: console.log })
       continue
     }
-    console.log(`${name}: seed ${seed}, ${executions} executions, plus half as many for its other harnesses`)
+    console.log(`${name}: seed ${seed}, ${counted(executions, 'execution')}, plus half as many for its other harnesses`)
     const began = performance.now()
     const tally = await fuzzInThreads({ ...options, target: name }, number('jobs', 1))
     report(name, tally, (performance.now() - began) / 1000, number('kinds', 0))
@@ -75,7 +76,7 @@ async function main(): Promise<number> {
 }
 
 function verdict(failures: number): number {
-  console.log(failures === 0 ? 'nothing found' : `${failures} failures`)
+  console.log(failures === 0 ? 'nothing found' : `${counted(failures, 'failure')}`)
   return failures === 0 ? 0 : 1
 }
 
@@ -83,7 +84,7 @@ function report(name: Name, tally: Tally, seconds: number, kindsMax: number): vo
   const { executions, accepted, kinds, worstMs, worstRatio } = tally
   const share = (count: number): string => `${((100 * count) / Math.max(1, executions)).toFixed(1)} %`
   const rate = Math.round(executions / seconds)
-  console.log(`${name}: ${executions} executions in ${seconds.toFixed(0)} s (${rate} a second)`)
+  console.log(`${name}: ${counted(executions, 'execution')} in ${seconds.toFixed(0)} s (${rate} a second)`)
   console.log(`  ${share(accepted)} accepted; ${kinds.size} kinds of outcome; by harness:`)
   for (const [harness, { all, taken }] of byHarness(tally))
     console.log(`    ${harness.padEnd(10)} ${String(all).padStart(9)}, ${((100 * taken) / all).toFixed(1)} % accepted`)

@@ -2,6 +2,7 @@
 // convergence times, violations and skipped parts.
 
 import Table from 'cli-table3'
+import { counted } from '../../src/command/text.ts'
 import type { Convergence, Verdict } from './verdict.ts'
 
 export interface Row {
@@ -32,15 +33,18 @@ function cellsOf(verdict: Verdict): string[] {
     `${writes.acknowledged}\n${writes.failed}\n${writes.unknown}`,
     sloppyRate(verdict),
     repaired(convergences),
-    [violated === 0 ? 'nothing' : `${violated} violations`, ...skips].join('\n'),
+    [violated === 0 ? 'nothing' : `${counted(violated, 'violation')}`, ...skips].join('\n'),
   ]
 }
 
 function repaired(all: readonly Convergence[]): string {
   const most = (of: (each: Convergence) => number): number => Math.max(...all.map(of))
   return all.length > 3
-    ? `${all.length} times, at most ${most(({ keys }) => keys)} keys, ${most(({ seconds }) => seconds).toFixed(1)} s`
-    : all.map(({ keys, seconds }) => `${keys} keys: ${seconds.toFixed(1)} s`).join('\n')
+    ? `${counted(all.length, 'time')}, at most ${counted(
+        most(({ keys }) => keys),
+        'key',
+      )}, ${most(({ seconds }) => seconds).toFixed(1)} s`
+    : all.map(({ keys, seconds }) => `${counted(keys, 'key')}: ${seconds.toFixed(1)} s`).join('\n')
 }
 
 /** Formats the success rate of sloppy puts, or returns an empty string if none were sent. */

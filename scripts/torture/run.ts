@@ -2,6 +2,7 @@
 // exit status is 0 only if no guarantee was violated.
 
 import { randomInt } from 'node:crypto'
+import { counted } from '../../src/command/text.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { type Row, sloppyRate, tableOf } from './report.ts'
@@ -56,13 +57,13 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
   ['power', { scenario: power, seconds: 0, cycles: 50 }],
 ])
 
-const counted = (): string =>
+const describeCounts = (): string =>
   [...SCENARIOS].flatMap(([name, { cycles }]) => (cycles > 0 ? [`${name} ${cycles}`] : [])).join(', ')
 
 const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync] [--from VERSION]
 
   scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
-  --cycles N       faults of each kind, for scenarios that count faults (defaults: ${counted()})
+  --cycles N       faults of each kind, for scenarios that count faults (defaults: ${describeCounts()})
   --seconds N      duration of timed scenarios; those that count faults use it instead of their default count
   --short          run each scenario for a few seconds
   --without-fsync  in the power scenario, only check that a build without fsync is caught
@@ -121,7 +122,9 @@ for (const name of names) {
     for (const violation of verdict.violations) console.log(`  VIOLATED ${violation}`)
     violated += verdict.violated
     rows.push({ name, verdict, seconds: secondsSoFar() })
-    printStatus(verdict.violated === 0 ? `${name}: nothing violated` : `${name}: ${verdict.violated} violations`)
+    printStatus(
+      verdict.violated === 0 ? `${name}: nothing violated` : `${name}: ${counted(verdict.violated, 'violation')}`,
+    )
   } catch (error) {
     violated++
     rows.push({ name, verdict: error instanceof Error ? error.message : String(error), seconds: secondsSoFar() })

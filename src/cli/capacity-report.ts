@@ -87,10 +87,14 @@ function answerOf({ useCase, safety }: CapacityQuery, plan: CapacityPlan): reado
   const [r, w] = [safety.r, safety.w].map((level) => effectiveQuorum(level, Math.min(copies, nodes)))
   const peak = useCase.peakFactor === 1 ? '' : `, ${useCase.peakFactor} times the average`
   const inZones = nodes % zones === 0 ? `${nodes / zones} in each of ${zones} zones` : `in ${zones} zones`
-  const growth = useCase.monthlyGrowth === 0 ? 'any period without growth' : `${monthsLeft ?? 'more than 120'} months`
+  const lasts = monthsLeft === null ? 'more than 120 months' : counted(monthsLeft, 'month')
+  const growth = useCase.monthlyGrowth === 0 ? 'any period without growth' : lasts
   return [
     ['nodes', zones === 1 ? nodes : `${nodes}, ${inZones}`],
-    ['copies', `${copies} of each item; ${w} acknowledge a write, ${r} answer a read`],
+    [
+      'copies',
+      `${copies} of each item; ${w} ${w === 1 ? 'acknowledges' : 'acknowledge'} a write, ${r} ${r === 1 ? 'answers' : 'answer'} a read`,
+    ],
     ['items', `${whole(demand.items)} of ${formatSize(demand.itemBytes)}`],
     ['requests', `${whole(demand.writesPerSecond)} writes and ${whole(demand.readsPerSecond)} reads per second${peak}`],
     ['limited by', RESOURCE_NAMES[tightest]],
@@ -155,7 +159,7 @@ function lossFacts({ fleet }: CapacityPlan, loss: NodeLoss): readonly Fact[] {
       'removed',
       fleet.nodes > fleet.copies
         ? `the other nodes restore its copies within ${age(removedSeconds.busy)}; their memory is then ${percent(removedShare)} full`
-        : `${fleet.nodes - 1} of ${fleet.copies} copies remain until another node joins`,
+        : `${fleet.nodes - 1} of ${fleet.copies} ${fleet.copies === 1 ? 'copy' : 'copies'} ${fleet.nodes === 2 ? 'remains' : 'remain'} until another node joins`,
     ],
   )
   if (expiredSeconds !== null)
@@ -191,7 +195,7 @@ async function printHeading(io: CommandIo, text: string): Promise<void> {
 }
 
 function monthsOf({ months }: CapacityQuery): string {
-  return months === 0 ? '' : ` in ${months} months`
+  return months === 0 ? '' : ` in ${counted(months, 'month')}`
 }
 
 /** Returns a clause such as `, with 2 nodes or 1 zone lost`. */

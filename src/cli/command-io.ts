@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { Readable, Writable } from 'node:stream'
 import { stripVTControlCharacters, styleText } from 'node:util'
-import { escapeDocument, escapeText } from '../command/text.ts'
+import { counted, escapeDocument, escapeText } from '../command/text.ts'
 import { codeOf } from '../errors.ts'
 
 export interface CommandIo {
@@ -44,7 +44,7 @@ export async function printValue(io: CommandIo, bytes: Buffer): Promise<void> {
   if (!isUtf8(bytes))
     return printStatus(
       io,
-      `the value is binary (${bytes.length} bytes) and is not shown; redirect it to a file, or use --json`,
+      `the value is binary (${counted(bytes.length, 'byte')}) and is not shown; redirect it to a file, or use --json`,
     )
   const text = bytes.toString('utf8')
   await print(io, text.endsWith('\n') ? text : `${text}\n`)

@@ -4,7 +4,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { CommandError } from '../command/exit-status.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../command/json-object.ts'
-import { escapeText } from '../command/text.ts'
+import { counted, escapeText } from '../command/text.ts'
 import { departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
 import { ChangeObserver, type ObserverOptions } from './change-observer.ts'
 import { printStatus, warn } from './command-io.ts'
@@ -83,7 +83,7 @@ function stateOf(transfers: JsonObject): {
     leaving += of('leaving')
     if (of('open') > 0)
       bootstrapping.push(
-        `${textAt(one, 'node')} ${of('done')}/${of('done') + of('open')} partitions, ${formatSize(of('bytes'))}`,
+        `${textAt(one, 'node')} ${of('done')}/${counted(of('done') + of('open'), 'partition')}, ${formatSize(of('bytes'))}`,
       )
   }
   const isInProgress = change !== null && change !== undefined

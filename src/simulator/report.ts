@@ -1,5 +1,6 @@
 // The report for a run of seeds: totals by kind, and each violation with the command that replays it.
 
+import { counted } from './counted.ts'
 import { SIMULATE } from './describe.ts'
 import { combineHashes } from './io-hash.ts'
 import type { SeedResult } from './run.ts'
@@ -32,8 +33,11 @@ export class Report {
         results.map(({ effects }) => effects),
       ),
       ...checkerTable(totalsOf(results.map(({ verdicts }) => verdicts))),
-      `${results.length} seeds, ${sum((r) => r.operationCount)} operations, ${sum((r) => r.faultCount)} faults, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,
-      `${Math.round(sum((r) => r.operationCount) / (sum((r) => r.simulatedMs) / 1000))} operations a simulated second; least in one seed: ${least(results.map((r) => r.operationCount))} operations, ${least(results.map((r) => r.faultCount))} faults`,
+      `${counted(results.length, 'seed')}, ${sum((r) => r.operationCount)} operations, ${counted(
+        sum((r) => r.faultCount),
+        'fault',
+      )}, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,
+      `${Math.round(sum((r) => r.operationCount) / (sum((r) => r.simulatedMs) / 1000))} operations a simulated second; least in one seed: ${least(results.map((r) => r.operationCount))} operations, ${counted(least(results.map((r) => r.faultCount)), 'fault')}`,
       ...(results.length > 1 ? this.#fingerprints() : []),
       ...this.#violations(),
     ]
@@ -53,7 +57,7 @@ export class Report {
   #violations(): string[] {
     const bad = this.#results.filter(({ violations }) => violations.length > 0)
     if (bad.length === 0) return ['no violation']
-    const lines = [`${bad.length} seeds with violations:`]
+    const lines = [`${counted(bad.length, 'seed')} with violations:`]
     for (const { seed, violations } of bad) {
       const names = [...new Set(violations.map(({ guarantee }) => guarantee))].join(', ')
       lines.push(`  seed ${seed}: ${names}; replay: ${this.#command} --seed ${seed} --trace`)

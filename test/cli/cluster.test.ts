@@ -405,3 +405,16 @@ test('plan accepts any number of joining nodes, with their zones', async () => {
     },
   ])
 })
+
+test.for([
+  ['hints', { hints: 1, targets: [] }, '1 hint,'],
+  ['cluster', { members: [{ name: 'a' }], partitions: 1 }, '1 member, 1 partition\n'],
+  [
+    'cluster plan --remove a',
+    { ...plan, homesMoved: 1, homes: 1, quorumsAtRisk: 1 },
+    '1 of 1 partition replica moves; 1 partition would lose its quorum',
+  ],
+] as const)('%s uses the singular for a count of 1', async ([line, body, text]) => {
+  node = await fakeNode(() => ({ status: 200, body }))
+  expect((await runCli([...line.split(' '), '--url', node.url])).stderr).toContain(text)
+})

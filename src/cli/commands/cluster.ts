@@ -177,7 +177,7 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
   const id = textAt(cluster, 'id') ?? '?'
   printStatus(
     io,
-    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
+    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${counted(numberAt(cluster, 'partitions') ?? 0, 'partition')}`,
   )
   for (const warning of textsAt(cluster, 'warnings')) warn(io, warning)
   for (const removal of objectsAt(cluster, 'removals')) printStatus(io, removalInWords(removal))
@@ -300,11 +300,15 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
     numberAt(member, 'after'),
   ])
   await printTable(io, ['name', 'partitions now', 'after'], rows)
-  const [moved, primaries, risk] = ['homesMoved', 'homes', 'quorumsAtRisk'].map((name) => numberAt(plan, name) ?? 0)
-  const lost = risk ? `; ${risk} partitions would lose their quorum without ${textsAt(plan, 'away').join(', ')}` : ''
+  const [moved = 0, primaries = 0, risk = 0] = ['homesMoved', 'homes', 'quorumsAtRisk'].map(
+    (name) => numberAt(plan, name) ?? 0,
+  )
+  const lost = risk
+    ? `; ${counted(risk, 'partition')} would lose ${risk === 1 ? 'its' : 'their'} quorum without ${textsAt(plan, 'away').join(', ')}`
+    : ''
   printStatus(
     io,
-    `${moved} of ${primaries} partition replicas move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
+    `${moved} of ${counted(primaries, 'partition replica')} ${moved === 1 ? 'moves' : 'move'}${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
   )
   for (const pending of objectsAt(plan, 'setsOff')) printStatus(io, setOffInWords(pending))
   const unsynced = textsAt(plan, 'unsynced').join(', ')

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { flagAt, type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { counted } from '../../command/text.ts'
 import { printStatus, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printTable } from '../display.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
@@ -20,5 +21,5 @@ async function showHints(io: CommandIo, hints: JsonObject): Promise<void> {
   ])
   await printTable(io, ['for', 'hints', 'bytes', 'oldest', 'reachable'], rows)
   const used = `${formatSize(numberAt(hints, 'bytes') ?? 0)} of ${formatSize(numberAt(hints, 'bytesMax') ?? 0)}`
-  printStatus(io, `${numberAt(hints, 'hints') ?? 0} hints, ${used}`)
+  printStatus(io, `${counted(numberAt(hints, 'hints') ?? 0, 'hint')}, ${used}`)
 }

@@ -13,6 +13,7 @@ import {
   shareOf,
 } from '../../capacity/plan.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { counted } from '../../command/text.ts'
 import { alternativesTo } from '../capacity-alternatives.ts'
 import { lossJson, planJson, questionJson } from '../capacity-json.ts'
 import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../capacity-query.ts'
@@ -66,7 +67,11 @@ function whyNoNodes(query: CapacityQuery): string {
       const { copies } = other.plan.fleet
       const writes = hotKey.writeShare * demandIn(query.useCase, query.months).writesPerSecond
       const most = whole(keyWritesPerSecondMax(query, copies))
-      return `No number of nodes is enough: the hottest key's ${whole(writes)} writes per second all reach the same ${copies} replicas, which take at most ${most} if they do nothing else. Split the key.`
+      const limit =
+        copies === 1
+          ? `the same replica, which takes at most ${most} if it does nothing else`
+          : `the same ${copies} replicas, which take at most ${most} if they do nothing else`
+      return `No number of nodes is enough: the hottest key's ${whole(writes)} writes per second all reach ${limit}. Split the key.`
     }
   }
   if (hotKey && planFor({ ...query, hotKey: undefined }).type === 'plan')
@@ -87,11 +92,11 @@ function whyNoCopies(query: CapacityQuery): string {
 function shortcomingOf(query: CapacityQuery, plan: CapacityPlan): string | null {
   const { fleet, fits, keepsQuorums, load, limits, tightest } = plan
   const fewest = planFor({ ...query, nodes: null })
-  const takes = fewest.type === 'plan' ? `; it takes ${fewest.plan.fleet.nodes} nodes` : ''
+  const takes = fewest.type === 'plan' ? `; it takes ${counted(fewest.plan.fleet.nodes, 'node')}` : ''
   if (!fits) {
     const used = percent(shareOf(load, limits, tightest))
-    return `Not enough: ${fleet.nodes} nodes would use ${used} of their ${RESOURCE_NAMES[tightest]}${takes}.`
+    return `Not enough: ${counted(fleet.nodes, 'node')} would use ${used} of ${fleet.nodes === 1 ? 'its' : 'their'} ${RESOURCE_NAMES[tightest]}${takes}.`
   }
   if (keepsQuorums) return null
-  return `Too few copies: ${fleet.copies} on ${fleet.nodes} nodes keep no quorum${lossesOf(query)}.`
+  return `Too few copies: ${fleet.copies} on ${counted(fleet.nodes, 'node')} ${fleet.copies === 1 ? 'keeps' : 'keep'} no quorum${lossesOf(query)}.`
 }

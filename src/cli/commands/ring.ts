@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
 import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
+import { counted } from '../../command/text.ts'
 import { printStatus, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable } from '../display.ts'
 import { addNodeFlags, showJson } from '../node-command.ts'
@@ -41,7 +42,7 @@ async function showRing(io: CommandIo, ring: JsonObject): Promise<void> {
   const largest = mean > 0 ? (Math.max(...owned) / mean).toFixed(3) : '-'
   printStatus(
     io,
-    `${numberAt(ring, 'partitions') ?? '?'} partitions, n=${numberAt(ring, 'n') ?? '?'}; the largest share is ${largest} of the mean`,
+    `${counted(numberAt(ring, 'partitions') ?? 0, 'partition')}, n=${numberAt(ring, 'n') ?? '?'}; the largest share is ${largest} of the mean`,
   )
 }
 

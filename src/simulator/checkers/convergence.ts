@@ -14,6 +14,7 @@ import { leafOfHash } from '../../core/ring/key-hash.ts'
 import { digestOf } from '../../replica/partition-index.ts'
 import type { MemtableEntry } from '../../storage/memtable.ts'
 import type { Storage } from '../../storage/storage.ts'
+import { counted } from '../counted.ts'
 import type { World } from '../world.ts'
 
 /**
@@ -34,7 +35,7 @@ export function findDivergence(world: World, whole: boolean): string | null {
     if (components.storage.hints.count > 0) {
       const [target = ''] = components.storage.hints.targets()
       const keys = components.storage.hints.next(target, 1 << 20).map((hint) => `${hint.bucket}/${hint.key}`)
-      return `${name} holds ${components.storage.hints.count} hints, for ${target} ${keys.join()}`
+      return `${name} holds ${counted(components.storage.hints.count, 'hint')}, for ${target} ${keys.join()}`
     }
     if (components.bootstrap.isActive) return `${name} is bootstrapping`
     // The data can be equal before the links are back, but the final reads need the links to reach a quorum.

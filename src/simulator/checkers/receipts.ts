@@ -8,6 +8,7 @@ import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import type { ExplainEntry, Receipt } from '../../coordinator/operations.ts'
 import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
+import { counted } from '../counted.ts'
 import { primaryKnows, primariesOf, storagesSince } from '../holdings.ts'
 import type { ObservedRead, ObservedWrite } from '../observed.ts'
 import { isMovingSince, type World } from '../world.ts'
@@ -108,7 +109,8 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
   if (explain) {
     const written = nodesThat(explain, WRITTEN, isPrimary)
     const hinted = nodesThat(explain, new Set(['hinted']), (entry) => !isPrimary(entry))
-    if (receipt.hinted > hinted.size) report(`counts ${receipt.hinted} hints, ${hinted.size} are held`)
+    if (receipt.hinted > hinted.size)
+      report(`counts ${counted(receipt.hinted, 'hint')}, ${hinted.size} ${hinted.size === 1 ? 'is' : 'are'} held`)
     if (receipt.replied > written.size + hinted.size)
       report(`counts ${receipt.replied} replies, ${written.size + hinted.size} came`)
     if (options.sloppy === false && receipt.hinted > 0 && written.size < receipt.required)

@@ -54,7 +54,7 @@ test('reports an undelivered hint', async () =>
       const keyState = { versions: [version], seen, tokenTombstones: [] }
       scene.components('node-3').storage.hints.add('node-0', scene.key, 'siblings', keyState)
     }),
-  ).toBe('node-3 holds 1 hints, for node-0 b/k'))
+  ).toBe('node-3 holds 1 hint, for node-0 b/k'))
 
 test('reports data on a node that is not a primary replica', async () =>
   expect(

@@ -219,7 +219,7 @@ describe('the receipt of a write', () => {
     const { scene, a, primaries } = await heldBy(3)
     const explain = primaries.map((primary) => entry(primary, 'stored'))
     expect(runChecker(scene, a, { guarantee: 'sloppy', receipt: { hinted: 1 }, explain })).toEqual([
-      G7('counts 1 hints, 0 are held'),
+      G7('counts 1 hint, 0 are held'),
     ])
   })
 
