@@ -85,6 +85,7 @@ export function jsonReplyOf(response: HttpResponse | Failure): JsonReply | Failu
 }
 
 const NOT_ASCII = /[\x80-\uffff]/
+const NOT_LATIN_1 = /[\u0100-\uffff]/
 
 /** A header value is bytes, which Node represents as Latin-1 characters. The client writes text as UTF-8. */
 export function encodeHeader(text: string): string {
@@ -93,7 +94,8 @@ export function encodeHeader(text: string): string {
 
 /** Bytes that are not valid UTF-8 are read as Latin-1. */
 export function decodeHeader(value: string): string {
-  if (!NOT_ASCII.test(value)) return value
+  // Early releases of undici 7 have decoded the bytes already.
+  if (!NOT_ASCII.test(value) || NOT_LATIN_1.test(value)) return value
   const bytes = Buffer.from(value, 'latin1')
   return isUtf8(bytes) ? bytes.toString() : value
 }

@@ -117,6 +117,17 @@ test('a MockAgent stands in for a node, under the path of the URL', async () => 
   await expect(put(db)).rejects.toMatchObject({ outcome: 'not-applied', cause: { name: 'MockNotMatchedError' } })
 })
 
+test('a header that the dispatcher has decoded as UTF-8 keeps its text', async () => {
+  const dispatch: Dispatcher['dispatch'] = (_options, handler) => {
+    const controller = {} as Dispatcher.DispatchController
+    handler.onResponseStart?.(controller, 200, { 'quorate-meta-city': 'Ādaži' })
+    handler.onResponseEnd?.(controller, {})
+    return true
+  }
+  const { headers } = await open('http://127.0.0.1:7480', { dispatch }).request('GET', '/v1/kv/b/k')
+  expect(headers).toEqual({ 'quorate-meta-city': 'Ādaži' })
+})
+
 test('the TLS options are those of the dispatcher, also in a tunnel', async () => {
   const authority = await newAuthority()
   const server = createSecureServer(await issue(authority), (_request, response) => response.end('secure'))
