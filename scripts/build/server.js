@@ -18,8 +18,6 @@ const EXTERNAL = [
   // These load native code or WebAssembly from their own folders.
   'msgpackr-extract',
   'wasmoon-lua5.1',
-  // Only the routes of dev mode load this one, and it is as large as the rest of the libraries.
-  'undici',
   // Fastify requires these on demand, for features that a node does not use. Bundled, they would still be parsed.
   '@fastify/ajv-compiler',
   '@fastify/fast-json-stringify-compiler',

@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { PeerCertificate } from 'node:tls'
+import { setFlagsFromString } from 'node:v8'
 import { Agent, buildConnector, type Dispatcher, Pool, ProxyAgent } from 'undici'
 import { checkNames } from '../client/certificate-names.ts'
 import { messageOf } from '../client/errors.ts'
@@ -12,6 +13,10 @@ import { CONNECT_TIMEOUT_MS, connectTimeoutError, errorOf, HEADER_BYTES_MAX, IDL
 import type { ClientOptions } from '../client/types.ts'
 import { codeOf } from '../errors.ts'
 import { type Credentials, type HttpProxy, PROXY_UNREACHABLE } from './credentials.ts'
+
+// undici parses HTTP in WebAssembly. By default V8 optimizes that parser after a few responses, which takes more CPU time
+// than a short command's own work, and delays the exit. With this budget it waits for some thousand responses.
+setFlagsFromString('--wasm-tiering-budget=2000000000')
 
 /** The settings of the connections to one address. */
 const POOL = {
