@@ -48,7 +48,10 @@ export async function forwardProxy(options: ProxyOptions = {}): Promise<ForwardP
     })
     outgoing.on('error', () => {
       if (response.headersSent) response.destroy()
-      else response.writeHead(failureStatus).end('Unable to connect')
+      else
+        response
+          .writeHead(failureStatus)
+          .end('<!DOCTYPE html><html><head><title>Unable to connect</title></head></html>')
     })
     response.on('close', () => outgoing.destroy())
     incoming.pipe(outgoing)

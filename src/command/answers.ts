@@ -10,6 +10,8 @@ import { escapeText, quote } from './text.ts'
 import { CHECK_URL } from './wrong-endpoint.ts'
 
 const EXCERPT_LENGTH_MAX = 100
+/** The start of a foreign response that is searched for an excerpt. */
+const PAGE_HEAD_BYTES_MAX = 2048
 
 /** A buffered HTTP response. */
 export interface Answer {
@@ -123,12 +125,20 @@ export function foreignAnswer({ origin, proxy, status, headers, body }: Answer):
     return `${origin} is ${PORT_DESCRIPTIONS[port]}; give --url its client port (${hint})`
   }
   const location = headers.get('location')
-  const text =
-    location === undefined ? body.toString('utf8', 0, 4 * EXCERPT_LENGTH_MAX).trim() : `Location: ${location}`
+  const start = body.toString('utf8', 0, PAGE_HEAD_BYTES_MAX).trim()
+  // A forward proxy's error page opens with boilerplate, and has the reason in its title.
+  const title = proxy === null ? undefined : /<title>([^<]*)</i.exec(start)?.[1]
+  const text = location === undefined ? (title ?? start) : `Location: ${location}`
   const excerpt = text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}…` : text
   const answered = `answered ${status}${excerpt === '' ? '' : ` ${quote(excerpt)}`}`
-  if (proxy !== null)
-    return `the proxy ${proxy} ${answered} for ${origin}, which is not a Quorate node's answer; check that the proxy may reach this address, and that a node serves there`
+  if (proxy !== null) {
+    // Some proxies refuse a wrong password with 401 instead of 407.
+    const advice =
+      status === 401
+        ? 'check the user name and password in --proxy or QUORATE_PROXY'
+        : 'check that the proxy may reach this address, and that a node serves there'
+    return `the proxy ${proxy} ${answered} for ${origin}, which is not a Quorate node's answer; ${advice}`
+  }
   return GATEWAY_STATUSES.includes(status)
     ? `${origin} ${answered}, which is not a Quorate node's answer; if it is a proxy, check the nodes behind it`
     : `${origin} is not a Quorate node: it ${answered}; ${CHECK_URL}`

@@ -17,7 +17,7 @@ import { forwardProxy } from '../forward-proxy.ts'
 import { peerPortUrl } from '../other-ports.ts'
 import { closedPort, listen } from '../servers.ts'
 import { servedNode } from '../transfer/served-node.ts'
-import { fakeCluster, fakeNode, type Ran, type Reply, runCli, saying, type Seen } from './fake-node.ts'
+import { fakeCluster, fakeNode, httpServer, type Ran, type Reply, runCli, saying, type Seen } from './fake-node.ts'
 import { scratchDirectory } from './started-node.ts'
 
 vi.setConfig({ testTimeout: 180_000 })
@@ -118,6 +118,13 @@ describe('an error names the proxy, and never its password', () => {
     const { url } = await forwardProxy({ credentials: 'me:other' })
     const message = `through the proxy ${url}: the proxy asks for a valid user name and password`
     await expectAllToFail(`${scheme}://127.0.0.1:${await closedPort()}`, withLogin(url), message)
+  })
+
+  test('if it refuses the password with 401', async () => {
+    const proxy = await httpServer(() => ({ status: 401 }))
+    onTestFinished(() => proxy.close())
+    const node = `http://127.0.0.1:${await closedPort()}`
+    await expectAllToFail(node, withLogin(proxy.url), 'check the user name and password in --proxy')
   })
 
   test('if it refuses tunnels', async () => {
