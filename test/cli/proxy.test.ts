@@ -229,7 +229,7 @@ test.each(['--help', 'get --help', 'import --help', 'mirror --help', 'start --he
       registerHooks({ load: (url, context, next) => (console.error(url), next(url, context)) })`
     const flag = `--import=data:text/javascript,${encodeURIComponent(hook)}`
     const { stderr } = await promisify(execFile)(process.execPath, [flag, MAIN, ...line.split(' ')])
-    expect(stderr).toContain('/commander/')
-    expect(stderr).not.toContain('/undici/')
+    expect(stderr).toContain('/commander')
+    expect(stderr).not.toContain('/undici')
   },
 )
