@@ -5,9 +5,9 @@ import type { FastifyRequest } from 'fastify'
 import { type Static, type TObject, type TSchema, Type } from 'typebox'
 import { Check } from 'typebox/value'
 import type { NodeApi } from '../../node/api.ts'
-import { optional, text } from '../../schemas/parts.ts'
 import type { MemberStatus } from '../../schemas/status.ts'
 import type { MemberAnswer, MemberPorts } from '../member-ports.ts'
+import { flagParameter } from '../parameters.ts'
 import { readFlag } from '../request-headers.ts'
 
 /** A request with this header set to `?1` applies only to the node that receives it. */
@@ -15,7 +15,7 @@ const FORWARDED = 'quorate-forwarded'
 const FORWARD_WITHIN_MS = 1000
 
 export const FORWARDING_HEADERS: TObject = Type.Object({
-  [FORWARDED]: optional(text('`?1` limits the request to this node.')),
+  [FORWARDED]: flagParameter('`true` limits the request to this node.'),
 })
 
 export class DevForwarding {
