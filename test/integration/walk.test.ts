@@ -1,14 +1,27 @@
 // Runs the examples in the manual against real processes, so that their recorded output stays true.
 
-import { readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { exec, execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
+import { WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
+import { until } from '../../scripts/harness/waiting.ts'
 import { OutputMatcher } from '../../scripts/walk/output-matcher.ts'
 import { rewritten, stepsOf } from '../../scripts/walk/transcript.ts'
-import { play } from '../../scripts/walk/walk.ts'
+import { play, type Played } from '../../scripts/walk/walk.ts'
+
+const ROOT = resolve(import.meta.dirname, '../..')
 
 function page(path: string): string {
-  return readFileSync(resolve(import.meta.dirname, '../..', path), 'utf8')
+  return readFileSync(join(ROOT, path), 'utf8')
+}
+
+function differencesIn(played: readonly Played[]): string[] {
+  const differing = played.filter(({ difference }) => difference !== null)
+  return differing.map(({ step, difference }) => `${step.command}\n${difference}`)
 }
 
 /** A reader comes to the tutorial with the keys that the README has written. */
@@ -17,17 +30,64 @@ function tutorialAfterReadme(): string {
   return page('docs/guides/tutorial.md').replace('## Write and read', (heading) => blocks.join('') + heading)
 }
 
+/** Runs an example to its end. If it is a server, sends it the requests that it suggests, and then stops it. */
+async function runExample(script: string, url: string): Promise<void> {
+  const cwd = mkdtempSync(join(tmpdir(), 'quorate-example-'))
+  const env = { ...WITHOUT_SETTINGS, QUORATE_URL: url, PORT: '0', FORCE_COLOR: '0' }
+  const npm = spawn('npm', ['run', '-s', script], { cwd: ROOT, env, detached: true })
+  const closed = once(npm, 'close')
+  let output = ''
+  for (const stream of [npm.stdout, npm.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
+  try {
+    const isServing = (): boolean => /Listening on [^]*curl .*\n/.test(output)
+    await until(
+      () => `${script} ends or listens: ${output}`,
+      () => isServing() || npm.exitCode !== null,
+      120_000,
+    )
+    expect(npm.exitCode, `${script}: ${output}`).toBe(isServing() ? null : 0)
+    const commands = output.match(/(?<=^ +)curl [^<\n]*$/gm) ?? []
+    expect(commands.length > 0, `${script}: ${output}`).toBe(isServing())
+    for (const command of commands) await promisify(exec)(`${command} --fail`, { cwd })
+  } finally {
+    // Like Ctrl-C, this signals the whole process group.
+    if (npm.exitCode === null && npm.pid !== undefined) process.kill(-npm.pid, 'SIGINT')
+    await closed
+    rmSync(cwd, { recursive: true })
+  }
+}
+
+async function runReadmeProgram(url: string): Promise<string> {
+  const program = /^```ts\n([^]*?)^```/m.exec(page('README.md'))?.[1] ?? ''
+  const flags = ['--conditions=quorate-source', '--input-type=module-typescript']
+  const args = [...flags, '--eval', program.replace('http://127.0.0.1:7480', url)]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env: WITHOUT_SETTINGS })
+  return stdout
+}
+
 describe('the examples in the manual', () => {
+  it('work on one cluster: the README, the tutorial and then the applications', { timeout: 600_000 }, async () => {
+    const examples = Object.keys(JSON.parse(page('package.json')).scripts).filter((name) => name.startsWith('example:'))
+    expect(examples).toHaveLength(readdirSync(join(ROOT, 'examples')).filter((file) => file.endsWith('.ts')).length)
+    const markdown = tutorialAfterReadme()
+    const played = await play(markdown, {
+      afterwards: async (url) => {
+        expect(await runReadmeProgram(url)).toContain('dark')
+        for (const example of examples) await runExample(example, url)
+      },
+    })
+    expect(differencesIn(played)).toEqual([])
+    expect(played).toHaveLength(stepsOf(page('README.md')).length + stepsOf(page('docs/guides/tutorial.md')).length)
+  })
+
   it.for([
-    ['the README and then the tutorial', tutorialAfterReadme(), stepsOf(page('docs/guides/tutorial.md')).length + 7],
     ['the capacity guide', page('docs/operations/capacity.md'), 1],
     ['the example of leases', page('examples/leases.md'), 10],
   ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
     const steps = stepsOf(markdown)
     expect(steps.length).toBeGreaterThanOrEqual(stepsMin)
     const played = await play(markdown)
-    const differing = played.filter(({ difference }) => difference !== null)
-    expect(differing.map(({ step, difference }) => `${step.command}\n${difference}`)).toEqual([])
+    expect(differencesIn(played)).toEqual([])
     expect(played).toHaveLength(steps.length)
   })
 
@@ -46,8 +106,24 @@ describe('the examples in the manual', () => {
     expect(statusOf(/-X DELETE/)).toEqual(['204'])
     const afterSleep = steps[steps.findIndex(({ command }) => command.startsWith('sleep ')) + 1]
     expect(afterSleep?.expected.join('\n')).toContain('"status":404')
-    expect(statusOf(/Quorate-W: all/)).toEqual(['201'])
-    expect(statusOf(/Quorate-Sloppy: \?0/)).toEqual(['503'])
+    expect(statusOf(/bob.*Quorate-W: all/)).toEqual(['201'])
+    expect(statusOf(/Quorate-Sloppy: false/)).toEqual(['503'])
+    expect(statusOf(/carol.*Quorate-Context: latest/)).toEqual(['503'])
+  })
+
+  it('show each repair mending a replica on its own', () => {
+    const steps = stepsOf(page('docs/guides/tutorial.md'))
+    const countersRead = steps
+      .filter(({ command }) => command.includes('explain=true'))
+      .map(({ expected }) => expected.map((line) => /versions="\w+-(\d+)"/.exec(line)?.[1]).join(' '))
+    expect(countersRead).toEqual(['2 2 2', '3 3 2', '3 3 3'])
+    const logLines = steps
+      .filter(({ command }) => command.startsWith('grep '))
+      .map(({ expected: [line] }) => JSON.parse(line))
+    expect(logLines).toMatchObject([
+      { node: 'node-0', hints: 1, to: ['node-2'] },
+      { node: 'node-2', keys: 1 },
+    ])
   })
 })
 
