@@ -2,6 +2,7 @@
 
 import { InvalidArgumentError, type Command } from 'commander'
 import { CommandError } from '../command/exit-status.ts'
+import { counted } from '../command/text.ts'
 import { print, printJson, printStatus, type CommandIo } from './command-io.ts'
 import { credentialsOf } from './credentials.ts'
 import { printTable } from './display.ts'
@@ -75,7 +76,7 @@ export async function runLoad(command: Command, io: CommandIo): Promise<void> {
 }
 
 async function measure(load: LoadGenerator, plan: LoadPlan, io: CommandIo, quiet: boolean): Promise<LoadResult> {
-  if (!quiet) printStatus(io, `writing ${plan.keys} keys, then measuring for ${plan.durationMs / 1000} s`)
+  if (!quiet) printStatus(io, `writing ${counted(plan.keys, 'key')}, then measuring for ${plan.durationMs / 1000} s`)
   await load.populate().catch(async (error: unknown) => {
     await load.cleanUp()
     throw error
@@ -96,7 +97,7 @@ async function report(
   const { seconds, reads, writes, failures } = result
   if (json) await printJson(io, { urls, bucket, keys, valueBytes, concurrency, readFraction, ...result })
   else {
-    const load = `${concurrency} clients, ${keys} keys of ${valueBytes} bytes`
+    const load = `${counted(concurrency, 'client')}, ${counted(keys, 'key')} of ${counted(valueBytes, 'byte')}`
     await print(io, `${seconds.toFixed(1)} s against ${urls.join(', ')}: ${load}\n`)
     const rows = Object.entries({ read: reads, write: writes }).map(([name, stats]) => [
       ...[name, stats.succeeded, stats.strict, stats.failed, stats.perSecond],
@@ -108,7 +109,7 @@ async function report(
   const failed = reads.failed + writes.failed
   if (failed === 0) return
   const reasons = Object.entries(failures).map(([reason, times]) => `  ${times} × ${reason}`)
-  throw new CommandError([`${failed} requests failed:`, ...reasons].join('\n'))
+  throw new CommandError([`${counted(failed, 'request')} failed:`, ...reasons].join('\n'))
 }
 
 type Parser = (text: string) => number

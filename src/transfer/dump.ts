@@ -144,7 +144,7 @@ async function dump(file: string, layout: Layout, options: DumpOptions, env: Env
   const summary = { file, ...where, keys, values, lost, bytes: output.bytes, startedAt, retries: connection.retries }
   const from = command === 'export' ? escapeText(buckets[0] ?? '') : counted(buckets.length, 'bucket')
   const done = `${counted(keys, 'key')} of ${from} ${command === 'export' ? 'exported' : 'backed up'}`
-  const text = `${done} ${stopwatch.describe(keys)}: ${counted(values, 'value')}, ${output.bytes} bytes${isSalvaged ? '; it may be stale' : ''}`
+  const text = `${done} ${stopwatch.describe(keys)}: ${counted(values, 'value')}, ${counted(output.bytes, 'byte')}${isSalvaged ? '; it may be stale' : ''}`
   const json = { ...summary, salvaged: isSalvaged, partial: isPartial, ...stopwatch.json(keys) }
   await env.summarize(json, text, output.partialPath === null)
   if (isPartial)

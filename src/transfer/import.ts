@@ -296,10 +296,10 @@ export class Import {
       ...(duplicates > 0 ? [counted(duplicates, 'duplicate key')] : []),
       ...(expired > 0 ? [`${expired} expired`] : []),
       ...(unfinished > 0 ? [`${unfinished} unfinished`] : []),
-      `${retries} retries`,
+      `${retries} ${retries === 1 ? 'retry' : 'retries'}`,
       `${failed} failed`,
     ]
-    const done = `${stored} of ${items} items imported into ${escapeText(bucket)} ${this.#stopwatch.describe(stored)}`
+    const done = `${stored} of ${counted(items, 'item')} imported into ${escapeText(bucket)} ${this.#stopwatch.describe(stored)}`
     const ending = earlyEnd === null ? [] : [`${earlyEnd}, so the input may have more items`]
     await this.#env.summarize(json, [`${done}: ${details.join(', ')}`, ...lines, ...ending].join('\n  '))
     if (failure === null) return

@@ -1,7 +1,7 @@
 // Reads CSV or TSV as spreadsheets save it. Each row becomes a JSON object of strings, by the header's names.
 
 import { isUtf8 } from 'node:buffer'
-import { quote } from '../../command/text.ts'
+import { counted, quote } from '../../command/text.ts'
 import { type ByteWindow, CARRIAGE_RETURN, isLineBreak } from './byte-window.ts'
 import { type BadItem, type Item, needsOption, NOT_DECODABLE, type Notify } from './item.ts'
 import { SpanningCells } from './spanning-cells.ts'
@@ -124,7 +124,7 @@ class Table {
     const columns = this.#names.length
     if (!isUtf8(row.bytes)) return NOT_DECODABLE
     if (usedWidth(row) > columns)
-      return `it has ${usedWidth(row)} cells, but the table has ${columns} columns; a cell that holds the delimiter needs quotes`
+      return `it has ${usedWidth(row)} cells, but the table has ${counted(columns, 'column')}; a cell that holds the delimiter needs quotes`
     if (row.cells.length < columns && !this.#shortRows)
       return `it has only ${row.cells.length} of ${columns} cells; --short-rows reads the missing ones as empty`
     return null

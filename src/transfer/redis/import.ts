@@ -69,7 +69,7 @@ async function dryRun(
   const commands = lacking?.map(([name, calls]) => `${name} (${counted(calls, 'call')})`).join(', ') || 'none'
   const name = target?.bucket.name ?? bucket ?? null
   const text = [
-    `${counted(keys, 'key')} with ${bytes} bytes would be imported${name ? ` into ${escapeText(name)}` : ''}${types.join('')}`,
+    `${counted(keys, 'key')} with ${counted(bytes, 'byte')} would be imported${name ? ` into ${escapeText(name)}` : ''}${types.join('')}`,
     ...lines,
     `commands that the source has run and Quorate lacks: ${lacking ? commands : 'unknown without INFO commandstats'}`,
   ]
