@@ -6,6 +6,7 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { until } from '../../scripts/harness/waiting.ts'
+import type { DevRepairStatus } from '../../src/schemas/status.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import {
   assertNoIncidents,
@@ -202,7 +203,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
 
   test('repairs are paused and resumed by clicking, and a delivered hint leaves an event', async () => {
     const hasSwitches = (handoff: boolean, antiEntropy: boolean) => async (): Promise<boolean> => {
-      const { members } = await (await fetch(`${cluster.urls[3]}/v1/dev/repair`)).json()
+      const { members } = (await (await fetch(`${cluster.urls[3]}/v1/dev/repair`)).json()) as DevRepairStatus
       return members.every((one) => one.handoff === handoff && one.antiEntropy === antiEntropy)
     }
     await goTo('Playground')

@@ -67,7 +67,8 @@ async function runReadmeProgram(url: string): Promise<string> {
 
 describe('the examples in the manual', () => {
   it('work on one cluster: the README, the tutorial and then the applications', { timeout: 600_000 }, async () => {
-    const examples = Object.keys(JSON.parse(page('package.json')).scripts).filter((name) => name.startsWith('example:'))
+    const { scripts } = JSON.parse(page('package.json')) as { scripts: object }
+    const examples = Object.keys(scripts).filter((name) => name.startsWith('example:'))
     expect(examples).toHaveLength(readdirSync(join(ROOT, 'examples')).filter((file) => file.endsWith('.ts')).length)
     const markdown = tutorialAfterReadme()
     const played = await play(markdown, {
@@ -119,7 +120,7 @@ describe('the examples in the manual', () => {
     expect(countersRead).toEqual(['2 2 2', '3 3 2', '3 3 3'])
     const logLines = steps
       .filter(({ command }) => command.startsWith('grep '))
-      .map(({ expected: [line] }) => JSON.parse(line))
+      .map(({ expected: [line = ''] }): unknown => JSON.parse(line))
     expect(logLines).toMatchObject([
       { node: 'node-0', hints: 1, to: ['node-2'] },
       { node: 'node-2', keys: 1 },

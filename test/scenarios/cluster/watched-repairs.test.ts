@@ -76,10 +76,12 @@ test('anti-entropy alone mends a stale replica, and reports it', async () => {
   setAll(s, { handoff: false, antiEntropy: true })
   await pass(s, 30_000)
   expect([s.records(s.r1), s.hints(s.r0)]).toEqual([1, 1])
-  expect(reports()).toEqual([{ host: s.r1.name, message: REPAIRED, fields: { keys: 1, from: [expect.any(String)] } }])
+  expect(reports()).toEqual([
+    { host: s.r1.name, message: REPAIRED, fields: { keys: 1, from: [expect.any(String) as unknown] } },
+  ])
   expect((await eventsOf(s, s.r1)).at(-1)).toEqual({
     kind: 'repair',
-    text: expect.stringContaining(`${s.r1.name} repaired 1 key by anti-entropy with `),
+    text: expect.stringContaining(`${s.r1.name} repaired 1 key by anti-entropy with `) as unknown,
   })
 })
 
