@@ -58,13 +58,14 @@ const names = positionals.length === 0 ? ['resp', 'http', 'client'] : positional
 for (const name of names)
   if (name !== 'footprint' && STAGES.every((stage) => selected(stage, [name]).length === 0))
     refuse(`no row's name begins with "${name}"`, USAGE)
-const { commit, version: release } = flags.against ? { commit: flags.against, version: flags.against } : releaseOf()
+if (flags.write && (flags.against ?? 'none') !== 'none')
+  refuse('the manual does not compare Quorate with its own releases, so leave out --against or --write', USAGE)
+const against = flags.write ? 'none' : flags.against
+const { commit, version: release } = against ? { commit: against, version: against } : releaseOf()
 const unavailable = commit === 'none' ? null : whyUnavailable(commit)
 if (unavailable !== null) refuse(unavailable, USAGE)
 const hasFootprint = names.includes('footprint') || names.includes('all')
-const stages = STAGES.filter(({ isPublished }) => isPublished || !flags.write)
-const chosen = stages.flatMap((stage) => selected(stage, names))
-if (chosen.length === 0 && !hasFootprint) refuse('the manual has none of these rows, so leave out --write', USAGE)
+const chosen = STAGES.flatMap((stage) => selected(stage, names))
 const rivals = [...new Set(chosen.flatMap(({ scenario }) => scenario.rival ?? []))]
 for (const rival of rivals.filter((one) => !RIVALS[one].version)) {
   const missing = `${rival} is not on the PATH (Debian: ${rival}-server)`
@@ -83,8 +84,10 @@ await inSession(async (session) => {
   const machine = `${[machineLine(), ...rivals.flatMap((rival) => RIVALS[rival].version ?? [])].join(', ')}.`
   process.stdout.write(`${machine}\n`)
   if (flags.write && names.includes('all')) publishBlock('machine', machine)
+  // The five-node tables can be measured on their own, and so on another machine.
+  if (flags.write && chosen.some(({ name }) => name.startsWith('five-'))) publishBlock('five-machine', machine)
   // A stage that fails does not take the others' results with it.
-  for (const stage of stages) {
+  for (const stage of STAGES) {
     const rows = selected(stage, names)
     if (rows.length > 0) await session.scoped((scope) => resultsOf(scope, stage, rows, trees)).then(report, fail)
   }

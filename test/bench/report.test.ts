@@ -87,9 +87,7 @@ test('a run at a fixed rate sends what is due, and does not count the wait of it
 
 test('the manual has a block for each table, and the benchmark a row for each cost of the planner', () => {
   const page = readFileSync(new URL('../../docs/reference/performance.md', import.meta.url), 'utf8')
-  const tables = new Set(
-    STAGES.flatMap(({ isPublished, scenarios }) => (isPublished ? scenarios.map(({ table = '' }) => table) : [])),
-  )
+  const tables = new Set(STAGES.flatMap(({ scenarios }) => scenarios.map(({ table = '' }) => table)))
   expect([...tables].filter((table) => withBlock(page, table, 'new') === page)).toEqual(['latency'])
   expect(rowsNamed('all').map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(MEASURED_ROWS)))
 })

@@ -40,8 +40,6 @@ export interface Stage {
   /** No round starts that would end later than this after the stage's start. */
   readonly secondsMax: number
   readonly hasBaseline: boolean
-  /** Whether the manual has its results. */
-  readonly isPublished: boolean
   readonly scenarios: readonly Scenario[]
 }
 
@@ -57,7 +55,9 @@ const RATES = { get: [500, 1000, 2000, 4000, 8000], put: [250, 500, 1000, 2000, 
 
 export const STAGES: readonly Stage[] = [
   {
-    ...{ nodes: 3, secondsMax: 300, hasBaseline: true, isPublished: true },
+    nodes: 3,
+    secondsMax: 300,
+    hasBaseline: true,
     // The planner subtracts some of these rows from others, so the machine must be as fast for all of them.
     scenarios: [
       ...EVERYDAY,
@@ -71,12 +71,16 @@ export const STAGES: readonly Stage[] = [
     ],
   },
   {
-    ...{ nodes: 5, secondsMax: 200, hasBaseline: true, isPublished: false },
+    nodes: 5,
+    secondsMax: 200,
+    hasBaseline: true,
     scenarios: EVERYDAY.map((one) => ({ ...one, name: `five-${one.name}`, table: `five-${one.table}` })),
   },
   {
     // The background work of a release's nodes would show in the others' latency.
-    ...{ nodes: 3, secondsMax: 105, hasBaseline: false, isPublished: true },
+    nodes: 3,
+    secondsMax: 105,
+    hasBaseline: false,
     scenarios: [{ ...RESP, name: 'latency', table: 'latency', callers: [64], rates: RATES, turnSeconds: 0.6 }],
   },
 ]
