@@ -20,8 +20,12 @@ export function explainDispatchError(cause: UndiciError, hasResponseBegun: boole
   const retried = (code: string, message: string): DispatchFailure => ({ error: errorOf(code, message, cause) })
   const final = (code: string, message: string): DispatchFailure => ({ ...retried(code, message), fault: 'request' })
   const proxyStatus = PROXY_REFUSAL.exec(messageOf(cause))?.[1]
-  if (proxyStatus === '407')
-    return { ...final('unexpected-response', PROXY_WANTS_CREDENTIALS), status: 407, outcome: 'not-applied' }
+  if (proxyStatus === '407') {
+    const refused = { ...final('unexpected-response', PROXY_WANTS_CREDENTIALS), status: 407 }
+    // A refused tunnel may be that of the dispatcher's retry, and then says nothing about the request that it repeats.
+    const isTunnel = cause.message.startsWith('Proxy response')
+    return isTunnel ? refused : { ...refused, outcome: 'not-applied' }
+  }
   if (proxyStatus !== undefined)
     return retried('connection-failed', `the proxy answered ${proxyStatus} to the request for a tunnel (CONNECT)`)
   // undici's parser leaves the code out.

@@ -3,6 +3,7 @@
 
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -187,6 +188,28 @@ describe('the outcome of a write', () => {
     const db = open(node.url, owned(new ProxyAgent({ uri: proxy.url, proxyTunnel })))
     const message = expect.stringContaining('the proxy asks for a valid user name and password') as unknown
     await expect(put(db)).rejects.toMatchObject({ name: 'AuthError', status: 407, outcome: 'not-applied', message })
+  })
+
+  test('is unknown if it was sent, and the proxy refuses the login for the tunnel of a retry', async () => {
+    let isLoginValid = true
+    const node = await listen(
+      createServer((request) => {
+        isLoginValid = false
+        request.socket.destroy()
+      }),
+    )
+    const proxy = await forwardProxy({ credentials: 'me:secret' })
+    const withLogin = owned(new ProxyAgent({ uri: proxy.url.replace('//', '//me:secret@'), proxyTunnel: true }))
+    const withoutLogin = owned(new ProxyAgent({ uri: proxy.url, proxyTunnel: true }))
+    const expiring = withLogin.compose(
+      (dispatch) => (options, handler) =>
+        isLoginValid ? dispatch(options, handler) : withoutLogin.dispatch(options, handler),
+    )
+    const db = open(
+      `http://127.0.0.1:${node}`,
+      new RetryAgent(expiring, { ...AT_ONCE, errorCodes: ['UND_ERR_SOCKET', 'ECONNRESET'] }),
+    )
+    await expect(put(db)).rejects.toMatchObject({ status: 407, outcome: 'unknown' })
   })
 
   test('is not applied if the proxy opens no tunnel', async () => {
