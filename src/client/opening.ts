@@ -161,7 +161,9 @@ export class BucketOpening<T> {
   }
 
   #hasMode(settings: Fields): boolean {
-    return Object.entries(this.#kind.needs).every(([name, value]) => settings[name] === value)
+    const { conflict, eviction = false } = this.#kind.needs
+    const isCache = settings['eviction'] === true
+    return settings['conflict'] === conflict && isCache === eviction
   }
 
   #suits(settings: Fields): boolean {
@@ -170,8 +172,8 @@ export class BucketOpening<T> {
 
   /** Mentions a missing eviction only where nothing else differs. */
   #modeOf(settings: Fields): string {
-    const isSameConflict = settings['conflict'] === this.#kind.needs.conflict
-    return modeText(settings) + (isSameConflict ? ' without eviction' : '')
+    const lacksOnlyEviction = settings['conflict'] === this.#kind.needs.conflict && settings['eviction'] !== true
+    return modeText(settings) + (lacksOnlyEviction ? ' without eviction' : '')
   }
 
   #otherMode({ state, settings }: Exclude<Found, { readonly state: 'free' }>): QuorateError {

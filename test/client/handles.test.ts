@@ -152,19 +152,17 @@ describe('opening a bucket', () => {
     for (const opener of OPENERS) await open(admin, opener, opener, { settings: { ordered: true } })
     for (const made of OPENERS)
       for (const asked of OPENERS.filter((opener) => opener !== made)) {
-        const opening = open(app, asked, made)
-        if (made === 'cache' && asked === 'lww') await opening
-        else
-          await expect(opening).rejects.toMatchObject({
-            name: 'ConflictError',
-            code: 'wrong-bucket-mode',
-            outcome: 'not-applied',
-            message: expect.stringMatching(
-              `needs conflict=${MODES[asked]}.* has conflict=${MODES[made]}.*db.${made},`,
-            ) as string,
-          })
+        await expect(open(app, asked, made)).rejects.toMatchObject({
+          name: 'ConflictError',
+          code: 'wrong-bucket-mode',
+          outcome: 'not-applied',
+          message: expect.stringMatching(
+            `needs conflict=${MODES[asked]}.* has conflict=${MODES[made]}.*db.${made},`,
+          ) as string,
+        })
       }
     await expect(app.cache('lww')).rejects.toThrow('has conflict=lww without eviction')
+    await expect(app.lww('cache')).rejects.toThrow('has conflict=lww with eviction (a cache)')
     expect(bucketPuts()).toEqual(OPENERS)
   })
 
@@ -321,6 +319,7 @@ describe('opening a bucket', () => {
       ],
       ['sets', 'a', { settings: { preset: 'locks' } }, 'needs conflict=set, but its settings ask for conflict=atomic'],
       ['cache', 'a', { settings: { eviction: false } }, 'ask for conflict=lww without eviction'],
+      ['lww', 'a', { settings: { preset: 'cache' } }, 'ask for conflict=lww with eviction (a cache)'],
       ['lww', 'a', { merge: () => 1 }, "unknown option 'merge'"],
     ]
     for (const [opener, name, options, message] of mistakes) {
