@@ -24,5 +24,7 @@ export function proxyOf(given: string, source: string): HttpProxy {
 
 /** For messages that repeat a word of the command line, such as a misspelled `--proxy=URL`. */
 export function withoutUrlCredentials(text: string): string {
-  return text.replace(/(?<=:\/\/)\S*@/g, '')
+  const afterScheme = /(?<=:\/\/)\S*@/g
+  const withoutScheme = /[^\s'"=/:]+:(?!\/\/)\S*@/g
+  return text.replace(afterScheme, '').replace(withoutScheme, '')
 }

@@ -31,7 +31,8 @@ export class Warnings {
   /** `keeper` is the option or the call that has left the settings alone. */
   settingsKept(bucket: string, differences: readonly string[], keeper: string): void {
     if (differences.length === 0) return
-    const advice = 'to change them, call createBucket without keepExisting'
+    const call = keeper === 'keepExisting' ? 'createBucket without keepExisting' : 'createBucket'
+    const advice = `to change those that are not fixed, call ${call}`
     this.#warn('QUORATE_SETTINGS_KEPT', bucket, `exists, so ${keeper} leaves ${differences.join(', ')}; ${advice}`)
   }
 

@@ -159,6 +159,7 @@ describe('an error names the proxy, and never its password', () => {
     [`get b k --proxy http://me:${PASSWORD}@127.0.0.1:port`, 2, '--proxy is not the URL of a proxy'],
     ['get b k --proxy 3128', 2, 'write http://host:port'],
     [`get b k --proxi=http://me:${PASSWORD}@127.0.0.1`, 2, 'unknown option'],
+    [`get b k --proxi=me:${PASSWORD}@127.0.0.1:3128`, 2, 'unknown option'],
     [`get b k --proxy ftp://a --proxy ftp://me:${PASSWORD}@b`, 2, '--proxy is given more than once'],
   ])('in "%s"', async (line, status, message) => {
     const ran = await cli(`${line} --url 127.0.0.1:${await closedPort()}`)

@@ -75,9 +75,9 @@ function whyNoNodes(query: CapacityQuery): string {
     }
   }
   if (hotKey && planFor({ ...query, hotKey: undefined }).type === 'plan')
-    return `No cluster of up to ${NODES_MAX} nodes serves the hottest key's reads. CapacityPlan with --r 1 and a longer --local-cache, a faster --network or a smaller value.`
+    return `No cluster of up to ${NODES_MAX} nodes serves the hottest key's reads. Plan with --r 1 and a longer --local-cache, a faster --network or a smaller value.`
   const advice = eviction && eviction.fitShareMin > 0 ? 'a smaller --fit, or a larger budget' : 'larger machines'
-  return `The workload needs more than ${NODES_MAX} nodes, which is untested. CapacityPlan with ${advice}.`
+  return `The workload needs more than ${NODES_MAX} nodes, which is untested. Plan with ${advice}.`
 }
 
 function whyNoCopies(query: CapacityQuery): string {
