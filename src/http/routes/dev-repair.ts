@@ -57,7 +57,7 @@ export function devRepairRoutes(
     operationId: 'setRepairSwitches',
     summary: 'Pauses or resumes hinted handoff and anti-entropy, for experiments',
     description:
-      'Applies to the whole cluster, like a change of the links. A member in dev mode that restarts learns the switches from the others. A repair that resumes starts at once. Read repair is never paused, and neither are `POST /v1/repair` and the syncs that a rebuild or a change of members needs.',
+      'Applies to the whole cluster, like a change of the links. A member in dev mode that restarts learns the switches from the others. A repair that resumes starts at once. Read repair is never paused, and neither are `POST /v1/repair` and the syncs that a rebuild, a change of members or the memory buckets of a crashed node need.',
     headers: FORWARDING_HEADERS,
     body: SwitchesJson,
     answer: jsonDoc('The state of the switches.', SwitchesSetJson),
