@@ -344,7 +344,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
   it('run the client example in the README', async () => {
     const [, example = ''] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? []
     writeFileSync(join(project, 'readme.mjs'), example.replace('http://127.0.0.1:7480', cluster.urls[0]))
-    expect(await run(project, process.execPath, 'readme.mjs')).toContain('milk')
+    expect(await run(project, process.execPath, 'readme.mjs')).toContain('dark')
   })
 
   it('fit the types of their frameworks', async () => {

@@ -58,8 +58,8 @@ async function runExample(script: string, url: string): Promise<void> {
 }
 
 async function runReadmeProgram(url: string): Promise<string> {
-  const program = /^```ts\n([^]*?)^```/m.exec(page('README.md'))?.[1] ?? ''
-  const flags = ['--conditions=quorate-source', '--input-type=module-typescript']
+  const program = /^```js\n([^]*?)^```/m.exec(page('README.md'))?.[1] ?? ''
+  const flags = ['--conditions=quorate-source', '--input-type=module']
   const args = [...flags, '--eval', program.replace('http://127.0.0.1:7480', url)]
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env: WITHOUT_SETTINGS })
   return stdout
