@@ -452,13 +452,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'anti-entropy-off',
     guarantee: 'G5',
-    edits: [
-      edit(
-        'node/repair-scheduler.ts',
-        "background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))",
-        '',
-      ),
-    ],
+    edits: [edit('node/repair-scheduler.ts', 'if (mayRun) await this.#roundWithAll()', '')],
   },
   {
     // This bug shows only in seeds without anti-entropy, where read repair is the only repair.
