@@ -43,8 +43,9 @@ export async function overload(options: ScenarioOptions): Promise<void> {
 
 async function whileStarved(options: ScenarioOptions): Promise<void> {
   const { verdict } = options
-  // The slow node must not be taken for dead.
-  await using cluster = await startNodes(options, { nodes: NODES, args: ['--failure-timeout-ms', '120s'] })
+  // The slow node must not be taken for dead. Peers that all miss it give up after three heartbeats, whatever the timeout.
+  const args = ['--heartbeat-ms', '2000', '--failure-timeout-ms', '120s']
+  await using cluster = await startNodes(options, { nodes: NODES, args })
   await cluster.whole()
   const node = cluster.node(0)
   const load = new Load(cluster, options)
