@@ -93,7 +93,7 @@ function answerOf({ useCase, safety }: CapacityQuery, plan: CapacityPlan): reado
     ['nodes', zones === 1 ? nodes : `${nodes}, ${inZones}`],
     [
       'copies',
-      `${copies} of each item; ${w} ${w === 1 ? 'acknowledges' : 'acknowledge'} a write, ${r} ${r === 1 ? 'answers' : 'answer'} a read`,
+      `${copies} of each item; ${w} ${verbFor(w, 'acknowledge')} a write, ${r} ${verbFor(r, 'answer')} a read`,
     ],
     ['items', `${whole(demand.items)} of ${formatSize(demand.itemBytes)}`],
     ['requests', `${whole(demand.writesPerSecond)} writes and ${whole(demand.readsPerSecond)} reads per second${peak}`],
@@ -233,4 +233,9 @@ export function percent(part: number): string {
 
 export function whole(value: number): string {
   return Math.round(value).toLocaleString('en')
+}
+
+/** The form of a regular verb that agrees with this many replicas. */
+function verbFor(replicas: number | undefined, verb: string): string {
+  return replicas === 1 ? `${verb}s` : verb
 }
