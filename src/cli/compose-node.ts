@@ -22,7 +22,7 @@ import type { Logger } from '../telemetry/log.ts'
 import { openTelemetryTracer } from '../telemetry/open-telemetry.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 import { TrafficMeter } from '../telemetry/traffic.ts'
-import { collectGarbage } from './engine-flags.ts'
+import { allowGarbage, collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
 import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import type { SharedPorts } from './processes/member-process.ts'
@@ -134,6 +134,7 @@ export async function composeNode(
         return (user + system) / 1000
       },
       collectGarbage,
+      allowGarbage,
       repairOptions: DEFAULT_REPAIR_OPTIONS,
     }
     const node: QuorateNode = new QuorateNode(options)

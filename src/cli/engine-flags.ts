@@ -1,4 +1,4 @@
-// V8 controls: flags that are set before a node or a transfer starts, and a forced garbage collection.
+// V8 controls: flags that are set before a node or a transfer starts, the pace of garbage collections, and a forced one.
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -14,6 +14,38 @@ import { runInNewContext } from 'node:vm'
 export function tuneEngine(): void {
   setFlagsFromString('--no-allocation-site-pretenuring')
   setFlagsFromString('--retain-maps-for-n-gc=100')
+  allowGarbage(0, 0)
+}
+
+/**
+ * V8 starts a major collection once buffers and promoted objects together have grown by 8 MiB, but by default lets
+ * young buffers reach 64 MiB before it starts a young collection. Buffers that die young, such as every read from a
+ * socket, would then be freed by major collections, which cost fifty times as much. So young buffers get a share of the
+ * allowed growth, within these bounds.
+ */
+const YOUNG_BUFFERS = { share: 1 / 4, mibMin: 4, mibMax: 16 }
+/** Below `min` nothing is gained over the growth that V8 chooses. By itself, V8 chooses up to 300%. */
+const GROWTH_PERCENT = { min: 25, max: 200 }
+const MIB = 1 << 20
+
+/** The flags that let up to `bytes` of garbage gather between major collections, in a heap of `heapBytes`. */
+export function garbageFlags(bytes: number, heapBytes: number): string[] {
+  const affordedPercent = Math.min(GROWTH_PERCENT.max, Math.floor((100 * bytes) / Math.max(1, heapBytes)))
+  // With 0, V8 chooses.
+  const percent = affordedPercent < GROWTH_PERCENT.min ? 0 : affordedPercent
+  const youngMib = (YOUNG_BUFFERS.share * heapBytes * percent) / 100 / MIB
+  const boundedMib = Math.min(YOUNG_BUFFERS.mibMax, Math.max(YOUNG_BUFFERS.mibMin, youngMib))
+  // The limit on young buffers is twice this capacity. The size of the young generation is fixed when the process starts.
+  return [`--heap-growing-percent=${percent}`, `--scavenger-max-new-space-capacity-mb=${Math.floor(boundedMib / 2)}`]
+}
+
+let flagsInForce: readonly string[] = []
+
+/** Applies `garbageFlags`. V8 reads the growth at the end of each major collection. */
+export function allowGarbage(bytes: number, heapBytes: number): void {
+  const flags = garbageFlags(bytes, heapBytes)
+  for (const flag of flags) if (!flagsInForce.includes(flag)) setFlagsFromString(flag)
+  flagsInForce = flags
 }
 
 let collector: ((options: object) => void) | null = null

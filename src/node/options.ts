@@ -80,6 +80,8 @@ export interface NodeOptions {
   readonly processCpuMs?: () => number
   /** Forces a garbage collection. Called occasionally when memory is at its limit although data has been freed. */
   readonly collectGarbage?: () => void
+  /** Sets how much garbage may gather between major collections (`storage/garbage-allowance.ts`). */
+  readonly allowGarbage?: (bytes: number, heapBytes: number) => void
 
   readonly limits: NodeLimits
   readonly timings: NodeTimings

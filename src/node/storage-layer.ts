@@ -35,9 +35,18 @@ export interface StorageLayer {
 }
 
 export async function openStorageLayer(options: NodeOptions, lifecycle: LifecycleState): Promise<StorageLayer> {
-  const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage } = options
+  const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage, allowGarbage } = options
   const startedAt = clock.monotonic()
-  const storage = await Storage.open({ disk, clock, random, logger, processMemory, collectGarbage, ...limits })
+  const storage = await Storage.open({
+    disk,
+    clock,
+    random,
+    logger,
+    processMemory,
+    collectGarbage,
+    allowGarbage,
+    ...limits,
+  })
   const recoveredLsn = storage.lastLsn
   storage.onFailed((error) => lifecycle.onStorageFailed(error))
   const endedRuns = endLastRun(storage)

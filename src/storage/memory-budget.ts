@@ -68,6 +68,7 @@ export interface MemoryBudgetOptions {
   readonly processMemory: (() => ProcessMemory) | null
   /** Forces a garbage collection, which may take a while. */
   readonly collectGarbage: (() => void) | null
+  readonly onSample?: (now: number, sample: ProcessMemory) => void
 }
 
 export class MemoryBudget {
@@ -199,6 +200,7 @@ export class MemoryBudget {
     this.#sample = sample
     this.#dataThen = data
     this.#sampledAt = now
+    this.#options.onSample?.(now, sample)
   }
 
   get metrics(): MemoryMetrics {

@@ -30,6 +30,7 @@ import { newKeys } from './file-header.ts'
 import { HintStore } from './hint-store.ts'
 import { INDEX_BYTES_PER_KEY } from './index-page.ts'
 import { WriteAheadLog } from './wal.ts'
+import { GarbageAllowance } from './garbage-allowance.ts'
 import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
 import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
@@ -68,6 +69,8 @@ export interface StorageOptions extends Partial<ValueLimits> {
   readonly processMemory?: (() => ProcessMemory) | undefined
   /** Forces a garbage collection. */
   readonly collectGarbage?: (() => void) | undefined
+  /** Sets how much garbage may gather between major collections. */
+  readonly allowGarbage?: ((bytes: number, heapBytes: number) => void) | undefined
 }
 
 export type RecordListener = (
@@ -624,11 +627,14 @@ export function tryToStore(change: () => void): boolean {
 const NO_WAL = { pendingBytes: 0, isOutOfSpace: false }
 
 function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState): MemoryBudget {
-  const { bytesMax, clock, logger, processMemory = null, collectGarbage = null } = options
+  const { bytesMax, clock, logger, processMemory = null, collectGarbage = null, allowGarbage } = options
   // With process sampling, everything outside the memtable is overhead, including hints. Without it, live data and
   // hints are counted.
   const dataBytes = processMemory ? (): number => memtable.memoryBytes : (): number => memtable.totalBytes + hints.bytes
-  const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collectGarbage })
+  const allowance = new GarbageAllowance(bytesMax)
+  const onSample = (now: number, { resident, heap }: ProcessMemory): void =>
+    allowGarbage?.(allowance.next(now, memtable.tailBytesStored, resident), heap)
+  const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collectGarbage, onSample })
   budget.isFullAt(clock.monotonic())
   if (budget.isTooSmall)
     logger.warn(

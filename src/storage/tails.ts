@@ -13,6 +13,7 @@ export class Tails {
   readonly #byBits: number[] = []
   #bytes = 0
   #memoryBytes = 0
+  #addedBytes = 0
 
   /** The total length of all tails. */
   get bytes(): number {
@@ -22,6 +23,11 @@ export class Tails {
   /** The total size of the buffers that back them. */
   get memoryBytes(): number {
     return this.#memoryBytes
+  }
+
+  /** The total length of all tails that have ever been added. */
+  get addedBytes(): number {
+    return this.#addedBytes
   }
 
   /** A power of two that no tail exceeds. */
@@ -37,6 +43,7 @@ export class Tails {
     const number = this.#free.pop() ?? this.#tails.length
     this.#tails[number] = kept
     this.#bytes += kept.length
+    this.#addedBytes += kept.length
     this.#memoryBytes += kept.buffer.byteLength
     this.#count(kept, 1)
     return number
