@@ -29,6 +29,8 @@ const SYNCED_WRITES = process.platform === 'linux' ? constants.O_DSYNC : 0
  * blocks has no metadata to sync, which halves its CPU time and its latency.
  */
 const SPACE_AHEAD = Buffer.alloc(256 << 10)
+/** A larger append preallocates nothing, because the next one of its size would not fit into the zeros. */
+const PREALLOCATING_BYTES_MAX = SPACE_AHEAD.length
 
 const FLAGS: Readonly<Record<OpenMode, number>> = {
   existing: constants.O_RDWR,
@@ -193,8 +195,8 @@ class RealFile implements DiskFile {
       try {
         const gathered = gather(chunks, length)
         // Do not preallocate on the first append: recovery treats a segment longer than its header as in use.
-        if (this.#preallocates && position > 0 && position + length > this.#end)
-          await this.#writeWithSpace(gathered, position)
+        const mayPreallocate = this.#preallocates && position > 0 && length <= PREALLOCATING_BYTES_MAX
+        if (mayPreallocate && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
         if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()
       } catch (error) {

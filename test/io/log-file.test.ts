@@ -27,6 +27,21 @@ test('an open segment ends in zeros from its second append on, and closing remov
   await rm(path, { recursive: true })
 })
 
+test('a large append preallocates nothing, and the next small one does', async () => {
+  const path = await mkdtemp(join(tmpdir(), 'quorate-log-'))
+  const disk = await FileDisk.open(path)
+  const log = await disk.open('log', 'create-log')
+  const zerosAhead = async (): Promise<number> => (await readFile(join(path, 'log'))).length - log.size
+  await log.append([bytes('header ')])
+  await log.append([Buffer.alloc(300_000, 1)])
+  expect(await zerosAhead()).toBe(0)
+  await log.append([bytes('small')])
+  expect(await zerosAhead()).toBeGreaterThan(100_000)
+  await log.close()
+  await disk.close()
+  await rm(path, { recursive: true })
+})
+
 // The root of a volume has a lost+found directory.
 test('list ignores subdirectories', async () => {
   const path = await mkdtemp(join(tmpdir(), 'quorate-log-'))
