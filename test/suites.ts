@@ -11,7 +11,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
   'test/bench/requests.test.ts',
   'test/examples.test.ts',
-  'test/resp/{clients,cluster,collections,differential,first-use,libraries,scripts,security,several-keys,small-heap}.test.ts',
+  'test/resp/{clients,cluster,collections,differential,first-use,large-values,libraries,scripts,security,several-keys,small-heap}.test.ts',
   'test/deploy/{image,monitoring,nginx}.test.ts',
   'test/console/{cluster,data,editor,processes}.test.ts',
   'test/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',

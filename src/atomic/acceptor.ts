@@ -83,7 +83,7 @@ export class Acceptor {
       isGranted = mayPromise(this.#stateOf(id, held), ballot) && !(purpose === 'sweep' && this.proposing.has(id))
       if (isGranted) lsn = Math.max(lsn, this.#promise(id, ballot))
     }
-    const register = isGranted && held.register && held.ballot !== known ? Buffer.from(held.register) : null
+    const register = isGranted && held.register && held.ballot !== known ? this.held(request).register : null
     const { highest } = ballots.promises
     return this.#onceSynced(
       lsn,

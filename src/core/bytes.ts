@@ -34,6 +34,13 @@ export class Split {
 /** From this size on, the last field of an encoding may be referenced in place instead of copied. */
 export const TAIL_BYTES_MIN: number = 64 << 10
 
+const NO_HEAD: Buffer = Buffer.alloc(0)
+
+/** Wraps large bytes, so that an encoder refers to them in place. They must never change. */
+export function inPlace(bytes: Uint8Array): Uint8Array | Split {
+  return bytes.length < TAIL_BYTES_MIN ? bytes : new Split(NO_HEAD, bytes)
+}
+
 /** Orders text as its UTF-8 bytes. JavaScript's own comparison puts surrogate pairs below U+E000 to U+FFFF. */
 export function compareUtf8(a: string, b: string): number {
   for (let at = 0; at < a.length && at < b.length; at++)

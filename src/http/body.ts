@@ -2,11 +2,9 @@
 // at a time would take a hundred times its size, and it cannot stop when the body budget runs out.
 
 import type { IncomingMessage } from 'node:http'
+import { ByteCollector } from '../core/byte-collector.ts'
 import { bodyTooLarge, bodyBudgetExhausted } from './failures.ts'
 import { Refusal } from './problems.ts'
-
-/** The buffer is at most this many times what has arrived, so announcing a length allocates nothing. */
-const GROWTH_FACTOR = 4
 
 export const EMPTY_BODY: Buffer = Buffer.alloc(0)
 
@@ -29,28 +27,19 @@ export function readBody(
     if (capacity > bytesMax) return done(bodyTooLarge(bytesMax))
     if (reserve?.(capacity) === false) return done(bodyBudgetExhausted())
   }
-  let buffer = EMPTY_BODY
-  let length = 0
+  const body = new ByteCollector()
   const refuse = (refusal: Refusal): void => {
     request.off('data', onData).off('end', onEnd)
     done(refusal)
   }
   const onData = (chunk: Buffer): void => {
-    const needed = length + chunk.length
-    if (needed > capacity) return refuse(isChunked ? bodyTooLarge(bytesMax) : wrongLength())
+    if (body.length + chunk.length > capacity) return refuse(isChunked ? bodyTooLarge(bytesMax) : wrongLength())
     if (isChunked && reserve?.(chunk.length) === false) return refuse(bodyBudgetExhausted())
-    if (needed > buffer.length) {
-      const larger = Buffer.allocUnsafe(Math.min(capacity, GROWTH_FACTOR * needed))
-      if (length > 0) buffer.copy(larger, 0, 0, length)
-      buffer = larger
-    }
-    buffer.set(chunk, length)
-    length = needed
+    body.add(chunk, capacity)
   }
   const onEnd = (): void => {
-    if (!isChunked && length < capacity) return done(wrongLength())
-    // The copy keeps a stored value from holding on to spare capacity.
-    done(null, length === buffer.length ? buffer : Buffer.from(buffer.subarray(0, length)))
+    if (!isChunked && body.length < capacity) return done(wrongLength())
+    done(null, body.take())
   }
   request.on('data', onData).on('end', onEnd)
 }

@@ -64,11 +64,14 @@ export class SocketConnection implements Connection {
     return this.encryption === 'encrypted' ? this.#records : 0
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(bytes: Uint8Array, hasMore: boolean = false): boolean {
     if (this.#closed || this.#socket.destroyed) return false
     this.#records += Math.ceil(bytes.length / RECORD_BYTES)
-    this.#socket.write(bytes)
-    if (this.#socket.writableLength > HIGH_WATER_BYTES) this.#full = true
+    const socket = this.#socket
+    if (hasMore && socket.writableCorked === 0) socket.cork()
+    socket.write(bytes)
+    if (!hasMore || this.#full || socket.writableLength > HIGH_WATER_BYTES) socket.uncork()
+    if (socket.writableLength > HIGH_WATER_BYTES) this.#full = true
     return !this.#full
   }
 

@@ -94,7 +94,7 @@ export class Outbox {
     this.#scheduled = false
     if (!this.#full && this.#large.length > 0 && this.#passedBytes >= PASSED_PARTS * this.#partBytes) this.#sendPart()
     this.#flushSmall()
-    while (!this.#full && this.#large.length > 0) this.#sendPart()
+    while (!this.#full && this.#large.length > 0) this.#sendPart(true)
   }
 
   /** Hands everything to the connection, even if it is full, so that the next frame is sent after all of it. */
@@ -115,7 +115,8 @@ export class Outbox {
     this.#flushSoon()
   }
 
-  #sendPart(): void {
+  /** `continues`: the caller goes on with the next part, if there is one and the connection is not full. */
+  #sendPart(continues: boolean = false): void {
     const large = this.#large[0] as Large
     this.#passedBytes = 0
     const prefix = Buffer.allocUnsafe(large.begun ? LENGTH_BYTES : 2 * LENGTH_BYTES)
@@ -135,7 +136,11 @@ export class Outbox {
     large.begun = true
     if (large.chunks.length === 0) this.#large.shift()
     this.#largeBytes -= bytes
-    for (const piece of [prefix, ...part]) this.#full = !this.#connection.write(piece)
+    const pieces = [prefix, ...part]
+    for (const [index, piece] of pieces.entries()) {
+      const hasMore = index < pieces.length - 1 || (continues && this.#large.length > 0)
+      this.#full = !this.#connection.write(piece, hasMore)
+    }
   }
 
   #flushSmall(): void {

@@ -10,9 +10,11 @@ export interface Connection {
   readonly records?: number
   /**
    * Queues bytes, in order. Returns false when more than the high-water mark is queued; then wait for `onDrain`.
-   * Ignored after close.
+   * Ignored after close. The bytes must not change afterwards.
+   *
+   * `hasMore` promises another write in the same turn unless this one returns false, so that both can share a system call.
    */
-  write(bytes: Uint8Array): boolean
+  write(bytes: Uint8Array, hasMore?: boolean): boolean
   /** Bytes queued locally and not yet handed to the wire. */
   readonly pendingBytes: number
   /** Closes the connection immediately. `onClose` also runs, once, on this side. */

@@ -4,6 +4,7 @@ import { type Lock, LOCK_ACTIONS, type Locking } from '../core/atomic/lock.ts'
 import { BALLOT_MAX } from '../core/atomic/paxos.ts'
 import { decodeLock, encodeLock } from '../core/atomic/register.ts'
 import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } from '../core/atomic/steps.ts'
+import { inPlace } from '../core/bytes.ts'
 import type { Content, IdempotencyToken } from '../core/causality/version.ts'
 import type {
   AcceptReply,
@@ -84,7 +85,8 @@ export const PREPARE: Formats<PrepareRequest, PrepareReply> = {
     },
   },
   reply: {
-    pack: (reply, to) => to.push(reply.isGranted, reply.highest, reply.ballot, reply.isVote, reply.register),
+    pack: (reply, to) =>
+      to.push(reply.isGranted, reply.highest, reply.ballot, reply.isVote, reply.register && inPlace(reply.register)),
     parse(fields, at) {
       exactly(fields, at + 5)
       return {
@@ -103,7 +105,8 @@ export const ACCEPT: Formats<AcceptRequest, AcceptReply> = {
   request: {
     pack(accept, to) {
       packAddress(accept, to)
-      to.push(accept.ballot, accept.after, accept.actor, accept.counter, accept.addsData, accept.register)
+      to.push(accept.ballot, accept.after, accept.actor, accept.counter, accept.addsData)
+      to.push(accept.register && inPlace(accept.register))
     },
     parse(fields, at) {
       exactly(fields, at + 11)
@@ -262,7 +265,7 @@ function stepResult(list: Fields, at: number): StepResult {
 
 function packContent(content: Content | null): Fields | null {
   if (content === null) return null
-  const fields = [content.contentType, checked(content.meta, pair), content.bytes]
+  const fields = [content.contentType, checked(content.meta, pair), inPlace(content.bytes)]
   text(fields, 0, TEXT_BYTES_MAX)
   return fields
 }

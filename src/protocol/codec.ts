@@ -70,7 +70,7 @@ const unpackr = new Unpackr({ useRecords: false })
  */
 export function packFrame(frame: Frame): Buffer | Uint8Array[] {
   const fields = frameFields(frame)
-  if (fields.some(isSplit)) return packAround(fields)
+  if (hasSplit(fields)) return packAround(fields)
   const bytes = packr.pack(fields, RESET_BUFFER_MODE)
   // Each item takes at least a byte, so a smaller frame cannot have too many.
   if (bytes.length > ELEMENTS_MAX) assertBounded(bytes)
@@ -82,23 +82,49 @@ export function encodeFrame(frame: Frame): Buffer {
   return Buffer.concat([packFrame(frame)].flat())
 }
 
-function isSplit(field: unknown): field is Split {
-  return field instanceof Split
+/** Whether there is a `Split` at any depth. */
+function hasSplit(fields: Fields): boolean {
+  for (let at = 0; at < fields.length; at++) {
+    const field = fields[at]
+    if (typeof field !== 'object') continue
+    if (Array.isArray(field) ? hasSplit(field) : field instanceof Split) return true
+  }
+  return false
 }
 
-/** Packs the fields one by one, behind MessagePack's "array 16" header. A `Split` gets a "bin 32" header. */
+/** MessagePack's tags. */
+const BIN_32 = 0xc6
+const ARRAY_16 = 0xdc
+const ARRAY_32 = 0xdd
+
+/** Packs everything but the tails of the `Split`s, which become pieces of their own. */
 function packAround(fields: Fields): Uint8Array[] {
+  if (countElements(fields) > ELEMENTS_MAX)
+    throw new QuorateError('protocol', 'malformed frame: array exceeds its bounds')
   const pieces: Uint8Array[] = []
-  let small: Uint8Array[] = [Buffer.of(0xdc, 0, fields.length)]
-  for (const field of fields) {
-    if (isSplit(field)) {
-      const header = Buffer.of(0xc6, 0, 0, 0, 0)
-      header.writeUInt32BE(field.length, 1)
-      pieces.push(Buffer.concat([...small, header, field.head]), field.tail)
+  let small: Uint8Array[] = []
+  const add = (field: unknown): void => {
+    if (field instanceof Split) {
+      pieces.push(Buffer.concat([...small, headerOf(BIN_32, field.length, 4), field.head]), field.tail)
       small = []
+    } else if (Array.isArray(field) && hasSplit(field)) {
+      small.push(field.length > 0xffff ? headerOf(ARRAY_32, field.length, 4) : headerOf(ARRAY_16, field.length, 2))
+      for (const element of field) add(element)
     } else small.push(packr.pack(field))
   }
+  add(fields)
   return [...pieces, Buffer.concat(small)]
+}
+
+function headerOf(tag: number, length: number, lengthBytes: number): Buffer {
+  const header = Buffer.allocUnsafe(1 + lengthBytes)
+  header[0] = tag
+  header.writeUIntBE(length, 1, lengthBytes)
+  return header
+}
+
+function countElements(fields: Fields): number {
+  return fields.reduce<number>((sum, field) => sum + 1 + (Array.isArray(field) ? countElements(field) : 0), 0)
 }
 
 /** Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else. */

@@ -23,7 +23,8 @@ import {
 import { evictionOf, overBudget } from './oversized.ts'
 import { ForeignProtocol, type Parsed, Parser, ProtocolError } from './parser.ts'
 import { type Plain, plainOf, planOf } from './plain-commands.ts'
-import { bulkBytes, encodeReply, type Protocol, type Reply, ReplyError, writeBulk } from './reply.ts'
+import { encodeReply, type Protocol, type Reply, ReplyError } from './reply.ts'
+import { type Outgoing, sizeOf, writeReplies } from './reply-writer.ts'
 import { type Action, nameOf, Session } from './session.ts'
 import { slices } from './time-slices.ts'
 
@@ -38,7 +39,7 @@ export interface ConnectionHooks {
 }
 
 /** A command, and the place of its reply in the output. */
-interface Slot {
+interface Slot extends Outgoing {
   /** Empty if the input is not a command. */
   readonly command: string
   readonly operations: number
@@ -48,9 +49,6 @@ interface Slot {
   bytes: number
   readonly reservedBytes: number
   wordCount: number
-  /** Null until it has ended. With `isValue`, the bytes are written as a bulk string. */
-  reply: Uint8Array | null
-  isValue: boolean
 }
 
 /** Closing a socket with unread input resets it and may lose replies, so the client gets this long to close. */
@@ -401,10 +399,9 @@ export class Connection implements Caller, QueuedReader {
     if (end === 0 || this.#slots.length === 0) return false
     const ready = this.#slots.splice(0, end < 0 ? this.#slots.length : end)
     for (const { operations } of ready) this.#window -= operations
-    const output = outputOf(ready)
     this.#bytes += WRITE_OVERHEAD_BYTES
-    const charged = output.length + WRITE_OVERHEAD_BYTES
-    this.#socket.write(output, () => {
+    const charged = ready.reduce((sum, slot) => sum + sizeOf(slot), WRITE_OVERHEAD_BYTES)
+    writeReplies(this.#socket, ready, () => {
       this.#bytes -= charged
       this.#unsentBytes -= charged - WRITE_OVERHEAD_BYTES
       const isIdle = this.#state === 'open' && this.#waiting === null && !this.#parser.hasUnreadInput
@@ -431,21 +428,4 @@ function waitingSizeOf(
   if (waiting === null) return null
   if ('words' in waiting) return { bytes: waiting.bytes, wordCount: waiting.words.length }
   return 'job' in waiting ? waiting : null
-}
-
-function sizeOf({ reply, isValue }: Slot): number {
-  const { length } = reply as Uint8Array
-  return isValue ? bulkBytes(length) : length
-}
-
-function outputOf(slots: readonly Slot[]): Uint8Array {
-  const [first] = slots as [Slot]
-  if (slots.length === 1 && !first.isValue) return first.reply as Uint8Array
-  const output = Buffer.allocUnsafe(slots.reduce((sum, slot) => sum + sizeOf(slot), 0))
-  let at = 0
-  for (const { reply, isValue } of slots as (Slot & { reply: Uint8Array })[]) {
-    if (!isValue) output.set(reply, at)
-    at = isValue ? writeBulk(output, at, reply) : at + reply.length
-  }
-  return output
 }

@@ -4,6 +4,7 @@
 // arrived and never with an announced length. A command that is well-formed but too large is skipped, so the connection
 // stays usable.
 
+import { ByteCollector } from '../core/byte-collector.ts'
 import { KEY_BYTES_MAX } from '../service/limits.ts'
 import { splitInline } from './inline.ts'
 import {
@@ -46,8 +47,7 @@ export class Parser {
   #chunk = NOTHING
   #at = 0
   /** The start of a line or bulk string that continues in a later chunk. */
-  #partial = NOTHING
-  #partialBytes = 0
+  readonly #partial = new ByteCollector()
   #words: Buffer[] = []
   #wordBytes = 0
   #wordsLeft = 0
@@ -63,7 +63,7 @@ export class Parser {
   }
 
   get heldBytes(): number {
-    return this.#chunk.length + this.#partial.length + this.#wordBytes
+    return this.#chunk.length + this.#partial.heldBytes + this.#wordBytes
   }
 
   get heldWords(): number {
@@ -80,7 +80,7 @@ export class Parser {
   }
 
   get isInsideCommand(): boolean {
-    return this.#wordsLeft > 0 || this.#partialBytes > 0
+    return this.#wordsLeft > 0 || this.#partial.length > 0
   }
 
   push(chunk: Buffer): void {
@@ -204,47 +204,29 @@ export class Parser {
     this.#at += piece.length
     this.#bulkLeft = left - piece.length
     if (!this.#keepsBulk) return
-    this.#keep(piece, this.#partialBytes + left)
-    if (this.#bulkLeft === 0) this.#addWord(this.#takePartial())
+    this.#partial.add(piece, this.#partial.length + left)
+    if (this.#bulkLeft === 0) this.#addWord(this.#partial.take())
   }
 
   /** Without its line break. */
   #readLine(): Buffer | null {
-    if (this.#isFirstLine && this.#partialBytes === 0 && this.#chunk[this.#at] === TLS_HANDSHAKE)
+    if (this.#isFirstLine && this.#partial.length === 0 && this.#chunk[this.#at] === TLS_HANDSHAKE)
       throw new ForeignProtocol('TLS')
     const end = this.#chunk.indexOf(LF, this.#at)
     let line = this.#chunk.subarray(this.#at, end < 0 ? undefined : end)
     this.#at += line.length + (end < 0 ? 0 : 1)
-    if (this.#partialBytes + line.length > LINE_BYTES_MAX) {
-      const first = this.#partialBytes > 0 ? this.#partial[0] : line[0]
+    if (this.#partial.length + line.length > LINE_BYTES_MAX) {
+      const first = this.#partial.length > 0 ? this.#partial.firstByte : line[0]
       const kind =
         this.#wordsLeft > 0 ? 'bulk count string' : first === ASTERISK ? 'mbulk count string' : 'inline request'
       throw new ProtocolError(`too big ${kind}`)
     }
-    if (end < 0 || this.#partialBytes > 0) {
-      this.#keep(line, LINE_BYTES_MAX)
+    if (end < 0 || this.#partial.length > 0) {
+      this.#partial.add(line, LINE_BYTES_MAX)
       if (end < 0) return null
-      line = this.#takePartial()
+      line = this.#partial.take()
     }
     return line[line.length - 1] === CR ? line.subarray(0, -1) : line
-  }
-
-  #keep(piece: Buffer, capacityMax: number): void {
-    const needed = this.#partialBytes + piece.length
-    if (needed > this.#partial.length) {
-      const grown = Buffer.allocUnsafe(Math.min(capacityMax, 2 * needed))
-      this.#partial.copy(grown, 0, 0, this.#partialBytes)
-      this.#partial = grown
-    }
-    this.#partial.set(piece, this.#partialBytes)
-    this.#partialBytes = needed
-  }
-
-  #takePartial(): Buffer {
-    const whole = this.#partial.subarray(0, this.#partialBytes)
-    this.#partial = NOTHING
-    this.#partialBytes = 0
-    return whole
   }
 
   #addWord(word: Buffer): void {

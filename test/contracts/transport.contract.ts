@@ -109,6 +109,17 @@ export function transportContract(name: string, subject: () => TransportSubject)
       expect(far.received().toString()).toBe('goodbye')
     })
 
+    check('writes that promise more arrive in order, also if back-pressure ends them', async (near, far, world) => {
+      near.connection.write(Buffer.from('a'), true)
+      near.connection.write(Buffer.from('b'))
+      await world.until(() => far.received().length === 2)
+      expect(far.received().toString()).toBe('ab')
+      const chunk = Buffer.alloc(256 * 1024, 'x')
+      let written = 2 + chunk.length
+      while (near.connection.write(chunk, true)) written += chunk.length
+      await world.until(() => far.received().length === written && near.drains() === 1)
+    })
+
     check('a paused reader applies back-pressure to the writer and loses nothing', async (near, far, world) => {
       far.connection.pause()
       const chunk = Buffer.alloc(256 * 1024, 'x')
