@@ -551,6 +551,18 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('repair/anti-entropy.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +=')],
   },
   {
+    name: 'bulk-fill-overwrites-writes',
+    guarantee: 'G1, G4',
+    needs: fault('wipe'),
+    edits: [
+      edit(
+        'replica/replica.ts',
+        'if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => clock.has(dot))) return false',
+        '',
+      ),
+    ],
+  },
+  {
     name: 'failed-sync-retried',
     guarantee: 'G1',
     needs: fault('failed-sync'),

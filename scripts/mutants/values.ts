@@ -47,7 +47,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     needs: fault('value-rot'),
     edits: [
       edit(
-        'repair/sync-service.ts',
+        'repair/sync-page.ts',
         'encodeKeyState({ ...held, versions })',
         'encodeKeyState({ ...held, versions: versions.filter((one) => !isReferenced(one)) })',
       ),

@@ -27,16 +27,12 @@ export interface ScenarioOptions {
 
 export type Scenario = (options: ScenarioOptions) => Promise<void>
 
-/**
- * Starts a cluster, by default of five nodes. On a saturated machine a node pauses after it syncs each partition, so
- * the short form and scenarios with dozens of membership changes have few partitions.
- */
+/** Starts a cluster, by default of five nodes. The short form has few partitions, so that its light load fills them. */
 export async function startNodes(
   { short, printStatus }: ScenarioOptions,
-  { partitions, ...options }: ClusterOptions & { readonly partitions?: number } = {},
+  options: ClusterOptions = {},
 ): Promise<Cluster> {
-  const count = short ? 32 : partitions
-  const args = ['--log-level', 'warn', ...(count ? ['--partitions', String(count)] : []), ...(options.args ?? [])]
+  const args = ['--log-level', 'warn', ...(short ? ['--partitions', '32'] : []), ...(options.args ?? [])]
   const cluster = await Cluster.start({ ...options, args })
   printStatus(`the cluster is ready; data and logs in ${cluster.folder}`)
   return cluster

@@ -10,7 +10,7 @@ import { costFor } from './measured.ts'
 import type { CapacityPlan, CapacityQuery } from './plan.ts'
 import { ringMembersOf } from './safety.ts'
 
-/** A range in seconds, from an idle machine to one so busy that repair is always throttled to the limit. */
+/** A range in seconds, from a light load, beside which repair never pauses, to one that leaves it only its minimum. */
 export interface Span {
   readonly calm: number
   readonly busy: number
@@ -45,16 +45,14 @@ export interface NodeLoss {
 /** The overhead that `/v1/hints` counts per hint, in addition to key and value. */
 const HINT_HEAD_BYTES = 100
 /**
- * The repair throttle. While clients are active, repair pauses after each batch of pages for `restShare` times as long
- * as the batch took. On a busy machine it pauses longer, but at most `restSecondsMax` per batch. These values mirror
- * `repair/throttle.ts`, which this module may not import; a test keeps them equal.
+ * How repair paces itself. It gets at least `shareMin` of a node's time, and counts `requestSeconds` for each request.
+ * These values mirror those of `repair`, which this module may not import; a test keeps them equal.
  */
-export const REPAIR_RATES = { pageBytes: 262_144, pagesAtOnce: 3, restShare: 3, restSecondsMax: 0.3 }
+export const REPAIR_RATES = { pageBytes: 262_144, pagesAtOnce: 3, shareMin: 0.0625, requestSeconds: 0.0005 }
+/** What a page waits for the network and for the disks of both nodes, within one data center. */
+const PAGE_WAIT_SECONDS = 0.006
 
-export function lossOfOne(
-  { fleet, demand, load, limits, cache, diskValues }: CapacityPlan,
-  query: CapacityQuery,
-): NodeLoss {
+export function lossOfOne({ fleet, demand, limits, cache, diskValues }: CapacityPlan, query: CapacityQuery): NodeLoss {
   const { costModel, isDurable, safety } = query
   const { itemBytes } = demand
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
@@ -66,15 +64,14 @@ export function lossOfOne(
   const copies = Math.min(fleet.copies, fleet.nodes)
   const fillSeconds = (part: number): Span => {
     const items = part * stored
-    // Even between its pauses, repair shares the CPU and the network with client requests.
-    const work = Math.max(
-      (items * costFor(costModel.rebuild, itemBytes)) / Math.max(0.1, 1 - load.cores),
-      (items * itemBytes) / limits.networkBytesPerSecond,
-    )
-    // The node queries every other primary replica of each partition, but only one of them sends the data.
-    const pages = (items * itemBytes) / REPAIR_RATES.pageBytes + part * PARTITIONS * (copies - 1)
-    const restMost = (pages / REPAIR_RATES.pagesAtOnce) * REPAIR_RATES.restSecondsMax
-    return { calm: work + Math.min(REPAIR_RATES.restShare * work, restMost), busy: work + restMost }
+    const bytes = items * itemBytes
+    // One primary replica sends each partition, and its last page is not full.
+    const pages = bytes / REPAIR_RATES.pageBytes + part * PARTITIONS
+    const cpuSeconds = items * costFor(costModel.rebuild, itemBytes) + pages * REPAIR_RATES.requestSeconds
+    const waitSeconds = (pages * PAGE_WAIT_SECONDS) / REPAIR_RATES.pagesAtOnce
+    const secondsAt = (share: number): number =>
+      Math.max(cpuSeconds / share + waitSeconds, bytes / limits.networkBytesPerSecond)
+    return { calm: secondsAt(1), busy: secondsAt(REPAIR_RATES.shareMin) }
   }
   const hintBytes = itemBytes + HINT_HEAD_BYTES
   const hintBudget = diskValues

@@ -8,7 +8,7 @@ import { counted, escapeText } from '../command/text.ts'
 import { departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
 import { ChangeObserver, type ObserverOptions } from './change-observer.ts'
 import { printStatus, warn } from './command-io.ts'
-import { formatSize } from './display.ts'
+import { formatAge, formatSize } from './display.ts'
 import { startProgress } from './progress.ts'
 
 const POLL_MS = 500
@@ -81,10 +81,11 @@ function stateOf(transfers: JsonObject): {
     open += of('open')
     done += of('done')
     leaving += of('leaving')
-    if (of('open') > 0)
-      bootstrapping.push(
-        `${textAt(one, 'node')} ${of('done')}/${counted(of('done') + of('open'), 'partition')}, ${formatSize(of('bytes'))}`,
-      )
+    if (of('open') > 0) {
+      const partitions = `${of('done')}/${counted(of('done') + of('open'), 'partition')}`
+      const pace = paceInWords(jsonObject(jsonObject(progress).get('pace')))
+      bootstrapping.push(`${textAt(one, 'node')} ${partitions}, ${formatSize(of('bytes'))}${pace}`)
+    }
   }
   const isInProgress = change !== null && change !== undefined
   const text =
@@ -99,4 +100,13 @@ function stateOf(transfers: JsonObject): {
             : 'dropping the replicas that have moved'
   const fraction = open + done === 0 ? null : done / (open + done)
   return { fraction, text, isOver: !isInProgress && awaited.length + silent.length + open + leaving === 0 }
+}
+
+/** Empty while nothing arrives, and for a member that does not report its pace. */
+function paceInWords(pace: JsonObject): string {
+  const bytesPerSecond = numberAt(pace, 'bytesPerSecond') ?? 0
+  if (bytesPerSecond === 0) return ''
+  const rate = ` at ${formatSize(bytesPerSecond)}/s`
+  const secondsLeft = numberAt(pace, 'secondsLeft') ?? null
+  return secondsLeft === null ? rate : `${rate}, about ${formatAge(1000 * secondsLeft)} left`
 }

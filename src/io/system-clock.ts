@@ -15,6 +15,10 @@ export class SystemClock implements Clock {
     return performance.now()
   }
 
+  idleMs(): number {
+    return performance.nodeTiming.idleTime
+  }
+
   after(delayMs: number, callback: () => void): Timer {
     const due = performance.now() + Math.max(0, delayMs)
     let handle: NodeJS.Timeout

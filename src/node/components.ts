@@ -23,9 +23,10 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleS
   const layers = { ...storage, ...control, ...data, ...repair }
   const vitals = (withRefused = false): VitalsReply => ownVitals(options, lifecycle, layers, withRefused)
   // A member answers even while it is not serving clients, so that the operator can see why.
-  control.requests.register('vitals', (_from, { withRefused }) =>
-    storage.clusterViewCache.current() === null ? control.requests.refuse('not-serving') : vitals(withRefused),
-  )
+  control.requests.register('vitals', (from, { withRefused }) => {
+    if (storage.clusterViewCache.current() === null) return control.requests.refuse('not-serving')
+    return { ...vitals(withRefused), progress: repair.repairScheduler.progressFor(from.name) }
+  })
   control.requests.register('sentinel', (from, announcement) => {
     options.onSentinel?.(from.name, announcement)
     return { type: 'sentinel' }

@@ -19,7 +19,9 @@ export async function progressOf(
 ): Promise<Progress | null> {
   if (member === clusterView().self) return repairScheduler.progress
   const reply = await poll(links, member, { type: 'progress' }, budgetMs)
-  return reply && { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
+  if (!reply) return null
+  const { type: _, ...progress } = reply
+  return progress
 }
 
 /** What this node and the reachable members cannot finish for lack of space or of a member. */

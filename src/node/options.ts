@@ -10,7 +10,6 @@ import type { Clock } from '../ports/clock.ts'
 import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 import type { Transport } from '../ports/transport.ts'
-import { OWN_SHARE_MAX } from '../repair/throttle.ts'
 import { DEFAULT_VALUE_LIMITS } from '../storage/value-store.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { Tracer } from '../telemetry/tracer.ts'
@@ -148,10 +147,5 @@ export const DEFAULT_REPAIR_OPTIONS = {
   antiEntropy: true,
   /** The fraction of reads (0..1) that ask all primary replicas. */
   readAllRate: 0.1,
-  /**
-   * If local work, as opposed to waiting, exceeds this fraction of sync time, partitions are synced one at a time under
-   * client load.
-   */
-  ownShareMax: OWN_SHARE_MAX,
 }
 export type RepairOptions = Readonly<typeof DEFAULT_REPAIR_OPTIONS>

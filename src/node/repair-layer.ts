@@ -74,7 +74,6 @@ export function buildRepairLayer(
     rebuildTracker,
     budgetMs,
     pageBytes: limits.syncBytesMax,
-    ownShareMax: options.repairOptions.ownShareMax,
     onBallotFloor: (ballot) => below.atomic.ballots.adoptFloor(ballot),
   })
   const logLimiter = new LogRateLimiter(() => clock.monotonic())
@@ -162,7 +161,7 @@ export function buildRepairLayer(
     storage,
     handoffBytesMax: limits.handoffBytesMax,
     ballotFor: (member) => (below.featureLevels.of(member) >= 1 ? below.atomic.ballots.promises.highest : 0),
-    progress: () => repairScheduler.progress,
+    progressFor: (member) => repairScheduler.progressFor(member),
   })
   below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))
   below.requests.register('repair-switches', (_from, request) => {

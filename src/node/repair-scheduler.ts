@@ -9,6 +9,7 @@ import { QuorateError } from '../errors.ts'
 import type { Traffic } from '../link/counters.ts'
 import { LogRateLimiter } from '../link/log-rate-limiter.ts'
 import { sleep } from '../ports/clock.ts'
+import { PACE_LEVEL } from '../protocol/vitals-messages.ts'
 import type { AntiEntropy } from '../repair/anti-entropy.ts'
 import type { ActorRetirement } from '../repair/actor-retirement.ts'
 import type { BucketSweeper } from '../repair/bucket-sweeper.ts'
@@ -69,6 +70,9 @@ const LOGGED_ERRORS_MAX = 8
  */
 const JOINING_NODES_BEATS = 4
 
+/** How often a node logs its progress while it receives partitions. */
+const PROGRESS_LOG_MS = 10_000
+
 const REPAIR_FRAMES = ['compare', 'exchange', 'tree'].flatMap((type) => [`request.${type}`, `reply.${type}`])
 
 /** The size of all anti-entropy frames, whichever node started the sync. */
@@ -86,6 +90,7 @@ export class RepairScheduler {
   #failures = 0
   /** When scheduling began. A member without a successful round counts as overdue from then. */
   #begunAt: number | null = null
+  #progressLoggedAt = 0
   #round: Promise<readonly string[]> | null = null
   /** Another member waits for the next regular round, which must therefore run even if anti-entropy is paused. */
   #isRoundAwaited = false
@@ -105,6 +110,7 @@ export class RepairScheduler {
       this.#deps
     const { timings, repairOptions } = options
     this.#begunAt = options.clock.monotonic()
+    this.#progressLoggedAt = this.#begunAt
     this.#deps.switches.onResumed((repair) => background.wake(repair === 'handoff' ? 'hints' : 'anti-entropy'))
     if (repairOptions.handoff) {
       background.every('hints', timings.hintIntervalMs, () => {
@@ -124,6 +130,7 @@ export class RepairScheduler {
     background.every('partition handoff', timings.heartbeatMs, (signal) => {
       this.#beginReclaiming()
       this.#deps.reports.reportIfDue()
+      this.#logProgressIfDue()
       for (const stall of this.stalls) if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
       return partitionHandoff.pass(signal)
     })
@@ -318,11 +325,40 @@ export class RepairScheduler {
   }
 
   get progress(): Progress {
-    const { bootstrap, rebuildTracker, partitionHandoff } = this.#deps
+    const { bootstrap, rebuildTracker, partitionHandoff, options } = this.#deps
     const { arrived, keys, bytes } = rebuildTracker.progress
     // The count is unknown until the first round, so report at least one while bootstrapping.
     const open = bootstrap.isActive ? Math.max(1, rebuildTracker.awaitedPartitions) : 0
-    return { open, done: arrived.size, keys, bytes, leaving: partitionHandoff.left }
+    const pace = open > 0 ? rebuildTracker.progress.pace(options.clock.monotonic(), open) : undefined
+    return { open, done: arrived.size, keys, bytes, leaving: partitionHandoff.left, ...(pace && { pace }) }
+  }
+
+  get packedKeys(): number {
+    return this.#deps.rebuildTracker.progress.packedKeys
+  }
+
+  /** The progress as this member can read it. */
+  progressFor(member: string): Progress {
+    const { progress } = this
+    if (this.#deps.featureLevels.of(member) >= PACE_LEVEL) return progress
+    const { pace: _, ...counts } = progress
+    return counts
+  }
+
+  #logProgressIfDue(): void {
+    const { bootstrap, rebuildTracker, options } = this.#deps
+    const now = options.clock.monotonic()
+    if (!bootstrap.isActive) {
+      this.#progressLoggedAt = now
+      return
+    }
+    rebuildTracker.progress.sample(now)
+    if (now - this.#progressLoggedAt < PROGRESS_LOG_MS) return
+    this.#progressLoggedAt = now
+    const { open, done, keys, bytes, pace } = this.progress
+    // A bootstrap that is held up has a warning of its own.
+    if (pace && pace.bytesPerSecond > 0)
+      options.logger.info({ open, done, keys, packedKeys: this.packedKeys, bytes, ...pace }, 'receiving partitions')
   }
 
   status(): RepairStatus {

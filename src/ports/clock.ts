@@ -17,6 +17,11 @@ export interface Clock {
   monotonic(): number
   /** Runs `callback` once, `delayMs` of monotonic time from now. */
   after(delayMs: number, callback: () => void): Timer
+  /**
+   * How long the event loop has waited with nothing to do, in total. A clock under which work takes no time, such as
+   * the simulator's, leaves it out.
+   */
+  idleMs?(): number
 }
 
 /** Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects. */

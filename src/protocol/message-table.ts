@@ -44,7 +44,7 @@ import {
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
 import { ABSENCE, CANCEL, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
-import { REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
+import { PACE, REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
 import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
 // A reason travels as its position in this list: append only.
@@ -156,6 +156,8 @@ const MESSAGES: Table = {
       bootstrapping: BOOLEAN,
       evicted: OPTIONAL_BINARY,
       floors: OPTIONAL_BINARY,
+      packed: OPTIONAL_BINARY,
+      load: optional(tuple({ percent: INTEGER })),
     },
   },
   tree: {
@@ -168,7 +170,7 @@ const MESSAGES: Table = {
   progress: {
     code: 11,
     request: {},
-    reply: { open: INTEGER, done: INTEGER, keys: AMOUNT, bytes: AMOUNT, leaving: INTEGER },
+    reply: { open: INTEGER, done: INTEGER, keys: AMOUNT, bytes: AMOUNT, leaving: INTEGER, pace: PACE },
   },
   probe: {
     code: 12,

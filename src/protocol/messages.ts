@@ -3,6 +3,7 @@
 // Invariant: the meaning of a message never changes; a new meaning needs a new type and a new protocol version.
 
 import type { KeyName, PartitionId } from '../core/ring/partition.ts'
+import type { Pace } from '../schemas/status.ts'
 import type {
   AcceptReply,
   AcceptRequest,
@@ -320,6 +321,10 @@ export interface SyncReply {
   readonly evicted?: Uint8Array
   /** From feature level 2 on: the sender's purge floors after it read the records (replica/purge-floors.ts). */
   readonly floors?: Uint8Array
+  /** From feature level 4 on, for a bootstrapping requester: further records (repair/packed-records.ts). */
+  readonly packed?: Uint8Array
+  /** From feature level 4 on: how much of the sender's time its clients take. */
+  readonly load?: { readonly percent: number }
 }
 
 export interface TreeReply {
@@ -343,6 +348,8 @@ export interface ProgressReply {
   readonly bytes: number
   /** Partitions that have moved elsewhere and are being removed from this node. */
   readonly leaving: number
+  /** From feature level 4 on, while partitions are open. */
+  readonly pace?: Pace
 }
 
 export interface PlacementsReply {

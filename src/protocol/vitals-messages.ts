@@ -1,9 +1,9 @@
 // The message with which a node collects the members' vital signs for `GET /v1/overview`. Feature level 1.
 // The field names of `Vitals` are sent as JSON unchanged, so they are public.
 
-import type { Progress, RefusedCommand, Vitals } from '../schemas/status.ts'
+import type { Pace, Progress, RefusedCommand, Vitals } from '../schemas/status.ts'
 import { NAME_BYTES_MAX } from './fields.ts'
-import { AMOUNT, BOOLEAN, type Layout, listOf, nullable, optional, textOf, tuple } from './layout.ts'
+import { AMOUNT, BOOLEAN, type Field, type Layout, listOf, nullable, optional, textOf, tuple } from './layout.ts'
 
 /** Explanations are cut to this many UTF-16 code units, each of which takes at most three bytes. */
 export const REASON_CHARS_MAX = 400
@@ -26,6 +26,12 @@ export interface VitalsReply {
 const NAME = textOf(NAME_BYTES_MAX, 1)
 const REASON = nullable(textOf(3 * REASON_CHARS_MAX))
 const USAGE = tuple<Vitals['memory']>({ usedBytes: AMOUNT, bytesMax: AMOUNT })
+
+/** From this feature level on, a member reads the pace in a report of progress. */
+export const PACE_LEVEL = 4
+export const PACE: Field<Pace | undefined> = optional(
+  tuple<Pace>({ keysPerSecond: AMOUNT, bytesPerSecond: AMOUNT, secondsLeft: nullable(AMOUNT) }),
+)
 
 export const VITALS: { readonly request: Layout<VitalsRequest>; readonly reply: Layout<VitalsReply> } = {
   request: { withRefused: optional(BOOLEAN) },
@@ -57,7 +63,7 @@ export const VITALS: { readonly request: Layout<VitalsRequest>; readonly reply: 
         latency: listOf(AMOUNT),
       }),
     }),
-    progress: tuple<Progress>({ open: AMOUNT, done: AMOUNT, keys: AMOUNT, bytes: AMOUNT, leaving: AMOUNT }),
+    progress: tuple<Progress>({ open: AMOUNT, done: AMOUNT, keys: AMOUNT, bytes: AMOUNT, leaving: AMOUNT, pace: PACE }),
     refused: optional(
       listOf(tuple<RefusedCommand>({ command: NAME, count: AMOUNT, reason: textOf(3 * REASON_CHARS_MAX) })),
     ),

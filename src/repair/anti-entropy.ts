@@ -23,8 +23,8 @@ import type { Peers } from '../link/peers.ts'
 import type { SyncReply, ReplyOf, Request } from '../protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { FinishedRound } from '../replica/resync-state.ts'
-import { bringsValue } from '../replica/write-limits.ts'
 import { EvictedWrites } from './evicted-writes.ts'
+import { DiskSkips, mergePage, type SyncInProgress } from './page-merge.ts'
 import { digestOf, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
@@ -37,11 +37,6 @@ export interface AntiEntropyDeps extends SyncServiceDeps {
   readonly budgetMs: number
   /** The size limit for the records in one page. It also bounds the peer's work per request. */
   readonly pageBytes: number
-  /**
-   * If local work, as opposed to waiting, exceeds this fraction of sync time, partitions are synced one at a time under
-   * client load.
-   */
-  readonly ownShareMax: number
   /** While this node bootstraps, receives a peer's highest ballot before any partition is synced with that peer. */
   readonly onBallotFloor?: (ballot: number) => void
 }
@@ -53,6 +48,15 @@ export interface RoundOutcome extends FinishedRound {
 
 /** A round on a full disk fetches records only to skip them, so the next one waits this many times its duration. */
 const FULL_PAUSE_RATIO = 4
+/** Each sync waits for the network and for both disks, and holds one page of records in memory. */
+const CONCURRENT_SYNCS = 3
+/** About what one request of a sync costs both nodes, apart from its records. */
+export const REQUEST_MS = 0.5
+/**
+ * Under a load of writes most partitions differ in every round, and only by writes that are in flight. Their syncs bring
+ * nothing, so they are charged more, and take a smaller share of a busy node than a rebuild does.
+ */
+const ROUTINE_SYNC_MS = 2.5
 
 export class AntiEntropy {
   readonly #deps: AntiEntropyDeps
@@ -68,22 +72,20 @@ export class AntiEntropy {
   readonly #syncedAt = new Map<string, number>()
   /** Whether the current round found a partition bootstrapping on either side. */
   #isPartial = false
-  /** The partitions in which the current round has skipped a record for lack of disk space. */
-  readonly #skipped = new Set<PartitionId>()
-  /** The first partition in which the current round has skipped a tombstone. No other may take space for tombstones. */
-  #firstShort: PartitionId | null = null
+  /** What the current round has skipped for lack of disk space. */
+  #skips = new DiskSkips()
   /** For each peer whose last round skipped records, the time until which a full disk postpones the next. */
   readonly #pausedUntil = new Map<string, number>()
 
   constructor(deps: AntiEntropyDeps) {
     this.#deps = deps
     this.#rebuildTracker = deps.rebuildTracker
-    this.#throttle = new RepairThrottle(deps, { ownShareMax: deps.ownShareMax })
+    this.#throttle = new RepairThrottle(deps)
   }
 
   /** Whether a member holds records that this node needs and has no disk space for. */
   get lacksSpace(): boolean {
-    return this.#skipped.size > 0 || this.#pausedUntil.keys().some((peer) => this.#deps.peers.reachable(peer))
+    return this.#skips.partitions.size > 0 || this.#pausedUntil.keys().some((peer) => this.#deps.peers.reachable(peer))
   }
 
   /** The monotonic time at which the last successful round with this peer began. */
@@ -98,12 +100,12 @@ export class AntiEntropy {
     const { syncDigest, membersDigest } = this.#clusterView()
     const startedAt = clock.monotonic()
     if (startedAt < (this.#pausedUntil.get(peer) ?? -Infinity) && storage.isFull) throw noSpaceError()
-    this.#skipped.clear()
-    this.#firstShort = null
+    this.#throttle.notePeerLoad(0)
+    this.#skips = new DiskSkips()
     this.#isPartial = bootstrap.isActive
     const partitions = await this.#differingWith(peer)
     const keysMerged = await this.#syncAll(peer, partitions)
-    if (this.#skipped.size > 0) {
+    if (this.#skips.partitions.size > 0) {
       this.#pausedUntil.set(peer, clock.monotonic() + FULL_PAUSE_RATIO * (clock.monotonic() - startedAt))
       throw noSpaceError()
     }
@@ -194,22 +196,15 @@ export class AntiEntropy {
       .sort((a, b) => a - b)
   }
 
-  /**
-   * Syncs the partitions with the concurrency that the throttle allows. After a failure, rejects once all running syncs
-   * have ended.
-   */
+  /** Syncs the partitions, a few at a time. After a failure, rejects once all running syncs have ended. */
   async #syncAll(peer: string, partitions: readonly PartitionId[]): Promise<number> {
-    this.#throttle.begin()
     let merged = 0
     const left = [...partitions].reverse()
-    let isOutdated = false
-    const worker = async (atOnce: number): Promise<void> => {
+    const worker = async (): Promise<void> => {
       try {
         for (let partition = left.pop(); partition !== undefined; partition = left.pop()) {
           const count = await this.#sync(peer, partition)
           merged += count
-          isOutdated ||= this.#throttle.atOnce !== atOnce
-          if (isOutdated) return
         }
       } catch (error) {
         // Only the first worker's error reaches the caller.
@@ -219,13 +214,9 @@ export class AntiEntropy {
         throw error
       }
     }
-    do {
-      isOutdated = false
-      const atOnce = this.#throttle.grant()
-      const ends = await Promise.allSettled(left.slice(0, atOnce).map(() => worker(atOnce)))
-      const failed = ends.find((end) => end.status === 'rejected')
-      if (failed) throw failed.reason
-    } while (left.length > 0)
+    const ends = await Promise.allSettled(Array.from({ length: CONCURRENT_SYNCS }, worker))
+    const failed = ends.find((end) => end.status === 'rejected')
+    if (failed) throw failed.reason
     return merged
   }
 
@@ -234,6 +225,7 @@ export class AntiEntropy {
     const { replica, storage, reported } = this.#deps
     const bootstrapping = replica.isBootstrapping(partition)
     const copyId = this.#deps.bootstrap.copyIdOf(partition)
+    if (!bootstrapping) this.#throttle.charge(ROUTINE_SYNC_MS)
     const mine = await replica.syncedClock(partition)
     const startedAtMs = this.#deps.clock.now()
     const first = await this.#page(peer, partition, mine, null, null)
@@ -244,7 +236,7 @@ export class AntiEntropy {
       // Take the peer's records even if complete replicas exist, because it may hold the only copy of a write that it
       // accepted while bootstrapping. The peer counts as synced only after that.
       const taken = await this.#takeKeyStates(peer, partition, copyId, mine, first)
-      if (this.#skipped.has(partition)) return taken
+      if (this.#skips.partitions.has(partition)) return taken
       this.#rebuildTracker.note(peer, partition, 'bootstrapping')
       if (this.#rebuildTracker.noReplicaIsComplete(partition)) this.#rebuildTracker.note(peer, partition, 'taken')
       return taken
@@ -253,9 +245,9 @@ export class AntiEntropy {
     const evicted = new EvictedWrites(this.#deps, partition, () => this.#assertStillOwned(partition, copyId))
     let merged = 0
     for (let page = first; ; page = await this.#nextPage(peer, partition, mine, page.next, null)) {
-      merged += await this.#merge(partition, copyId, page, theirs)
-      if (this.#skipped.has(partition) && (page.next === null || storage.memtable.count(partition) === 0)) return merged
-      evicted.notePage(page)
+      merged += await this.#merge(partition, copyId, page, { clock: theirs, evicted })
+      if (this.#skips.partitions.has(partition) && (page.next === null || storage.memtable.count(partition) === 0))
+        return merged
       if (page.evicted) merged += await evicted.invalidate(page.evicted)
       if (page.next === null) break
     }
@@ -271,37 +263,35 @@ export class AntiEntropy {
     if (first.root !== this.#deps.indexes.tree(partition).rootHex && (bootstrapping || sameClock)) {
       merged += await this.#walk(peer, partition, copyId, first.root ?? '', bootstrapping)
     }
-    if (this.#skipped.has(partition)) return merged
+    if (this.#skips.partitions.has(partition)) return merged
     await storage.synced(joined)
     reported.reportPulled(partition, peer, this.#clusterView().storageOf(peer) ?? '', theirs, startedAtMs)
     if (bootstrapping) this.#rebuildTracker.note(peer, partition, 'done')
     return merged
   }
 
-  async #merge(partition: PartitionId, copyId: string, page: SyncReply, theirs: DotSet | undefined): Promise<number> {
-    const { clock } = this.#deps
-    const from = clock.monotonic()
-    const turns = new TimeSlicer(clock)
+  /** `from` is what is known of a complete peer. */
+  #merge(
+    partition: PartitionId,
+    copyId: string,
+    page: SyncReply,
+    from?: { readonly clock: DotSet; readonly evicted: EvictedWrites },
+  ): Promise<number> {
     const isBootstrapping = this.#deps.replica.isBootstrapping(partition)
-    let merged = 0
-    this.#assertStillOwned(partition, copyId)
-    for (const { bucket, key, keyState } of page.records) {
-      const name = { partition, bucket, key }
-      if (isBootstrapping) this.#rebuildTracker.progress.noteRecord(key.length + keyState.length)
-      if (turns.isOver(WORK.merged)) {
-        await turns.next()
-        this.#assertStillOwned(partition, copyId)
-      }
-      if (!this.#belongs(name)) continue
-      const arriving = decodeKeyState(keyState)
-      const mayUseReserve = !bringsValue(arriving) && (this.#firstShort ?? partition) === partition
-      const outcome = this.#deps.replica.mergeSynced(name, arriving, theirs, this.#conflict(bucket), mayUseReserve)
-      if (outcome === null && mayUseReserve) this.#firstShort = partition
-      if (outcome === null) this.#skipped.add(partition)
-      else if (outcome.changed) merged++
+    const sync: SyncInProgress = {
+      partition,
+      peerClock: from?.clock,
+      throttle: this.#throttle,
+      skips: this.#skips,
+      assertStillOwned: () => this.#assertStillOwned(partition, copyId),
+      noteReceived: ({ bucket, key }, bytes, isPacked) => {
+        if (isBootstrapping) this.#rebuildTracker.progress.noteRecord(bytes, isPacked)
+        from?.evicted.noteSent(bucket, key)
+      },
+      belongs: (name) => this.#belongs(name),
+      conflictOf: (bucket) => this.#conflict(bucket),
     }
-    this.#throttle.noteWork(clock.monotonic() - from)
-    return merged
+    return mergePage(this.#deps, sync, page)
   }
 
   /**
@@ -365,7 +355,7 @@ export class AntiEntropy {
           this.#conflict(bucket),
           bootstrapping,
         )
-        if (isChanged === undefined) this.#skipped.add(partition)
+        if (isChanged === undefined) this.#skips.partitions.add(partition)
         else if (isChanged) changed++
       }
       if (page.next === null) break
@@ -375,6 +365,7 @@ export class AntiEntropy {
     const turns = new TimeSlicer(this.#deps.clock)
     for (const entry of storage.memtable.scan(partition, null)) {
       if (turns.isOver(WORK.record)) {
+        this.#throttle.noteWork(turns.sliceMs)
         await turns.next()
         this.#assertStillOwned(partition, copyId)
       }
@@ -383,6 +374,7 @@ export class AntiEntropy {
       if (!this.#belongs(name)) continue
       if (replica.reconcile(name, EMPTY_KEY_STATE, theirs, this.#conflict(entry.bucket), bootstrapping)) changed++
     }
+    this.#throttle.noteWork(turns.sliceMs)
     return changed
   }
 
@@ -394,10 +386,12 @@ export class AntiEntropy {
     mine: DotSet,
     first: SyncReply,
   ): Promise<number> {
-    let merged = await this.#merge(partition, copyId, first, undefined)
+    let merged = await this.#merge(partition, copyId, first)
     for (let page = first; page.next !== null;) {
       page = await this.#page(peer, partition, mine, page.next, null)
-      merged += await this.#merge(partition, copyId, page, undefined)
+      // Packed records are safe only in a sync that ends with the peer's clock and tree. The next round makes one.
+      if (page.packed) throw new QuorateError('refused', `${peer} has finished its bootstrap during the sync`)
+      merged += await this.#merge(partition, copyId, page)
     }
     return merged
   }
@@ -405,11 +399,12 @@ export class AntiEntropy {
   async #page(
     peer: string,
     partition: PartitionId,
-    clock: DotSet,
+    mine: DotSet,
     cursor: Uint8Array | null,
     leaves: readonly number[] | null,
   ): Promise<SyncReply> {
-    const { pageBytes, replica, storage } = this.#deps
+    const { clock, pageBytes, replica, storage } = this.#deps
+    this.#rebuildTracker.progress.sample(clock.monotonic())
     await this.#throttle.next()
     // Full memory does not stop repair, so it must not outrun the disk.
     if (storage.spillLag) await storage.spillLag
@@ -420,7 +415,7 @@ export class AntiEntropy {
     const reply = await this.#ask(peer, {
       type: 'exchange',
       partition,
-      clock: encodeDotSet(clock),
+      clock: encodeDotSet(mine),
       bootstrapping,
       syncId,
       cursor,
@@ -430,6 +425,7 @@ export class AntiEntropy {
     })
     if (reply.syncId !== syncId)
       throw new QuorateError('protocol', 'the sync reply has a different sync id than the request')
+    this.#throttle.notePeerLoad((reply.load?.percent ?? 0) / 100)
     // Adopt the peer's purge floors before its records, because the page omits what the peer has purged.
     if (reply.floors) this.#deps.floors?.merge(partition, reply.floors)
     return reply
@@ -456,6 +452,7 @@ export class AntiEntropy {
     request: R,
   ): Promise<ReplyOf[R['type']]> {
     const { peers, budgetMs } = this.#deps
+    this.#throttle.charge(REQUEST_MS)
     const { reply, storage } = await peers.request(peer, request, { budgetMs })
     if (reply.type === 'refused') throw new QuorateError('refused', `${peer} refused: ${reply.reason}`)
     if (storage !== this.#clusterView().storageOf(peer))

@@ -9,7 +9,7 @@ import { sleep } from '../ports/clock.ts'
 import { SIFTED } from '../storage/memtable.ts'
 import type { SetAside } from './set-aside.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
-import { PAUSE_RATIO, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+import { CLEANUP_SHARE_MIN, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
 
 /** Removals wait for the disk when this many are not durable yet, so that they cannot fill the WAL's queue. */
 const UNSYNCED_MAX = 4096
@@ -39,14 +39,14 @@ export class BucketSweeper {
   async #removeAll(signal: AbortSignal): Promise<void> {
     const { storage, clock } = this.#deps
     const turns = new TimeSlicer(clock)
-    // Cap the pauses: clients may be waiting for the memory.
-    const throttle = new RepairThrottle(this.#deps, { shareMax: PAUSE_RATIO })
+    const throttle = new RepairThrottle(this.#deps, CLEANUP_SHARE_MIN)
     for (const work of this.#sweep()) {
       if (!turns.isOver(work)) continue
-      await turns.next(signal)
+      throttle.noteWork(turns.sliceMs)
       await throttle.next(signal)
       if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
       await storage.reclaimed()
+      await turns.next(signal)
       if (signal.aborted) return
     }
     storage.reclaimDisk()

@@ -15,7 +15,6 @@ import { EVERY_HASH } from '../core/ring/key-hash.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { SyncReply } from '../protocol/messages.ts'
 import type { CacheBucket } from '../replica/eviction/cache-bucket.ts'
 import type { Evictor } from '../replica/eviction/evictor.ts'
 import { type EvictionMark, hasReceived } from '../replica/eviction/marks.ts'
@@ -82,10 +81,9 @@ export class EvictedWrites {
     this.#assertStillOwned = assertStillOwned
   }
 
-  notePage({ records }: SyncReply): void {
-    for (const { bucket, key } of records)
-      if (this.#deps.replica.evictor.of(bucket))
-        this.#sent.set(bucket, (this.#sent.get(bucket) ?? new Set<string>()).add(key))
+  noteSent(bucket: string, key: string): void {
+    if (this.#deps.replica.evictor.of(bucket))
+      this.#sent.set(bucket, (this.#sent.get(bucket) ?? new Set<string>()).add(key))
   }
 
   /** Applies the marks of the last page, and returns the number of records dropped. Call before joining the clocks. */

@@ -12,7 +12,7 @@ import type { Hint } from '../storage/hint-store.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { SetAside } from './set-aside.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
-import { PAUSE_RATIO, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+import { CLEANUP_SHARE_MIN, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
 
 export interface PartitionHandoffDeps extends SyncServiceDeps {
   readonly bootstrap: BootstrapState
@@ -45,11 +45,10 @@ export class PartitionHandoff {
     }
     const strays = new Set([...bootstrap.leaving, ...storage.partitions().filter(isStray)])
     this.left = strays.size
-    // Cap the pauses: the drop consists of many small steps, and other partitions may be waiting for the memory.
-    const throttle = new RepairThrottle(this.#deps, { shareMax: PAUSE_RATIO })
+    const throttle = new RepairThrottle(this.#deps, CLEANUP_SHARE_MIN)
     for (const partition of strays) {
       if (this.#holdsUnsaved(partition)) continue
-      if (isStray(partition)) await this.#drop(partition, turns, throttle, signal)
+      if (isStray(partition)) await this.#drop(partition, throttle, signal)
       if (signal.aborted) return
       this.left--
     }
@@ -74,21 +73,28 @@ export class PartitionHandoff {
     }
   }
 
-  async #drop(partition: PartitionId, turns: TimeSlicer, throttle: RepairThrottle, signal: AbortSignal): Promise<void> {
+  async #drop(partition: PartitionId, throttle: RepairThrottle, signal: AbortSignal): Promise<void> {
     const { storage, indexes, bootstrap } = this.#deps
     if (!bootstrap.leaving.has(partition)) await bootstrap.leave(partition)
+    const turns = new TimeSlicer(this.#deps.clock)
     for (const { bucket, key } of storage.memtable.scan(partition, null)) {
       storage.putRecord(partition, bucket, key, null, [])
       if (turns.isOver(WORK.removed)) {
-        await turns.next(signal)
+        throttle.noteWork(turns.sliceMs)
         await throttle.next(signal)
         await storage.reclaimed()
+        await turns.next(signal)
       }
       if (signal.aborted) return
     }
     storage.forgetClock(partition)
     indexes.forget(partition)
     bootstrap.left(partition)
+    throttle.noteWork(turns.sliceMs)
+    await throttle.next(signal)
+    await storage.reclaimed()
+    // Without a disk, nothing else yields between small partitions.
+    await turns.next(signal)
   }
 }
 

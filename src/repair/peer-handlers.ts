@@ -12,7 +12,7 @@ export interface RepairHandlerDeps {
   readonly handoffBytesMax: number
   /** The highest ballot that this node knows, or 0 if the member could not read it. */
   readonly ballotFor: (member: string) => number
-  readonly progress: () => Omit<ProgressReply, 'type'>
+  readonly progressFor: (member: string) => Omit<ProgressReply, 'type'>
 }
 
 /**
@@ -22,7 +22,7 @@ export interface RepairHandlerDeps {
 const FULL_GRANT_DIVISOR = 16
 
 export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandlerDeps): void {
-  const { syncService, storage, handoffBytesMax, progress, ballotFor } = deps
+  const { syncService, storage, handoffBytesMax, progressFor, ballotFor } = deps
   requests.registerGuarded('compare', async (from, request, budgetMs) => {
     const reply = await syncService.compare(from, request, budgetMs)
     const ballot = ballotFor(from.name)
@@ -34,5 +34,5 @@ export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandl
     const bytesMax = storage.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax
     return { type: 'handoff', bytesGranted: Math.min(pendingBytes, bytesMax) }
   })
-  requests.register('progress', () => ({ type: 'progress', ...progress() }))
+  requests.register('progress', (from) => ({ type: 'progress', ...progressFor(from.name) }))
 }

@@ -51,8 +51,29 @@ export class ReportedClocks {
 
   /** Returns the stable dots, or null if some primary has not reported yet. `own` is this node's durable clock. */
   stable(partition: PartitionId, clusterView: ClusterView, own: DotSet): DotSet | null {
+    return this.#commonTo(clusterView.ring.primaries(partition), partition, clusterView, own)
+  }
+
+  /**
+   * Like `stable`, but only among the established primaries other than `requester`. Those that a membership change adds
+   * are left out, because each becomes complete only by syncing with the established ones.
+   */
+  stableWithout(requester: string, partition: PartitionId, clusterView: ClusterView, own: DotSet): DotSet | null {
+    const { ring } = clusterView
+    const established = ring
+      .primaries(partition)
+      .filter((primary) => primary !== requester && !ring.isArriving(partition, primary))
+    return this.#commonTo(established, partition, clusterView, own)
+  }
+
+  #commonTo(
+    primaries: readonly string[],
+    partition: PartitionId,
+    clusterView: ClusterView,
+    own: DotSet,
+  ): DotSet | null {
     let stable = own
-    for (const primary of clusterView.ring.primaries(partition)) {
+    for (const primary of primaries) {
       if (primary === clusterView.self) continue
       const report = this.#reports.get(partition)?.get(primary)
       if (!report || report.storage !== clusterView.storageOf(primary)) return null

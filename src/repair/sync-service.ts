@@ -4,20 +4,14 @@
 // Invariant: the partition clock is sent once, on the first page. It is durable and was copied before any record was
 // read, so the records cover at least what the clock claims.
 
-import { asCopies } from '../core/atomic/register.ts'
-import { ByteReader, ByteWriter, kept } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
-import { contextOf, decodeRecord, type KeyRecord, keyStateOf } from '../core/causality/record.ts'
-import { encodeKeyState } from '../core/causality/key-state.ts'
+import { contextOf, type KeyRecord } from '../core/causality/record.ts'
 import { steadyDotAt } from '../core/causality/steady-record.ts'
-import { isReferenced, valueLengthOf } from '../core/causality/value-ref.ts'
-import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
-import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { childDigests } from '../core/merkle/diff.ts'
-import { EVERY_HASH } from '../core/ring/key-hash.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
-import { QuorateError, reportIfBug } from '../errors.ts'
+import { QuorateError } from '../errors.ts'
 import type {
   CompareReply,
   CompareRequest,
@@ -30,11 +24,14 @@ import type { Sender } from '../protocol/peer-requests.ts'
 import { WATCH_LEVEL } from '../protocol/watch-messages.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
-import { type RecordTest, type ScanPosition, SIFTED } from '../storage/memtable.ts'
+import type { RecordTest } from '../storage/memtable.ts'
+import { ClientLoad } from './client-load.ts'
 import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
+import { BULK_SYNC_LEVEL } from './packed-records.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
+import { readPage } from './sync-page.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
-import { buildTree, TimeSlicer, WORK } from './throttle.ts'
+import { buildTree, TimeSlicer } from './throttle.ts'
 
 export interface SyncServiceDeps extends EvictedWritesDeps {
   readonly indexes: PartitionIndexes
@@ -42,16 +39,17 @@ export interface SyncServiceDeps extends EvictedWritesDeps {
   readonly floors?: PurgeFloors
 }
 
-type SyncedRecord = SyncReply['records'][number]
 type Requester = Pick<Sender, 'name' | 'storage'>
 
 export class SyncService {
   readonly #deps: SyncServiceDeps
   readonly #levelOf: (member: string) => number
+  readonly #load: ClientLoad
 
   constructor(deps: SyncServiceDeps, levelOf: (member: string) => number = () => Infinity) {
     this.#deps = deps
     this.#levelOf = levelOf
+    this.#load = new ClientLoad(deps)
   }
 
   async compare(from: Requester, request: CompareRequest, budgetMs?: number): Promise<CompareReply> {
@@ -110,7 +108,12 @@ export class SyncService {
     }
     const isWanted = (record: KeyRecord, live: DotSet, bucket: string): boolean =>
       leaves !== null || inDoubt.has(bucket) || peerIsMissing(record, live, theirs, request.bootstrapping)
-    const page = skipsRecords ? { records: [], next: null } : await this.#page(request, mayBeWanted, isWanted)
+    const knowsBulk = this.#levelOf(from.name) >= BULK_SYNC_LEVEL
+    const mayPack = knowsBulk && request.bootstrapping && !bootstrapping && leaves === null
+    const stable = mayPack ? reported.stableWithout(from.name, partition, this.#clusterViewWith(from), clock) : null
+    const page = skipsRecords
+      ? { records: [], next: null }
+      : await readPage(this.#deps, request, { mayBeWanted, isWanted, stable })
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
     const marks = page.next === null ? missed() : null
     const floors = this.#levelOf(from.name) < WATCH_LEVEL ? undefined : this.#deps.floors?.encode(partition)
@@ -118,13 +121,13 @@ export class SyncService {
     return {
       type: 'exchange',
       syncId: request.syncId,
-      records: page.records,
-      next: page.next,
+      ...page,
       clock: isFirst ? encodeDotSet(clock) : null,
       root: isFirst ? root : null,
       bootstrapping,
       ...(marks?.size ? { evicted: encodeMarks(marks) } : {}),
       ...(floors && { floors }),
+      ...(knowsBulk && { load: { percent: Math.round(100 * this.#load.share) } }),
     }
   }
 
@@ -134,61 +137,6 @@ export class SyncService {
       type: 'tree',
       digests: childDigests(this.#deps.indexes.tree(request.partition), request.level, request.nodes),
     }
-  }
-
-  async #page(
-    { partition, cursor, bytesMax }: SyncRequest,
-    mayBeWanted: RecordTest,
-    isWanted: (record: KeyRecord, clock: DotSet, bucket: string) => boolean,
-  ): Promise<Pick<SyncReply, 'records' | 'next'>> {
-    const { storage, clusterView } = this.#deps
-    const turns = new TimeSlicer(this.#deps.clock)
-    const records: (SyncedRecord | Promise<SyncedRecord>)[] = []
-    let next: Buffer | null = null
-    let bytes = 0
-    for (const entry of storage.memtable.scanMatching(
-      partition,
-      EVERY_HASH,
-      mayBeWanted,
-      cursor && decodeCursor(cursor),
-    )) {
-      if (entry === null) {
-        if (turns.isOver(WORK.passedOver * SIFTED)) await turns.next()
-        continue
-      }
-      const record = decodeRecord(entry.bytes)
-      // Fetch the clock for each record. A record is only meaningful with the current clock, which may change while the
-      // scan yields.
-      const clock = storage.clockOf(partition)
-      if (isWanted(record, clock, entry.bucket) && clusterView()?.settingsOf(entry.bucket).isDeleted !== true) {
-        const held = keyStateOf(record, clock)
-        const inForce = clusterView()?.settingsOf(entry.bucket)
-        const isAtomic = inForce?.settings.conflict === 'atomic' && inForce.version !== NOT_FINALIZED
-        const { bucket, key } = entry
-        if (held.versions.some(isReferenced)) {
-          // A value that no replica supplies is sent as lost. Leaving it out would present it as deleted. During a
-          // membership change the sync waits for every primary instead, because one may be about to drop the last copy.
-          // It must not wait for a later version: a bootstrapping replica shares its own only after this sync.
-          const recourse = clusterView()?.ring.pending ? 'exhaustive' : 'best-effort'
-          const loading = storage.load({ partition, bucket, key }, decodeRecord(kept(entry.bytes)).versions, recourse)
-          const loaded = loading.then((versions) => ({ bucket, key, keyState: encodeKeyState({ ...held, versions }) }))
-          loaded.catch(reportIfBug)
-          records.push(loaded)
-          bytes += held.versions.reduce((sum, { content }) => sum + valueLengthOf(content), entry.bytes.length)
-        } else {
-          const keyState = encodeKeyState(isAtomic ? asCopies(held) : held)
-          records.push({ bucket, key, keyState })
-          bytes += keyState.length
-        }
-        if ((bytes += key.length) >= bytesMax) {
-          next = encodeCursor(entry)
-          break
-        }
-      }
-      // Yield only here, never between reading a record and reading its clock.
-      if (turns.isOver(WORK.record)) await turns.next()
-    }
-    return { records: await Promise.all(records.map((one) => Promise.resolve(one))), next }
   }
 
   /**
@@ -225,20 +173,4 @@ function peerIsMissing(record: KeyRecord, clock: DotSet, theirs: DotSet, bootstr
   if (record.versions.length > 0 && record.tokenTombstones.length === 0) return false
   const context = contextOf(record, clock)
   return (bootstrapping && context.isEmpty) || !context.isSubsetOf(theirs)
-}
-
-function encodeCursor(position: ScanPosition): Buffer {
-  const writer = new ByteWriter(64)
-  writer.hex(hexOf(position.hash), 8)
-  writer.text(position.key)
-  writer.text(position.bucket)
-  return writer.finish()
-}
-
-function decodeCursor(bytes: Uint8Array): ScanPosition {
-  const reader = new ByteReader(bytes)
-  const hash = hash64FromHex(reader.hex(8)) as Hash64
-  const position = { hash, key: reader.text(), bucket: reader.text() }
-  reader.end()
-  return position
 }

@@ -1,14 +1,25 @@
-// Keeps repair from delaying client requests. `TimeSlicer` breaks long loops into short slices, and `RepairThrottle`
-// adds pauses while clients are being served. Slices are measured in units of work instead of time, so that the
-// simulator stays deterministic.
+// Keeps repair from delaying client requests. `TimeSlicer` breaks long loops into short slices, which protects the
+// latency of a request. `RepairThrottle` adds pauses when clients want the time, which protects their throughput. Slices
+// are measured in units of work instead of time, so that the simulator stays deterministic.
 
 import type { PartitionId } from '../core/ring/partition.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { Replica } from '../replica/replica.ts'
+import { ClientLoad, type ClientLoadDeps } from './client-load.ts'
 
 /** Approximate costs, in units of about five microseconds. */
-export const WORK = { record: 1, passedOver: 0.05, swept: 2, pruned: 3, merged: 6, removed: 12, partition: 6 }
+export const WORK = {
+  record: 1,
+  passedOver: 0.05,
+  packed: 0.2,
+  copied: 1,
+  swept: 2,
+  pruned: 3,
+  merged: 6,
+  removed: 12,
+  partition: 6,
+}
 
 /** The work in one slice. */
 const TURN = 256
@@ -17,6 +28,10 @@ const TURN = 256
  * event loop, where a longer slice adds little to a request and is needed to keep up with the writes.
  */
 const WORK_PER_PAUSED_MS = 48
+/** The node counts as idle after this long without a client's request. */
+const IDLE_AFTER_MS = 1000
+/** Timers are this late even on an idle machine. */
+const TIMER_MS = 1
 
 /** Builds a partition's Merkle tree in time slices. It yields, so the caller must recheck its state afterwards. */
 export async function buildTree(indexes: PartitionIndexes, partition: PartitionId, turns: TimeSlicer): Promise<void> {
@@ -31,12 +46,19 @@ export class TimeSlicer {
   #left = TURN
   #served: number | undefined
   #servedAt = -Infinity
+  #begunAt: number
 
   /** With `replica`, slices are shorter while it serves clients. That suits work for which nothing is waiting. */
   constructor(clock: Clock, replica?: Pick<Replica, 'served'>) {
     this.#clock = clock
     this.#replica = replica
     this.#served = replica?.served
+    this.#begunAt = clock.monotonic()
+  }
+
+  /** The time since the current slice began. */
+  get sliceMs(): number {
+    return this.#clock.monotonic() - this.#begunAt
   }
 
   /**
@@ -53,6 +75,7 @@ export class TimeSlicer {
     const from = this.#clock.monotonic()
     await sleep(this.#clock, 0, signal)
     const now = this.#clock.monotonic()
+    this.#begunAt = now
     if (this.#served !== this.#replica?.served) this.#servedAt = now
     this.#served = this.#replica?.served
     const isIdle = now - this.#servedAt > IDLE_AFTER_MS
@@ -60,111 +83,87 @@ export class TimeSlicer {
   }
 }
 
+/** While clients take at most this share of a node's time, repair does not pause. */
+const LIGHT_LOAD = 0.2
 /**
- * The ratio of pause to work under client load, which gives repair a quarter of the time. Giving it half would slow
- * clients and hardly speed up repair. The ratio grows on a saturated machine, which shows as timers firing late.
+ * From this share on, repair gets only its minimum. It is far below 1, because clients that wait for their answers leave
+ * gaps even when they want more than they get.
  */
-export const PAUSE_RATIO = 3
-const PAUSE_RATIO_MAX = 24
-/** Added to the ratio for each millisecond by which pauses overrun on average. */
-const PAUSE_RATIO_LATE = 6
-/** The longest pause, per concurrent task. */
+const HEAVY_LOAD = 0.5
+/** The share of the time that repair gets under any load, so that it finishes. */
+export const REPAIR_SHARE_MIN: number = 1 / 16
+/** The minimum for work that frees memory, for which clients or other partitions may be waiting. */
+export const CLEANUP_SHARE_MIN: number = 1 / 4
+/** A shorter pause is put off until more work has been done, because timers are too coarse for it. */
+const PAUSE_MS_MIN = 4
+/** A longer pause is taken in parts, so that it ends soon after the load does. */
 const PAUSE_MS_MAX = 100
-/**
- * The most concurrent syncs. Each waits for the network and for both disks, and holds one page of records in memory.
- */
-const CONCURRENT_SYNCS_MAX = 3
-/**
- * Above this fraction of local work, concurrent syncs delay clients as much as one long task, so they run one at a
- * time.
- */
-export const OWN_SHARE_MAX = 0.1
-/** The node counts as idle after this long without a client's request. */
-const IDLE_AFTER_MS = 1000
-/** Timers are this late even on an idle machine. */
-const TIMER_MS = 1
+/** The most work that one pause makes up for. A slice can take any time if the process is stopped during it. */
+const WORK_MS_MAX = 100
 
 /**
- * Makes repair yield to clients. If any client request was served since the last pause, repair pauses three times as
- * long as it has worked, or longer on a busy machine. Otherwise it continues at once.
+ * Gives repair the time that clients leave. The caller reports its work, and `next` pauses for a multiple of it that
+ * depends on the load. Waits for the network or a disk take nothing from clients, so they cause no pause.
  */
 export class RepairThrottle {
   readonly #clock: Clock
-  readonly #replica: Pick<Replica, 'served'>
-  readonly #shareMax: number
-  readonly #ownShareMax: number
-  #served = 0
-  #since = 0
-  /** Moving average of how far pauses overran, which indicates competition for the CPU. */
-  #lateMs = 0
-  /** The local work since the last pause, and a moving average of its share of the time between pauses. */
-  #ownMs = 0
-  #ownShare = 0
-  #pausedAt = -Infinity
-  #granted = CONCURRENT_SYNCS_MAX
+  readonly #load: ClientLoad
+  readonly #shareMin: number
+  #peerLoad = 0
+  /** The work that no pause has made up for yet. */
+  #workMs = 0
   /** The current pause, shared by all concurrent tasks. */
-  #rest: Promise<void> | null = null
+  #pause: Promise<void> | null = null
 
-  constructor(
-    { clock, replica }: { readonly clock: Clock; readonly replica: Pick<Replica, 'served'> },
-    { shareMax = PAUSE_RATIO_MAX, ownShareMax = OWN_SHARE_MAX }: { shareMax?: number; ownShareMax?: number } = {},
-  ) {
-    this.#clock = clock
-    this.#replica = replica
-    this.#shareMax = shareMax
-    this.#ownShareMax = ownShareMax
-    this.begin()
+  constructor(deps: ClientLoadDeps, shareMin: number = REPAIR_SHARE_MIN) {
+    this.#clock = deps.clock
+    this.#load = new ClientLoad(deps)
+    this.#shareMin = shareMin
   }
 
-  /** Restarts the measurement after a period without repair work. */
-  begin(): void {
-    this.#served = this.#replica.served
-    this.#since = this.#clock.monotonic()
-    this.#ownMs = 0
-  }
-
-  /**
-   * Records time spent on local work instead of waiting for a peer or disk. It includes the time yielded between
-   * slices.
-   */
+  /** Records time that repair has taken from this node's event loop. */
   noteWork(ms: number): void {
-    this.#ownMs += ms
+    this.#load.noteRepair(ms)
+    this.charge(ms)
   }
 
-  /**
-   * How many tasks may run concurrently. Under client load only one, unless the tasks spend nearly all their time
-   * waiting.
-   */
-  get atOnce(): number {
-    const isAlone = this.#replica.served === this.#served && this.#clock.monotonic() - this.#pausedAt > IDLE_AFTER_MS
-    return isAlone || this.#ownShare < this.#ownShareMax ? CONCURRENT_SYNCS_MAX : 1
+  /** Records the estimated cost of work that cannot be timed here, such as a peer's. */
+  charge(ms: number): void {
+    this.#workMs = Math.min(WORK_MS_MAX, this.#workMs + ms)
   }
 
-  /**
-   * Returns `atOnce` to a caller that starts that many tasks. They share each pause, so its limit grows by the same
-   * factor.
-   */
-  grant(): number {
-    return (this.#granted = this.atOnce)
+  /** Sets the clients' share of the time of the peer that takes part in the work. The busier node sets the pace. */
+  notePeerLoad(share: number): void {
+    this.#peerLoad = share
   }
 
-  /** Call between two steps, to pause if clients are being served. Any state may have changed when it resolves. */
+  /** Call between two steps. Any state may have changed when it resolves. */
   next(signal?: AbortSignal): Promise<void> {
-    if (this.#rest === null && this.#replica.served === this.#served) return Promise.resolve()
-    return (this.#rest ??= this.#take(signal).finally(() => {
-      this.#rest = null
-    }))
+    if (this.#pause !== null) return this.#pause
+    const ratio = this.#pauseRatio()
+    if (ratio === 0) this.#workMs = 0
+    if (ratio * this.#workMs < PAUSE_MS_MIN) return Promise.resolve()
+    this.#pause = this.#pauseForWork(signal).finally(() => {
+      this.#pause = null
+    })
+    return this.#pause
   }
 
-  async #take(signal?: AbortSignal): Promise<void> {
-    const from = this.#clock.monotonic()
-    const share = Math.min(this.#shareMax, PAUSE_RATIO + PAUSE_RATIO_LATE * this.#lateMs)
-    const tookMs = from - this.#since
-    const wantedMs = Math.min(PAUSE_MS_MAX * this.#granted, share * tookMs)
-    if (tookMs > 0) this.#ownShare += (Math.min(1, this.#ownMs / tookMs) - this.#ownShare) / 8
-    this.#pausedAt = from
-    await sleep(this.#clock, wantedMs, signal)
-    this.begin()
-    this.#lateMs += (Math.max(0, this.#since - from - wantedMs - TIMER_MS) - this.#lateMs) / 8
+  async #pauseForWork(signal?: AbortSignal): Promise<void> {
+    while (signal?.aborted !== true) {
+      const ratio = this.#pauseRatio()
+      const pauseMs = Math.min(PAUSE_MS_MAX, ratio * this.#workMs)
+      if (pauseMs < PAUSE_MS_MIN) return
+      this.#workMs -= pauseMs / ratio
+      await sleep(this.#clock, pauseMs, signal)
+    }
+  }
+
+  /** The length of a pause, as a multiple of the work before it. */
+  #pauseRatio(): number {
+    const load = Math.max(this.#load.share, this.#peerLoad)
+    const heaviness = Math.min(1, Math.max(0, (load - LIGHT_LOAD) / (HEAVY_LOAD - LIGHT_LOAD)))
+    const share = 1 - heaviness * (1 - this.#shareMin)
+    return 1 / share - 1
   }
 }

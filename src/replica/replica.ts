@@ -172,7 +172,10 @@ export class Replica {
     this.evictor = new Evictor({ ...deps, partitions: deps.indexes.partitions, nowMs: () => this.#nowMs() })
   }
 
-  /** The number of reads and client writes so far. Repair watches it to slow down while clients are being served. */
+  /**
+   * The number of reads and client writes so far, where one with a large value counts several times. Repair watches it
+   * to tell how busy clients keep this node.
+   */
   get served(): number {
     return this.#served
   }
@@ -210,14 +213,15 @@ export class Replica {
       cache?.merge(name.partition, before, arriving) ?? mergeIntoRecord(before, clock, arriving, options.conflict)
     const moment = options.batch ?? this.moment()
     const nowMs = msFromHybrid(moment.time)
-    moment.diskRoomBytes -= loggedBytesOf(merged.record?.versions)
+    const loggedBytes = loggedBytesOf(merged.record?.versions)
+    moment.diskRoomBytes -= loggedBytes
     const isShort = moment.isFull || moment.diskRoomBytes < 0
     const isRemoval = isShort && onlyRemoves({ before, merged, keyState }, options.mode ?? options.conflict)
     const isRetry = options.intent === 'client' && !merged.stored
     if (isShort && !isRetry && !this.#fitsOnDisk(before, merged, isRemoval))
       return { type: 'refused', reason: 'storage-full' }
     if (options.intent === 'client') {
-      this.#served++
+      this.#served += 1 + extraRequestsFor(loggedBytes)
       const evictedUpTo = cache?.marks.timestampOf(name.partition)
       const { relaxesLimits } = options
       const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo, relaxesLimits }, moment, isRemoval)
@@ -393,7 +397,7 @@ export class Replica {
 
   /** Decodes the record for a read, and counts that read. */
   #recordRead({ bucket }: KeyName, entry: MemtableEntry | undefined): KeyRecord | undefined {
-    this.#served++
+    this.#served += 1 + extraRequestsFor(entry?.bytes.length ?? 0)
     const record = entry && decodeRecord(entry.bytes)
     const cache = this.evictor.of(bucket)
     if (cache === undefined) return record
@@ -473,6 +477,22 @@ export class Replica {
   }
 
   /**
+   * Stores a stripped record of a bootstrap as it arrived, in `bytes`, without a merge. Returns false, and changes nothing,
+   * if this replica knows the key or one of its dots, if the bucket evicts, or if the disk is short of room.
+   */
+  storeIfNew({ partition, bucket, key }: KeyName, record: KeyRecord, bytes: Buffer): boolean {
+    const storage = this.#storage
+    const clock = storage.clockOf(partition)
+    const dots = record.versions.map(({ dot }) => dot)
+    if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => clock.has(dot))) return false
+    if (this.evictor.of(bucket) !== undefined || bytes.length > storage.diskRoomBytes) return false
+    storage.putRecord(partition, bucket, key, bytes, dots)
+    const position = { bucket, key, hash: keyHash(bucket, key) }
+    this.#indexes.update(partition, position, EMPTY_RECORD, record, expiryOf(bytes, 0))
+    return true
+  }
+
+  /**
    * Stores an acceptor's vote in place of `before`, the record of the `entry` that the caller has just looked up.
    * Returns null, and leaves the record as it is, if the disk has no room.
    */
@@ -483,6 +503,7 @@ export class Replica {
     vote: KeyState,
     isRemoval: boolean,
   ): Merged | null {
+    this.#served += extraRequestsFor(loggedBytesOf(vote.versions))
     const merged = mergeIntoRecord(before, this.#storage.clockOf(name.partition), vote, 'lww')
     if (!this.#fitsOnDisk(before, merged, isRemoval)) return null
     if (merged.changed) this.#commit(name, entry, before, merged, undefined)
@@ -667,3 +688,10 @@ export class Replica {
 }
 
 const NO_VERSIONS: readonly Version[] = []
+
+/** Moving this many bytes of a value takes about as long as a small request. */
+const REQUEST_BYTES = 16 << 10
+
+function extraRequestsFor(valueBytes: number): number {
+  return Math.floor(valueBytes / REQUEST_BYTES)
+}

@@ -89,6 +89,12 @@ export const ClusterJson = Type.Object({
   ...changeJson,
 })
 
+const paceJson = Type.Object({
+  keysPerSecond: count('Keys received in a second, over about the last ten seconds.'),
+  bytesPerSecond: count(),
+  secondsLeft: orNull(count(), 'The time that the open partitions need at this pace. Null while nothing arrives.'),
+})
+
 export const ProgressJson = Type.Object({
   open: integer(
     'Incoming partitions that have not arrived yet. At least 1 until the node has synced with every replica.',
@@ -97,6 +103,7 @@ export const ProgressJson = Type.Object({
   keys: integer('Keys received with those partitions.'),
   bytes: count(),
   leaving: integer('Partitions that are being removed from the node.'),
+  pace: Type.Optional(paceJson),
 })
 
 export const TransfersJson = Type.Object({
@@ -379,6 +386,7 @@ export type Removal = ClusterStatus['removals'][number]
 export type MemberPlan = Shape<typeof MemberPlanJson>
 export type RefusedCommand = Shape<typeof refusedCommandJson>
 export type RedisSettings = Shape<typeof RedisJson>
+export type Pace = Shape<typeof paceJson>
 export type Progress = Shape<typeof ProgressJson>
 export type TransfersStatus = Shape<typeof TransfersJson>
 export type RingStatus = Shape<typeof RingJson>

@@ -345,8 +345,6 @@ function repairOptionsOf(random: SeededRandom, destructive: boolean): RepairOpti
   return {
     ...DEFAULT_REPAIR_OPTIONS,
     readAllRate: random.pick([0, 0.1, 1]),
-    // Work takes no simulated time, so the limit is exceeded only if it is 0.
-    ownShareMax: random.fork('own share').pick([0, DEFAULT_REPAIR_OPTIONS.ownShareMax]),
     readRepair: !off.includes('readRepair'),
     handoff: !off.includes('handoff'),
     antiEntropy: !off.includes('antiEntropy'),

@@ -14,22 +14,23 @@ function lossWith(costModel: Partial<CostModel>, writesPerSecond = 0, more: Part
 }
 
 describe('a node that returns with an empty disk', () => {
-  it('rebuilds at a quarter of full speed while clients are active', () => {
+  it('rebuilds as fast as the network allows if records cost little', () => {
     // 9 GB at half of 125 MB/s take 144 s.
-    expect(lossWith({}).rebuildSeconds.calm).toBeCloseTo(4 * 144, 6)
-    expect(lossWith({ rebuild: { each: 100e-6, perByte: 0 } }).rebuildSeconds.calm).toBeCloseTo(4 * 1000, 6)
+    expect(lossWith({}).rebuildSeconds.calm).toBeCloseTo(144, 6)
   })
 
-  it('shares the CPU with client requests during the rebuild', () => {
-    // 1000 writes per second with three copies, on the two remaining nodes, take 0.15 of a core each.
-    const cost = { each: 100e-6, perByte: 0 }
-    const writeCpu = { once: { each: 0, perByte: 0 }, copy: cost }
-    expect(lossWith({ writeCpu, rebuild: cost }, 1000).rebuildSeconds.calm).toBeCloseTo((4 * 1000) / 0.85, 6)
+  // There are 34,332 full pages of 256 KiB, and a last one for each of 1024 partitions.
+  const pages = 34_332 + 1024
+  const cpuSeconds = 1000 + pages * 0.0005
+  const waitSeconds = pages * 0.002
+  const costly = { rebuild: { each: 100e-6, perByte: 0 } }
+
+  it('does not pause under a light load', () => {
+    expect(lossWith(costly).rebuildSeconds.calm).toBeCloseTo(cpuSeconds + waitSeconds, 1)
   })
 
-  it('takes longest if every throttle pause has the maximum length', () => {
-    // 34,332 pages of 256 KiB, plus a request to both peers for each of 1024 partitions, with 0.3 s after every three.
-    expect(lossWith({}).rebuildSeconds.busy).toBeCloseTo(144 + (34_332 + 2048) / 10, 0)
+  it('gets a sixteenth of the time under a heavy load', () => {
+    expect(lossWith(costly).rebuildSeconds.busy).toBeCloseTo(16 * cpuSeconds + waitSeconds, 1)
   })
 
   it('leaves as many spare nodes as the quorums allow', () => {

@@ -3,40 +3,14 @@
 import { expect, it } from 'vitest'
 import { REPAIR_RATES } from '../../src/capacity/loss.ts'
 import { DEFAULT_LIMITS } from '../../src/node/options.ts'
-import type { Clock } from '../../src/ports/clock.ts'
-import { PAUSE_RATIO, RepairThrottle } from '../../src/repair/throttle.ts'
+import { REQUEST_MS } from '../../src/repair/anti-entropy.ts'
+import { REPAIR_SHARE_MIN } from '../../src/repair/throttle.ts'
 import { syncingPrimaries } from '../repair/syncing-primaries.ts'
 import { A, keyIn, version, write } from '../replica/memory-primary.ts'
 
-it('the throttle has the pause ratio and maximum pause that the planner assumes', async () => {
-  expect(REPAIR_RATES.restShare).toBe(PAUSE_RATIO)
-  let nowMs = 0
-  const clock: Clock = {
-    now: () => nowMs,
-    monotonic: () => nowMs,
-    after: (delayMs, callback) => {
-      nowMs += delayMs
-      queueMicrotask(callback)
-      return { cancel: () => undefined }
-    },
-  }
-  const replica = { served: 0 }
-  const rests = new RepairThrottle({ clock, replica })
-  replica.served++
-  nowMs = 1e6
-  await rests.next()
-  expect(nowMs - 1e6).toBe(REPAIR_RATES.restSecondsMax * 1000)
-  const restAfterOwnWork = async (): Promise<number> => {
-    replica.served++
-    rests.noteWork(1e6)
-    const from = (nowMs += 1e6)
-    await rests.next()
-    return nowMs - from
-  }
-  await restAfterOwnWork()
-  expect(await restAfterOwnWork()).toBe(REPAIR_RATES.restSecondsMax * 1000)
-  expect(rests.grant()).toBe(1)
-  expect(await restAfterOwnWork()).toBe((REPAIR_RATES.restSecondsMax * 1000) / REPAIR_RATES.pagesAtOnce)
+it('the throttle has the minimum share and the cost of a request that the planner assumes', () => {
+  expect(REPAIR_RATES.shareMin).toBe(REPAIR_SHARE_MIN)
+  expect(REPAIR_RATES.requestSeconds).toBe(REQUEST_MS / 1000)
 })
 
 it('anti-entropy uses the page size and concurrency that the planner assumes', async () => {

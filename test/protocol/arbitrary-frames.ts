@@ -365,6 +365,8 @@ export const reply: Arbitrary<Reply> = fc.oneof(
       bootstrapping: fc.boolean(),
       evicted: binary,
       floors: binary,
+      packed: binary,
+      load: fc.record({ percent: uint }),
     },
     { requiredKeys: ['type', 'syncId', 'records', 'next', 'clock', 'root', 'bootstrapping'] },
   ),
@@ -493,14 +495,18 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('atomic-batch' as const), results: fc.array(orNull(atomicReply), { maxLength: 5 }) }),
   fc.record({ type: fc.constant('lease' as const), isTaken: fc.boolean() }),
   fc.record({ type: fc.constant('placements' as const), placements: fc.array(binary, { maxLength: 5 }) }),
-  fc.record({
-    type: fc.constant('progress' as const),
-    open: uint,
-    done: uint,
-    keys: amount,
-    bytes: amount,
-    leaving: uint,
-  }),
+  fc.record(
+    {
+      type: fc.constant('progress' as const),
+      open: uint,
+      done: uint,
+      keys: amount,
+      bytes: amount,
+      leaving: uint,
+      pace: fc.record({ keysPerSecond: amount, bytesPerSecond: amount, secondsLeft: orNull(amount) }),
+    },
+    { requiredKeys: ['type', 'open', 'done', 'keys', 'bytes', 'leaving'] },
+  ),
   fc.record({
     type: fc.constant('refused' as const),
     reason: fc.constantFrom(

@@ -7,7 +7,6 @@ import { AntiEntropy } from '../../src/repair/anti-entropy.ts'
 import { SyncService } from '../../src/repair/sync-service.ts'
 import { RebuildTracker } from '../../src/repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
-import { OWN_SHARE_MAX } from '../../src/repair/throttle.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { type MemoryPrimary, memoryPrimaries, TURNING_CLOCK } from '../replica/memory-primary.ts'
 
@@ -53,7 +52,6 @@ export async function syncingPrimaries(
         rebuildTracker,
         budgetMs: 1000,
         pageBytes: 1 << 16,
-        ownShareMax: OWN_SHARE_MAX,
       }),
       onRequest: () => Promise.resolve(),
     })

@@ -1,66 +1,106 @@
-// Repair pauses while clients are being served, and runs at full speed otherwise.
+// Repair uses the time that clients leave, and keeps a minimum under any load.
 import { expect, it } from 'vitest'
 import type { Clock } from '../../src/ports/clock.ts'
-import { RepairThrottle, TimeSlicer } from '../../src/repair/throttle.ts'
+import { REPAIR_SHARE_MIN, RepairThrottle, TimeSlicer } from '../../src/repair/throttle.ts'
 
-function repairOptions(lateMs = 0): { work: (ms: number) => void; serve: () => void; restMs: () => Promise<number> } {
-  let nowMs = 0
+interface Load {
+  readonly requestsPerSecond: number
+  readonly requestMs: number
+  /** The share of the time that the node spends on work that is neither repair nor requests. */
+  readonly otherShare?: number
+}
+
+const NO_LOAD: Load = { requestsPerSecond: 0, requestMs: 0 }
+const SATURATED: Load = { requestsPerSecond: 10_000, requestMs: 0.1 }
+
+/** A node whose clients are served whenever repair pauses or waits. */
+function nodeUnder(firstLoad: Load) {
+  const state = { load: firstLoad, nowMs: 0, idleMs: 0, pausedMs: 0 }
+  const replica = { served: 0 }
+  const pass = (ms: number): void => {
+    const { requestsPerSecond, requestMs, otherShare = 0 } = state.load
+    const requests = (requestsPerSecond * ms) / 1000
+    replica.served += requests
+    state.idleMs += Math.max(0, ms - requests * requestMs - ms * otherShare)
+    state.nowMs += ms
+  }
   const clock: Clock = {
-    now: () => nowMs,
-    monotonic: () => nowMs,
+    now: () => state.nowMs,
+    monotonic: () => state.nowMs,
+    idleMs: () => state.idleMs,
     after: (delayMs, callback) => {
-      nowMs += delayMs + lateMs
+      pass(delayMs)
+      state.pausedMs += delayMs
       queueMicrotask(callback)
       return { cancel: () => undefined }
     },
   }
-  const replica = { served: 0 }
   const throttle = new RepairThrottle({ clock, replica })
-  return {
-    work: (ms) => (nowMs += ms),
-    serve: () => replica.served++,
-    restMs: async () => {
-      const before = nowMs
+  const steps = async (count: number, workMs: number, waitMs: number): Promise<void> => {
+    for (let step = 0; step < count; step++) {
+      pass(waitMs)
+      state.nowMs += workMs
+      throttle.noteWork(workMs)
       await throttle.next()
-      return nowMs - before
-    },
+    }
   }
+  /** The pauses as a multiple of the work, once the estimate of the load has settled. */
+  const pauseRatio = async (workMs = 2, waitMs = 2): Promise<number> => {
+    await steps(500, workMs, waitMs)
+    state.pausedMs = 0
+    await steps(500, workMs, waitMs)
+    return state.pausedMs / (500 * workMs)
+  }
+  return { state, throttle, pauseRatio }
 }
 
-it('pauses three times as long as it worked if clients were served, up to a limit', async () => {
-  const { work, serve, restMs } = repairOptions()
-  work(5)
-  serve()
-  expect(await restMs()).toBe(15)
-  work(2)
-  serve()
-  expect(await restMs()).toBe(6)
-  work(4000)
-  serve()
-  expect(await restMs()).toBe(300)
+const RATIO_MAX = 1 / REPAIR_SHARE_MIN - 1
+
+it.each([
+  ['no clients', NO_LOAD],
+  ['a few requests', { requestsPerSecond: 50, requestMs: 1 }],
+  ['many requests that take little time', { requestsPerSecond: 5000, requestMs: 0.02 }],
+  ['a few requests and a checkpoint', { requestsPerSecond: 50, requestMs: 1, otherShare: 0.9 }],
+])('does not pause with %s', async (_, load) => {
+  expect(await nodeUnder(load).pauseRatio()).toBe(0)
 })
 
-it('does not pause without client requests', async () => {
-  const { work, serve, restMs } = repairOptions()
-  work(5)
-  expect(await restMs()).toBe(0)
-  serve()
-  await restMs()
-  work(5)
-  expect(await restMs()).toBe(0)
+it('keeps its minimum share beside clients that want all the time', async () => {
+  expect(await nodeUnder(SATURATED).pauseRatio()).toBeCloseTo(RATIO_MAX, 1)
 })
 
-it('pauses longer when timers fire late', async () => {
-  const { work, serve, restMs } = repairOptions(3)
-  const throttle: number[] = []
-  for (let i = 0; i < 40; i++) {
-    work(5)
-    serve()
-    throttle.push(await restMs())
-  }
-  expect(throttle[0]).toBe(15 + 3)
-  // One of the three milliseconds counts as normal timer latency.
-  expect(throttle.at(-1)).toBeCloseTo(5 * (3 + 2 * 6) + 3, 0)
+it('pauses the more, the busier the node is', async () => {
+  const ratioAt = (requestsPerSecond: number) => nodeUnder({ requestsPerSecond, requestMs: 0.1 }).pauseRatio(2, 20)
+  const [lighter, heavier] = [await ratioAt(3000), await ratioAt(4000)]
+  expect(lighter).toBeGreaterThan(0)
+  expect(heavier).toBeGreaterThan(lighter)
+  expect(heavier).toBeLessThan(RATIO_MAX / 2)
+})
+
+it('pauses for its work, and not for its waits or the number of its steps', async () => {
+  expect(await nodeUnder(SATURATED).pauseRatio(2, 200)).toBeCloseTo(RATIO_MAX, 1)
+  expect(await nodeUnder(SATURATED).pauseRatio(0.05, 2)).toBeCloseTo(RATIO_MAX, 0)
+})
+
+it('gives way to the clients of a busy peer', async () => {
+  const { throttle, pauseRatio } = nodeUnder(NO_LOAD)
+  throttle.notePeerLoad(0.9)
+  expect(await pauseRatio()).toBeCloseTo(RATIO_MAX, 1)
+})
+
+it('returns to full speed when the load ends', async () => {
+  const { state, pauseRatio } = nodeUnder(SATURATED)
+  await pauseRatio()
+  state.load = NO_LOAD
+  expect(await pauseRatio()).toBe(0)
+})
+
+it('does not make up for a slice during which the process was stopped', async () => {
+  const { state, throttle } = nodeUnder(NO_LOAD)
+  throttle.notePeerLoad(1)
+  throttle.noteWork(60_000)
+  await throttle.next()
+  expect(state.pausedMs).toBeLessThan(2000)
 })
 
 it('shortens slices while clients are served, unless the event loop is busy anyway', async () => {

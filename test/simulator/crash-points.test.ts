@@ -13,13 +13,15 @@ const SAMPLES: Readonly<Record<string, number>> = {
   ...{ records: 200, busy: 120, hints: 200, large: 60, filling: 20 },
   ...{ 'records-tiny-files': 120, 'hints-tiny-files': 150, values: 200 },
   ...{ joining: 8, leaving: 8, staying: 8, replacing: 8, 'beside-a-replacement': 8 },
-  ...{ delivering: 8, receiving: 8 },
+  ...{ delivering: 8, receiving: 8, 'bulk-receiving': 20, 'bulk-sending': 20 },
 }
 const OF_HINTS: ReadonlySet<string> = new Set(['delivering', 'receiving'])
+const OF_BULK: ReadonlySet<string> = new Set(['bulk-receiving', 'bulk-sending'])
 /** These scenarios are about messages between members, and have few disk operations. */
 const OF_MEMBERS: ReadonlySet<string> = new Set([
   ...['joining', 'leaving', 'staying', 'replacing', 'beside-a-replacement'],
   ...OF_HINTS,
+  ...OF_BULK,
 ])
 
 describe('crash points', () => {
@@ -43,6 +45,7 @@ describe('crash points', () => {
       process.stdout.write(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations\n`)
       expect(operations.length).toBeGreaterThan(100)
       if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
+      if (OF_BULK.has(workload)) expect(metrics['keys packed']).toBeGreaterThan(10)
       if (workload === 'values')
         for (const metric of ['bytes spilled', 'bytes compacted', 'value files removed'])
           expect(metrics[metric]).toBeGreaterThan(5)

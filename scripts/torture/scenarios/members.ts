@@ -10,7 +10,7 @@ const WRITES_MIN = 40
 
 export async function members(options: ScenarioOptions): Promise<void> {
   const { random, verdict } = options
-  await using cluster = await startNodes(options, { nodes: 3, partitions: 64 })
+  await using cluster = await startNodes(options, { nodes: 3 })
   const client = new AuditedClient(cluster, options)
   await using workload = startWorkload(client, options)
   const victims = random.fork('victims')

@@ -29,7 +29,7 @@ interface Scene extends Point {
 
 export async function steps(options: ScenarioOptions): Promise<void> {
   const { cycles, short, random, verdict, printStatus } = options
-  await using cluster = await startNodes(options, { nodes: 3, partitions: 32, runtimeFlags: watched })
+  await using cluster = await startNodes(options, { nodes: 3, runtimeFlags: watched })
   const client = new AuditedClient(cluster, options)
   // Two of the three nodes may be down here, so availability is not checked. The elastic scenario covers it.
   client.reachOf = () => null

@@ -1,8 +1,9 @@
 // The progress of a membership change or a rebuild: its step, and each member's partitions.
 
+import type { Pace } from '../../schemas/status.ts'
 import { changeInWords, waiting } from '../overview/health.ts'
 import type { Snapshot } from '../state/feed.ts'
-import { counted, formatBytes, listed } from '../ui/format.ts'
+import { counted, formatBytes, formatSpan, listed } from '../ui/format.ts'
 import { Bar, Empty, Notice, Status } from '../ui/parts.tsx'
 
 const STEPS = ['Stream', 'Cut over', 'Clean up']
@@ -36,7 +37,7 @@ export function Transfers({ snapshot }: { snapshot: Snapshot }) {
       <ul class="progress">
         {snapshot.reports.map(({ name, progress }) => {
           if (!progress) return null
-          const { open, done, keys, bytes, leaving } = progress
+          const { open, done, keys, bytes, leaving, pace } = progress
           if (open === 0 && (done === 0 || !change))
             return (
               leaving > 0 && (
@@ -51,11 +52,17 @@ export function Transfers({ snapshot }: { snapshot: Snapshot }) {
               <strong>{name}</strong>
               <span class="note">{`${done} of ${counted(done + open, 'partition')}`}</span>
               <Bar share={done / (done + open)} label={`Partitions received by ${name}`} />
-              <small>{`${counted(keys, 'key')} and ${formatBytes(bytes)} received`}</small>
+              <small>{`${counted(keys, 'key')} and ${formatBytes(bytes)} received${paceInWords(pace)}`}</small>
             </li>
           )
         })}
       </ul>
     </>
   )
+}
+
+function paceInWords(pace: Pace | undefined): string {
+  if (!pace || pace.bytesPerSecond === 0) return ''
+  const rate = `, at ${formatBytes(pace.bytesPerSecond)}/s`
+  return pace.secondsLeft === null ? rate : `${rate}, about ${formatSpan(1000 * pace.secondsLeft)} left`
 }

@@ -204,7 +204,7 @@ export function marked(register: Uint8Array, as: 'copy' | 'vote'): Uint8Array {
  * Marks the registers in a key state as copies. Anti-entropy sends them like this, because the receiver has not voted
  * for them.
  */
-export function asCopies(keyState: KeyState): KeyState {
+export function asCopies<State extends Pick<KeyState, 'versions'>>(keyState: State): State {
   const versions = keyState.versions.map((version) =>
     version.content
       ? { ...version, content: { ...version.content, bytes: marked(version.content.bytes, 'copy') } }

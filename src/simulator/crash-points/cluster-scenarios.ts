@@ -49,6 +49,15 @@ const DELIVERY_PLAN: SeedPlan = {
   timings: { ...PLAN.timings, antiEntropyIntervalMs: 10_000 },
 }
 
+/** Most of these keys are written once or twice and then left alone, and each partition takes several pages. */
+const BULK_BUCKET = { ...BUCKET, keys: Array.from({ length: 48 }, (_, i) => `k${i}`) }
+const BULK_PLAN: SeedPlan = { ...PLAN, partitions: 2, buckets: [BULK_BUCKET] }
+/** The keys that are written during the fill. */
+const BUSY_KEYS = 6
+/** Long enough for the replicas to report their clocks and strip their records. */
+const AT_REST_MS = 3000
+const BETWEEN_WRITES_MS = 20
+
 const bootstrapping: ClusterScenario = {
   // `filling` is the legacy name of bootstrapping. It stays, because the command line uses it and it seeds random streams.
   name: 'filling',
@@ -78,6 +87,42 @@ const bootstrapping: ClusterScenario = {
     await untilBootstrapped(stage, run, host)
     run.unwatch(host)
   },
+}
+
+/** A node rebuilds data that has been at rest, so that it arrives packed. `victim` selects the side that is crashed. */
+function bulkFill(name: string, victim: 'receiver' | 'sender'): ClusterScenario {
+  return {
+    name,
+    plan: BULK_PLAN,
+    async play(stage, run) {
+      const { world, observation, faults } = stage
+      const { cluster } = world
+      observation.stability.begin('everything')
+      await write(stage, 60, BULK_BUCKET)
+      await cluster.time.runFor(AT_REST_MS)
+      const receiver = cluster.host('node-1')
+      faults.losses.note(receiver.name)
+      cluster.crash(receiver, 'reset', true)
+      receiver.disk.wipe()
+      await write(stage, 4, BULK_BUCKET)
+      // The receiver may begin with either of the others.
+      const watched = victim === 'receiver' ? [receiver] : cluster.hosts.filter((host) => host !== receiver)
+      checkStarts(stage, run)
+      for (const host of watched) run.watch(stage, host)
+      cluster.limits = { ...cluster.limits, ...LIMITS }
+      cluster.start(receiver)
+      // Clients write throughout, so that the sender's disk is at work too.
+      const deadline = cluster.time.now + BOOTSTRAPPED_WITHIN_MS
+      while (!isBootstrapped(receiver) && cluster.time.now < deadline) {
+        await write(stage, 2, BULK_BUCKET, BUSY_KEYS)
+        await cluster.time.runFor(BETWEEN_WRITES_MS)
+      }
+      await untilBootstrapped(stage, run, receiver)
+      run.metrics['keys packed'] = receiver.node?.components?.repairScheduler.packedKeys ?? 0
+      await write(stage, 6, BULK_BUCKET)
+      for (const host of watched) run.unwatch(host)
+    },
+  }
 }
 
 /** One node joins while another leaves or is dead. `victim` selects the participant that is crashed. */
@@ -160,6 +205,8 @@ function statusText({ name, fatal, node }: Host): object {
 
 export const CLUSTER_SCENARIOS: readonly ClusterScenario[] = [
   bootstrapping,
+  bulkFill('bulk-receiving', 'receiver'),
+  bulkFill('bulk-sending', 'sender'),
   change('joining', 'joiner', false),
   change('leaving', 'leaver', false),
   change('staying', 'stayer', false),
@@ -169,9 +216,12 @@ export const CLUSTER_SCENARIOS: readonly ClusterScenario[] = [
   delivery('receiving', 'primary'),
 ]
 
+function isBootstrapped(host: Host): boolean {
+  return host.serving && host.node?.components?.bootstrap.isActive === false
+}
+
 async function untilBootstrapped({ world: { cluster } }: Stage, { wrong }: ScenarioRun, host: Host): Promise<void> {
-  const isBootstrapped = (): boolean => host.serving && host.node?.components?.bootstrap.isActive === false
-  if (!(await cluster.time.runUntilCondition(isBootstrapped, BOOTSTRAPPED_WITHIN_MS)))
+  if (!(await cluster.time.runUntilCondition(() => isBootstrapped(host), BOOTSTRAPPED_WITHIN_MS)))
     wrong.push(`${host.name} did not finish bootstrapping: ${host.fatal ?? 'it is still running'}`)
 }
 
@@ -183,12 +233,17 @@ function checkStarts({ world }: Stage, { wrong }: ScenarioRun): void {
   })
 }
 
-/** Performs `count` operations in sequence, with the clients taking turns. */
-async function write({ world, clients }: Stage, count: number): Promise<void> {
+/** Performs `count` operations in sequence on the first `keys` keys of a bucket, with the clients taking turns. */
+async function write(
+  { world, clients }: Stage,
+  count: number,
+  bucket = BUCKET,
+  keys = bucket.keys.length,
+): Promise<void> {
   const { cluster } = world
   for (let i = 0; i < count; i++) {
-    const key = BUCKET.keys[(i * 5) % BUCKET.keys.length] as string
-    const done = clients[i % clients.length]?.perform(i % 6 === 5 ? 'delete' : i % 6 === 4 ? 'get' : 'put', BUCKET, key)
+    const key = bucket.keys[(i * 5) % keys] as string
+    const done = clients[i % clients.length]?.perform(i % 6 === 5 ? 'delete' : i % 6 === 4 ? 'get' : 'put', bucket, key)
     if (done) await cluster.time.runToCompletion(done)
   }
 }
