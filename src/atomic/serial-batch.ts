@@ -23,8 +23,11 @@ export type Interpreter = (
 export interface Programs {
   /** Fetches what the program needs, such as a script's source. Returns null if it has everything. */
   prepare(program: Uint8Array, batch: object): Promise<unknown> | null
-  /** Calls the tasks of a batch in order. One that is interrupted is called again, so it must be repeatable. */
-  schedule(task: (interpret: Interpreter) => void, batch: object): Promise<unknown>
+  /**
+   * Calls the tasks of a batch in order. One that is interrupted is called again, so it must be repeatable. `valueBytes` is
+   * the size of the value that the batch has read.
+   */
+  schedule(task: (interpret: Interpreter) => void, batch: object, valueBytes: number): Promise<unknown>
 }
 
 /** Reads and writes one key. A reply whose verdict is not `done` is a failure. */
@@ -145,7 +148,8 @@ export class SerialBatch {
           } else record(applyStep(cell, step, nowMs))
         })
     }
-    if (programs) await Promise.all(tasks.map((task) => programs.schedule(task, this)))
+    const valueBytes = base.value?.content.bytes.length ?? 0
+    if (programs) await Promise.all(tasks.map((task) => programs.schedule(task, this, valueBytes)))
     else for (const task of tasks) task()
     return { jobs, applied }
   }

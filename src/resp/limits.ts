@@ -69,6 +69,8 @@ export const REST_SHARE: number = 1 / 8
 /** A reply is costly if it comes from a collection or a program's result of this size, or has this many more elements. */
 export const COSTLY_BYTES_MIN: number = 2 * KIB
 export const COSTLY_ELEMENTS_MIN = 64
+/** Commands that change a value of this size have a queue of their own, because it may take long to decode. */
+export const LARGE_VALUE_BYTES_MIN: number = 32 * KIB
 /** The commands that a connection starts in one turn without a time slice. They count as for `COMMAND_BYTES_MAX`. */
 export const TURN_BYTES_MAX: number = 32 * KIB
 

@@ -1,27 +1,31 @@
 // Runs programs (`program-codec.ts`) on copies of keys: for the keys of which this node is a primary replica, and for the
-// transactions of its own clients. Scripts and transactions have queues of their own, so that commands on one key do not
-// wait behind them.
+// transactions of its own clients. Scripts, transactions and commands on large values have queues of their own, so that
+// commands on a small key do not wait behind them.
 
 import type { Interpreter, Programs } from '../atomic/serial-batch.ts'
-import type { Cells } from '../core/atomic/steps.ts'
+import type { Cell, Cells } from '../core/atomic/steps.ts'
 import { hash64, seedOf } from '../core/hash64.ts'
 import type { ScriptRequest } from '../node/api.ts'
 import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { wordOf } from './commands/arguments.ts'
-import type { KeyCommand, Run, Sequence } from './commands/command.ts'
+import type { Run, Sequence } from './commands/command.ts'
 import { type MembersBelow, runOnDrafts } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Drafts } from './draft.ts'
-import { DRAFT_BYTES_MAX, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX, SLICE_MS } from './limits.ts'
+import { DRAFT_BYTES_MAX, LARGE_VALUE_BYTES_MIN, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
 import { decodeProgram, packReply, type Program } from './program-codec.ts'
 import { type Owner, ProgramQueue } from './program-queue.ts'
-import { type Reply, ReplyError, ValueTooLarge, weightOf } from './reply.ts'
+import { type Reply, ReplyError, weightOf } from './reply.ts'
 import { type AskMembers, ScriptCache } from './script-cache.ts'
 
-const SHARED_REPLY_BYTES_MAX = SCRIPT_REPLY_BYTES_MAX / 8
 const NO_LUA = new ReplyError('ERR a node could not load Lua; check its installation')
 const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was written')
+
+interface BatchOwner extends Owner {
+  /** What the batch's last program has left, until the slice ends. */
+  cell: Cell | null
+}
 
 export class RedisPrograms implements Programs {
   readonly scripts: ScriptCache
@@ -29,6 +33,7 @@ export class RedisPrograms implements Programs {
   readonly #valueBytesMax: number
   readonly #membersBelow: MembersBelow
   readonly #commandQueue = new ProgramQueue(null)
+  readonly #largeValueQueue = new ProgramQueue(null)
   readonly #transactionQueue = new ProgramQueue(null)
   readonly #scriptQueue = new ProgramQueue({
     isUsable: () => this.#runner?.isUsable === true,
@@ -41,7 +46,7 @@ export class RedisPrograms implements Programs {
     },
   })
   /** By batch. */
-  readonly #owners = new WeakMap<object, Owner>()
+  readonly #owners = new WeakMap<object, BatchOwner>()
   #runner: ScriptRunner | null = null
   /** Those of the script that is running or was just stopped. */
   #drafts: Drafts | null = null
@@ -68,20 +73,38 @@ export class RedisPrograms implements Programs {
     return sha === null || this.scripts.get(sha) ? null : this.scripts.find(sha)
   }
 
-  schedule(work: (interpret: Interpreter) => void, batch: object): Promise<unknown> {
+  async schedule(work: (interpret: Interpreter) => void, batch: object, valueBytes: number): Promise<void> {
     const owner = this.#ownerOf(batch)
-    return (owner.script === null ? this.#commandQueue : this.#scriptQueue).run(owner, 1, (_step, stop) =>
+    await this.#queueFor(owner, valueBytes).run(owner, 1, (_step, stop) =>
       work((bytes, cell, nowMs, replyBytesMax) => {
-        const program = decodeProgram(bytes)
-        const key = program.key as string
-        const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, stop)
-        if (program.mayAddKeys && drafts.lacksKey) return { cell, reply: packReply({ wanted: drafts.keys }) }
-        const packed = packReply(reply)
-        return packed.length <= replyBytesMax
-          ? { cell: drafts.of(key).cell, reply: packed }
-          : { cell, reply: packReply(TOO_LARGE) }
+        const ran = this.#interpret(decodeProgram(bytes), cell, nowMs, replyBytesMax, stop)
+        owner.cell = ran.cell
+        return ran
       }),
     )
+    // The slice has ended. Reading the bytes encodes a changed collection, so that a waiting batch holds no members.
+    void owner.cell?.value?.content.bytes
+    owner.cell = null
+  }
+
+  #queueFor({ script }: Owner, valueBytes: number): ProgramQueue {
+    if (script !== null) return this.#scriptQueue
+    return valueBytes >= LARGE_VALUE_BYTES_MIN ? this.#largeValueQueue : this.#commandQueue
+  }
+
+  #interpret(
+    program: Program,
+    cell: Cell,
+    nowMs: number,
+    replyBytesMax: number,
+    stop: ReplyError | null,
+  ): ReturnType<Interpreter> {
+    const key = program.key as string
+    const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, stop)
+    if (program.mayAddKeys && drafts.lacksKey) return { cell, reply: packReply({ wanted: drafts.keys }) }
+    const packed = packReply(reply)
+    if (packed.length > replyBytesMax) return { cell, reply: packReply(TOO_LARGE) }
+    return { cell: drafts.of(key).cell, reply: packed }
   }
 
   /** Fetches the programs' scripts. No program starts after `endsAt`, which is on the clock of `performance.now`. */
@@ -90,7 +113,6 @@ export class RedisPrograms implements Programs {
     await Promise.all(programs.flatMap((program) => this.#prepare(program, owner) ?? []))
     const queue = owner.script === null ? this.#transactionQueue : this.#scriptQueue
     const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
-    const writes = programs.map(repeatableWriteOf)
     return async (before, nowMs, holder) => {
       const [cells, keys, replies] = [new Map(before), new Set<string>(), [] as Reply[]]
       // A step may be repeated, so it only records its changes, and the next one applies them.
@@ -100,8 +122,7 @@ export class RedisPrograms implements Programs {
         for (const [key, cell] of last.changes) cells.set(key, cell)
         if (last.weight > REPLY_BYTES_MAX) type = 'reply-too-large'
       }
-      // Neighboring writes before `end` share their drafts, so that a collection is not encoded again for each.
-      const runFrom = (at: number, stop: ReplyError | null, end: number = programs.length): void => {
+      const runStep = (at: number, stop: ReplyError | null): void => {
         if (at < last.next) return
         advance()
         if (performance.now() >= endsAt) type = 'late'
@@ -110,23 +131,14 @@ export class RedisPrograms implements Programs {
         const isTooLarge = drafts.changes.size > 0 && packReply(reply).length > SCRIPT_REPLY_BYTES_MAX
         if (isTooLarge) drafts.discardChanges()
         replies[at] = isTooLarge ? TOO_LARGE : reply
-        let [next, weight] = [at + 1, last.weight + weightOf(replies[at])]
-        const sharesUntil = writes[at] && !stop && !isTooLarge ? performance.now() + SLICE_MS : -Infinity
-        for (; next < end && writes[next] && performance.now() < sharesUntil; next++) {
-          const shared = runOnDrafts(drafts, writes[next] as KeyCommand, (programs[next] as Program).words)
-          // Shared drafts cannot undo one command, so a command that reaches a limit needs its own.
-          if (shared instanceof ValueTooLarge || weightOf(shared) > SHARED_REPLY_BYTES_MAX)
-            return runFrom(at, stop, next)
-          weight += weightOf((replies[next] = shared))
-        }
         for (const key of drafts.keys) keys.add(key)
-        last = { next, changes: drafts.changes, weight }
+        last = { next: at + 1, changes: drafts.changes, weight: last.weight + weightOf(replies[at]) }
       }
       // The holder is used only between slices, where the watchdog cannot interrupt it.
       const isRunning = (): boolean => type === 'done' && keys.size <= TRANSACTION_KEYS_MAX
       while (last.next < programs.length && isRunning()) {
         const first = last.next
-        await queue.run(owner, programs.length - first, (step, stop) => runFrom(first + step, stop))
+        await queue.run(owner, programs.length - first, (step, stop) => runStep(first + step, stop))
         advance()
         if (!isRunning()) break
         if (holder) for (let at = first; at < last.next; at++) replies[at] = holder.keep(replies[at] as Reply)
@@ -140,9 +152,9 @@ export class RedisPrograms implements Programs {
     }
   }
 
-  #ownerOf(batch: object): Owner {
+  #ownerOf(batch: object): BatchOwner {
     let owner = this.#owners.get(batch)
-    if (owner === undefined) this.#owners.set(batch, (owner = { script: null }))
+    if (owner === undefined) this.#owners.set(batch, (owner = { script: null, cell: null }))
     return owner
   }
 
@@ -166,21 +178,14 @@ export class RedisPrograms implements Programs {
 }
 
 /**
- * The size of the values that differ from those in `before`. Asking for it encodes the collections that were changed in
- * place, whose members would otherwise stay in the heap.
+ * The size of the values that differ from those in `before`. Asking for it encodes the collections that were changed,
+ * whose members would otherwise stay in the heap.
  */
 function newBytesOf(cells: Cells, before: Cells): number {
   let bytes = 0
   for (const [key, { value }] of cells)
     if (value !== null && value.content !== before.get(key)?.value?.content) bytes += value.content.bytes.length
   return bytes
-}
-
-/** The program's command, if that is a write on keys which needs no random numbers of its own. */
-function repeatableWriteOf({ words }: Program): KeyCommand | null {
-  const name = wordOf(words[0])
-  const command = COMMANDS.get(name)
-  return command?.kind === 'key' && command.access === 'write' && name !== 'spop' ? command : null
 }
 
 /** Returns the same numbers for the same seed, which is from 0 to 1. */

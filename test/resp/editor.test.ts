@@ -1,4 +1,4 @@
-// The commands of a script share a draft, and change its collection in place until the bytes are needed.
+// Commands make new versions of a collection, which are encoded only when their bytes are needed.
 
 import fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -24,15 +24,29 @@ function run(draft: Draft, line: string): Reply {
   })
 }
 
-it('encodes a collection after the first of many changes, and then only at the end', () => {
+it('encodes only what is near the changes of a large collection, whatever reads come between them', () => {
+  const first = draftOf(ABSENT)
+  run(first, `zadd k ${Array.from({ length: 10_000 }, (_, at) => `${at} old${at}`).join(' ')}`)
+  const before = textOf(first.cell)
   const jsonOf = vi.spyOn(SORTED_SET, 'jsonOf')
   onTestFinished(() => jsonOf.mockRestore())
-  const draft = draftOf(ABSENT)
-  for (let at = 1; at <= 301; at++)
-    expect([run(draft, `zadd k ${-at} m${at}`), run(draft, 'zrange k 0 0')]).toEqual([1, [`m${at}`]])
-  expect(run(draft, 'zpopmin k')).toEqual(['m301', { double: '-301' }])
-  expect(JSON.parse(textOf(draft.cell))).toEqual(Array.from({ length: 300 }, (_, at) => [`m${300 - at}`, at - 300]))
-  expect(jsonOf).toHaveBeenCalledTimes(301)
+  let { cell } = first
+  for (let at = 1; at <= 50; at++) {
+    const draft = draftOf(cell)
+    const replies = [`zadd k ${-at} m${at}`, 'zrange k 0 0', 'zrank k old0'].map((line) => run(draft, line))
+    expect(replies).toEqual([1, [`m${at}`], at])
+    cell = draft.cell
+  }
+  const added = Array.from({ length: 50 }, (_, at) => [`m${50 - at}`, at - 50])
+  expect(JSON.parse(textOf(cell))).toEqual([...added, ...(JSON.parse(before) as unknown[])])
+  expect(jsonOf.mock.calls.length).toBeLessThan(200)
+})
+
+it('keeps none of the changes of a command that is too large', () => {
+  const draft = draftOf(ABSENT, 100)
+  const lines = ['sadd k a', 'sadd k b', `sadd k c ${'\x01'.repeat(20)}`, 'sismember k c', 'sadd k d']
+  expect(lines.map((line) => run(draft, line))).toEqual([1, 1, expect.any(ValueTooLarge), 0, 1])
+  expect(textOf(draft.cell)).toBe('["a","b","d"]')
 })
 
 it('gives the replies and the value that a draft for each command gives', () => {

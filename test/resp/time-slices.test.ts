@@ -4,7 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import type { KeyCommand } from '../../src/resp/commands/command.ts'
 import { COMMANDS } from '../../src/resp/commands/table.ts'
 import { CostlyWork } from '../../src/resp/costly-work.ts'
-import { LISTED_KEYS_MAX, LONG_SLICE_MS, SLICE_MS } from '../../src/resp/limits.ts'
+import { LARGE_VALUE_BYTES_MIN, LISTED_KEYS_MAX, LONG_SLICE_MS, SLICE_MS } from '../../src/resp/limits.ts'
 import { PagePool } from '../../src/resp/page-pool.ts'
 import { type Owner, ProgramQueue } from '../../src/resp/program-queue.ts'
 import { RedisPrograms } from '../../src/resp/programs.ts'
@@ -122,8 +122,16 @@ it('runs a command on one key while transactions wait', async () => {
   const words = [Buffer.from('EXISTS'), Buffer.from('key')] as const
   const sequence = await programs.sequenceOf([{ key: null, words, mayWrite: true, mayAddKeys: true }], Infinity)
   const transactions = [1, 2, 3].map(() => sequence(new Map(), 0))
-  await Promise.all([...transactions, programs.schedule(() => work('command'), {})])
+  await Promise.all([...transactions, programs.schedule(() => work('command'), {}, 0)])
   expect(log).toEqual(['transaction', 'command', 'transaction', 'transaction'])
+})
+
+it('runs a command on a small value while commands on many large ones wait', async () => {
+  const { log, work } = workLog()
+  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => [])
+  const large = [1, 2, 3].map(() => programs.schedule(() => work('large'), {}, LARGE_VALUE_BYTES_MIN))
+  await Promise.all([...large, programs.schedule(() => work('small'), {}, 100)])
+  expect(log).toEqual(['large', 'small', 'large', 'large'])
 })
 
 it('runs a command on a collection while scripts wait', async () => {

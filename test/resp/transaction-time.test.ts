@@ -1,7 +1,7 @@
 // How a transaction on several keys spends its time, with a service and a clock that the test controls.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import * as collections from '../../src/core/atomic/collections.ts'
+import { Collection } from '../../src/core/atomic/decoded-collection.ts'
 import type { Execution, Run } from '../../src/resp/commands/command.ts'
 import type { Words } from '../../src/resp/parser.ts'
 import { RedisPrograms } from '../../src/resp/programs.ts'
@@ -60,7 +60,7 @@ async function runSequence(valueBytesMax: number, commands: readonly string[]): 
 }
 
 it('does not encode a collection again for each member that a transaction adds', async () => {
-  const encode = vi.spyOn(collections, 'encodeCollection')
+  const encode = vi.spyOn(Collection.prototype, 'encode')
   onTestFinished(() => encode.mockRestore())
   const adds = Array.from({ length: 200 }, (_, at) => [`SADD a ${at}`, `ZADD b 1 ${at}`, 'EXPIRE a 10'])
   const { replies } = await runSequence(1 << 20, [...adds.flat(), 'SCARD a', 'ZCARD b'])

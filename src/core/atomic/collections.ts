@@ -11,33 +11,15 @@
 
 import { valueLengthOf } from '../causality/value-ref.ts'
 import { type Content, NO_META } from '../causality/version.ts'
+import { Collection, type CollectionType, compareNames, type Entry } from './decoded-collection.ts'
 import { DecodedValues, VALUE_BYTES_MIN } from './decoded-values.ts'
-
-/** The fields of a hash are its members. */
-export type Entry<Value> = readonly [member: string, value: Value]
-
-export interface Collection<Value> {
-  readonly members: readonly string[]
-  /** For a hash, in the order of `members`. */
-  readonly values: ReadonlyMap<string, Value>
-}
-
-export interface CollectionType<Value> {
-  /** What `TYPE` answers. */
-  readonly name: 'hash' | 'set' | 'zset'
-  readonly contentType: string
-  /** Reads an element of the array. Null if it is malformed. */
-  entryOf(json: unknown): Entry<Value> | null
-  jsonOf(entry: Entry<Value>): unknown
-  /** Without it, members keep the order in which they were given. */
-  compare?(this: void, a: Entry<Value>, b: Entry<Value>): number
-}
+import type { Member } from './member-list.ts'
 
 export const HASH: CollectionType<string> = {
   name: 'hash',
   contentType: 'application/vnd.quorate.hash+json',
   entryOf: (json) => pairOf(json, bytesOf),
-  jsonOf: ([field, value]) => [jsonOf(field), jsonOf(value)],
+  jsonOf: (field, value) => [jsonOf(field), jsonOf(value)],
 }
 
 export const SET: CollectionType<true> = {
@@ -47,14 +29,14 @@ export const SET: CollectionType<true> = {
     const member = bytesOf(json)
     return member === null ? null : [member, true]
   },
-  jsonOf: ([member]) => jsonOf(member),
+  jsonOf: (member) => jsonOf(member),
 }
 
 export const SORTED_SET: CollectionType<number> = {
   name: 'zset',
   contentType: 'application/vnd.quorate.zset+json',
   entryOf: (json) => pairOf(json, scoreOf),
-  jsonOf: ([member, score]) => [jsonOf(member), Number.isFinite(score) ? score : score > 0 ? 'inf' : '-inf'],
+  jsonOf: (member, score) => [jsonOf(member), Number.isFinite(score) ? score : score > 0 ? 'inf' : '-inf'],
   compare: compareScored,
 }
 
@@ -64,8 +46,9 @@ export const COLLECTION_TYPES: readonly CollectionType<unknown>[] = [HASH, SET, 
 /** Up to this length, a loop is faster than a regular expression. */
 const SHORT_CHARS_MAX = 16
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const decoded = new DecodedValues<Collection<unknown> | null>((collection) => collection?.values.size ?? 0)
+const decoded = new DecodedValues()
+/** The collections of the contents whose bytes nobody has asked for yet. */
+const unencoded = new WeakMap<Content, Collection<unknown>>()
 
 /** Null if the content is a string. */
 export function collectionTypeOf(content: Content): CollectionType<unknown> | null {
@@ -86,7 +69,8 @@ export function isTypeCostly(content: Content): boolean {
 /** 0 if the content is a string. */
 export function countMembers(content: Content): number {
   const type = collectionTypeNamedBy(content)
-  return type === null ? 0 : decoded.countMembers(content, () => parse(type, content.bytes))
+  if (type === null) return 0
+  return unencoded.get(content)?.size ?? decoded.countMembers(type, content)
 }
 
 /** Whether both values are collections of one type and the first is smaller, as after `HDEL`. */
@@ -101,17 +85,37 @@ export function isSmallerCollection(next: Content, held: Content | undefined): b
 /** Null if the content is not of this type. */
 export function decodeCollection<Value>(type: CollectionType<Value>, content: Content): Collection<Value> | null {
   if (content.contentType !== type.contentType) return null
-  return decoded.get(content, () => parse(type, content.bytes)) as Collection<Value> | null
+  return (unencoded.get(content) as Collection<Value> | undefined) ?? decoded.get(type, content)
 }
 
-/** `values` must not be empty, must have no score of −0, and must not change afterwards. */
-export function encodeCollection<Value>(type: CollectionType<Value>, values: ReadonlyMap<string, Value>): Content {
-  const entries = type.compare ? [...values].sort(type.compare) : [...values]
-  const bytes = Buffer.from(JSON.stringify(entries.map((entry) => type.jsonOf(entry))))
-  const content = { contentType: type.contentType, meta: NO_META, bytes }
-  // The next command is likely to need what this one wrote.
-  decoded.get(content, () => collectionOf(type.compare ? new Map(entries) : values))
+/**
+ * The content of a collection that has members. It is encoded when its bytes are first read, so of all the versions that
+ * the commands of one commit make, usually only the last one is. Until then it keeps the members in the heap.
+ */
+export function encodeLater(collection: Collection<unknown>): Content {
+  let bytes: Buffer | undefined
+  const content: Content = {
+    contentType: collection.type.contentType,
+    meta: NO_META,
+    get bytes() {
+      bytes ??= encodeAndRemember(unencoded.get(content) as Collection<unknown>)
+      unencoded.delete(content)
+      return bytes
+    },
+  }
+  unencoded.set(content, collection)
   return content
+}
+
+function encodeAndRemember(collection: Collection<unknown>): Buffer {
+  const bytes = collection.encode()
+  decoded.add(collection, bytes)
+  return bytes
+}
+
+/** `values` must not be empty, and must have no score of −0. */
+function encodeCollection<Value>(type: CollectionType<Value>, values: ReadonlyMap<string, Value>): Content {
+  return { contentType: type.contentType, meta: NO_META, bytes: Collection.empty(type).with(values).encode() }
 }
 
 export function encodeHash(fields: Iterable<Entry<string>>): Content {
@@ -127,51 +131,15 @@ export function encodeSortedSet(scores: Iterable<Entry<number>>): Content {
   return encodeCollection(SORTED_SET, new Map(Array.from(scores, ([member, score]) => [member, score + 0])))
 }
 
-export function compareScored(a: Entry<number>, b: Entry<number>): number {
-  if (a[1] !== b[1]) return a[1] < b[1] ? -1 : 1
-  return a[0] < b[0] ? -1 : Number(a[0] > b[0])
+export function compareScored(a: Member<number>, b: Member<number>): number {
+  if (a.value !== b.value) return a.value < b.value ? -1 : 1
+  return compareNames(a, b)
 }
 
 export function isAscii(text: string): boolean {
   if (text.length > SHORT_CHARS_MAX) return !/[\x80-\uffff]/.test(text)
   for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) >= 0x80) return false
   return true
-}
-
-/** Without `compare`, `values` must be in order already. The members are listed only if a command needs them. */
-export function collectionOf<Value>(
-  values: ReadonlyMap<string, Value>,
-  { compare }: Pick<CollectionType<Value>, 'compare'> = {},
-): Collection<Value> {
-  let members: string[] | undefined
-  return {
-    values,
-    get members() {
-      return (members ??= compare ? [...values].sort(compare).map(([member]) => member) : [...values.keys()])
-    },
-  }
-}
-
-function parse<Value>(type: CollectionType<Value>, bytes: Uint8Array): Collection<Value> | null {
-  let json: unknown
-  try {
-    json = JSON.parse(utf8.decode(bytes))
-  } catch {
-    return null
-  }
-  if (!Array.isArray(json) || json.length === 0) return null
-  const values = new Map<string, Value>()
-  let previous: Entry<Value> | null = null
-  let isInOrder = true
-  for (const element of json) {
-    const entry = type.entryOf(element)
-    if (entry === null) return null
-    values.set(entry[0], entry[1])
-    if (type.compare && previous !== null && type.compare(previous, entry) > 0) isInOrder = false
-    previous = entry
-  }
-  if (values.size < json.length) return null
-  return collectionOf(isInOrder ? values : new Map([...values].sort(type.compare)))
 }
 
 function pairOf<Value>(json: unknown, valueOf: (json: unknown) => Value | null): Entry<Value> | null {

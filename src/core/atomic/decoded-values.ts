@@ -1,27 +1,42 @@
-// Remembers what large values decode to, so that a read of one member does not parse a whole collection. A value is
-// found by its bytes and not by its key, so an entry cannot be stale and nothing has to invalidate it.
+// Remembers what large values decode to, so that a command on one member does not parse a whole collection. A value is
+// found by its bytes and not by its key, and a collection never changes. So an entry cannot be stale, even if it comes
+// from a commit that has failed, and nothing has to invalidate it.
 
 import type { Content } from '../causality/version.ts'
 import { hashOfLongBytes } from '../hash64.ts'
+import { Collection, type CollectionType, parseEntries } from './decoded-collection.ts'
+import { decodeFrom, isSimilar, type Sample, samplesOf } from './similar-values.ts'
 
 /** A smaller value decodes in microseconds. */
 export const VALUE_BYTES_MIN = 2048
 /** The estimated memory of all entries. An entry that is larger by itself stays until the next one is added. */
 export const DECODED_BYTES_MAX: number = 32 << 20
-const MEMBER_OVERHEAD_BYTES = 100
 /** The values whose number of members is remembered. */
 const COUNTS_MAX = 4096
+/** A new value of at least this size is compared with this many others, to find an earlier version of it. */
+const SAMPLED_BYTES_MIN = 32 * 1024
+const SAMPLED_VALUES_MAX = 16
 
-interface Remembered<Decoded> {
-  readonly bytes: Uint8Array
+/** Null for a malformed value. */
+type Decoded = Collection<unknown> | null
+
+interface Remembered {
   readonly decoded: Decoded
+  /** A copy of the value, unless the collection is known to encode to it. */
+  readonly bytes: Uint8Array | null
+  readonly samples: readonly Sample[] | null
   readonly weight: number
 }
 
-export class DecodedValues<Decoded> {
+export class DecodedValues {
   /** By name. The least recently used comes first. */
-  readonly #entries = new Map<string, Remembered<Decoded>>()
-  readonly #countMembers: (decoded: Decoded) => number
+  readonly #entries = new Map<string, Remembered>()
+  /** By lineage, the name of the version that was used last. */
+  readonly #latest = new WeakMap<object, string>()
+  /** The names of the other versions. They are dropped first, so that one busy key does not displace all others. */
+  readonly #superseded = new Set<string>()
+  /** The names of the latest versions that have samples. The least recently used comes first. */
+  readonly #sampled = new Set<string>()
   /** A script's time limit can stop this class between any two statements, so the sum may be too high, but never too low. */
   #weight = 0
   /** The commands of a script read the same object again and again, which then need not be hashed. */
@@ -34,58 +49,112 @@ export class DecodedValues<Decoded> {
   readonly #counts = new Map<string, number>()
   readonly #countsOfObjects = new WeakMap<Content, number>()
 
-  constructor(countMembers: (decoded: Decoded) => number) {
-    this.#countMembers = countMembers
+  /** `type` must be the one that the content names. Null if the content is malformed. */
+  get<Value>(type: CollectionType<Value>, content: Content): Collection<Value> | null {
+    if (this.#last?.content !== content) this.#last = { content, decoded: this.#find(type, content) }
+    return this.#last.decoded as Collection<Value> | null
   }
 
-  get(content: Content, decode: () => Decoded): Decoded {
-    if (this.#last?.content !== content) this.#last = { content, decoded: this.#find(content, decode) }
-    return this.#last.decoded
+  /** Notes what `encode` has returned for a collection, because the next command is likely to need it. */
+  add(collection: Collection<unknown>, bytes: Buffer): void {
+    if (bytes.length < VALUE_BYTES_MIN) return
+    this.#use(nameOf(collection.type, bytes), rememberedOf(collection, bytes, null))
   }
 
-  countMembers(content: Content, decode: () => Decoded): number {
+  countMembers(type: CollectionType<unknown>, content: Content): number {
     let count = this.#countsOfObjects.get(content)
     if (count !== undefined) return count
-    if (content.bytes.length >= VALUE_BYTES_MIN) count = this.#counts.get(nameOf(content))
-    count ??= this.#countMembers(this.get(content, decode))
+    if (content.bytes.length >= VALUE_BYTES_MIN) count = this.#counts.get(nameOf(type, content.bytes))
+    count ??= this.get(type, content)?.size ?? 0
     this.#countsOfObjects.set(content, count)
     return count
   }
 
-  #find(content: Content, decode: () => Decoded): Decoded {
-    const { bytes } = content
-    if (bytes.length < VALUE_BYTES_MIN) return decode()
-    const name = nameOf(content)
-    let entry = this.#entries.get(name)
-    this.#forget(name)
-    if (entry === undefined || Buffer.compare(entry.bytes, bytes) !== 0) {
-      const decoded = decode()
-      const count = this.#countMembers(decoded)
-      if (count > 0) this.#rememberCount(name, count)
-      const weight = 2 * bytes.length + MEMBER_OVERHEAD_BYTES * count
-      // The bytes may be a view of a larger buffer, or of one that is used again.
-      entry = { bytes: new Uint8Array(bytes), decoded, weight }
-    }
-    while (this.#entries.size > 0 && this.#weight + entry.weight > DECODED_BYTES_MAX)
-      this.#forget(this.#entries.keys().next().value as string)
-    this.#weight += entry.weight
-    this.#entries.set(name, entry)
+  #find(type: CollectionType<unknown>, { bytes: view }: Content): Decoded {
+    if (view.length < VALUE_BYTES_MIN) return parse(type, view)
+    const bytes = Buffer.from(view.buffer, view.byteOffset, view.length)
+    const name = nameOf(type, bytes)
+    const known = this.#entries.get(name)
+    const entry = known !== undefined && isFor(known, bytes) ? known : this.#decode(type, bytes)
+    this.#use(name, entry)
     return entry.decoded
   }
 
+  #decode(type: CollectionType<unknown>, bytes: Buffer): Remembered {
+    const earlier = bytes.length >= SAMPLED_BYTES_MIN ? this.#similarTo(type, bytes) : null
+    const derived = earlier && decodeFrom(earlier, bytes)
+    if (derived !== null) return rememberedOf(derived, bytes, null)
+    // The bytes may be a view of a larger buffer, or of one that is used again.
+    return rememberedOf(parse(type, bytes), bytes, new Uint8Array(bytes))
+  }
+
+  #similarTo(type: CollectionType<unknown>, bytes: Buffer): Decoded {
+    for (const name of [...this.#sampled].reverse()) {
+      const { decoded, samples } = this.#entries.get(name) ?? {}
+      if (decoded?.type === type && samples && isSimilar(bytes, samples)) return decoded
+    }
+    return null
+  }
+
+  #use(name: string, entry: Remembered): void {
+    this.#forget(name)
+    if (entry.decoded !== null) {
+      this.#supersede(entry.decoded.lineage, name)
+      this.#rememberCount(name, entry.decoded.size)
+    }
+    while (this.#entries.size > 0 && this.#weight + entry.weight > DECODED_BYTES_MAX)
+      this.#forget(firstOf(this.#superseded.size > 0 ? this.#superseded : this.#entries))
+    this.#weight += entry.weight
+    this.#entries.set(name, entry)
+    if (entry.samples === null) return
+    if (this.#sampled.size >= SAMPLED_VALUES_MAX) this.#sampled.delete(firstOf(this.#sampled))
+    this.#sampled.add(name)
+  }
+
+  #supersede(lineage: object, name: string): void {
+    const previous = this.#latest.get(lineage)
+    this.#latest.set(lineage, name)
+    if (previous === undefined || !this.#entries.has(previous)) return
+    this.#superseded.add(previous)
+    this.#sampled.delete(previous)
+  }
+
   #rememberCount(name: string, count: number): void {
-    if (this.#counts.size >= COUNTS_MAX) this.#counts.delete(this.#counts.keys().next().value as string)
+    if (this.#counts.has(name)) return
+    if (this.#counts.size >= COUNTS_MAX) this.#counts.delete(firstOf(this.#counts))
     this.#counts.set(name, count)
   }
 
   #forget(name: string): void {
     const weight = this.#entries.get(name)?.weight ?? 0
+    this.#superseded.delete(name)
+    this.#sampled.delete(name)
     this.#entries.delete(name)
     this.#weight = this.#entries.size === 0 ? 0 : this.#weight - weight
   }
 }
 
-function nameOf({ contentType, bytes }: Content): string {
+function parse<Value>(type: CollectionType<Value>, bytes: Uint8Array): Collection<Value> | null {
+  const entries = parseEntries(type, bytes)
+  return entries === null || entries.length === 0 ? null : Collection.of(type, entries)
+}
+
+function rememberedOf(decoded: Decoded, bytes: Buffer, copy: Uint8Array | null): Remembered {
+  const samples = decoded !== null && bytes.length >= SAMPLED_BYTES_MIN ? samplesOf(bytes) : null
+  // The chunks of a collection hold its bytes once it has been encoded.
+  const weight = (decoded === null ? 0 : decoded.weight + bytes.length) + (copy?.length ?? 0)
+  return { decoded, bytes: copy, samples, weight }
+}
+
+function isFor({ decoded, bytes: copy }: Remembered, bytes: Buffer): boolean {
+  return copy === null ? decoded?.encodesTo(bytes) === true : bytes.equals(copy)
+}
+
+function firstOf(names: ReadonlySet<string> | ReadonlyMap<string, unknown>): string {
+  return names.keys().next().value as string
+}
+
+function nameOf(type: CollectionType<unknown>, bytes: Uint8Array): string {
   const { hi, lo } = hashOfLongBytes(bytes)
-  return `${contentType} ${bytes.length} ${hi} ${lo}`
+  return `${type.name} ${bytes.length} ${hi} ${lo}`
 }

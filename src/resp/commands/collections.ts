@@ -1,16 +1,11 @@
 // What the commands on hashes, sets and sorted sets share. Each collection is one value (`core/atomic/collections.ts`),
-// so a command reads or rewrites all of it. Members are binary strings, as they are there.
+// so a commit rewrites all of it. Members are binary strings, as they are there.
 
-import {
-  type Collection,
-  collectionOf,
-  type CollectionType,
-  decodeCollection,
-  encodeCollection,
-  isAscii,
-} from '../../core/atomic/collections.ts'
+import { decodeCollection, encodeLater, isAscii } from '../../core/atomic/collections.ts'
+import { type Changes, Collection, type CollectionType } from '../../core/atomic/decoded-collection.ts'
+import type { Member } from '../../core/atomic/member-list.ts'
 import { GET } from '../../core/atomic/steps.ts'
-import { type Content, NO_META } from '../../core/causality/version.ts'
+import type { Content } from '../../core/causality/version.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import { COSTLY_ELEMENTS_MIN } from '../limits.ts'
@@ -23,15 +18,6 @@ import { scanOptionsOf } from './scans.ts'
 
 /** A member of level 2 has only hashes. It cannot run the other commands, and would take their values for strings. */
 export const SETS_LEVEL = 3
-
-const EMPTY: Collection<never> = { members: [], values: new Map<string, never>() }
-/** The most that JSON makes of one byte, and that it adds to an entry. */
-const JSON_BYTES_MAX = { byte: 6, entry: 48 }
-
-/** The collections of the contents whose bytes nobody has asked for yet. */
-const unencoded = new WeakMap<Content, Collection<unknown>>()
-/** The collection that a draft has stored last, and an upper bound of its bytes. */
-const lastEdits = new WeakMap<Draft, { readonly content: Content; readonly bytesMax: number }>()
 
 /** The words after the key. */
 export function textsOf(words: Words): string[] {
@@ -47,48 +33,30 @@ export function bulkOf(text: string | undefined): Reply {
   return text === undefined ? null : isAscii(text) ? text : bytesOf(text)
 }
 
+export function namesOf(members: readonly Member<unknown>[]): string[] {
+  return members.map(({ name }) => name)
+}
+
 export function collectionIn<Value>(type: CollectionType<Value>, { content }: Result): Collection<Value> {
-  return unencodedOf(type, content) ?? decodedOf(type, content)
-}
-
-function unencodedOf<Value>(type: CollectionType<Value>, content: Content | null): Collection<Value> | undefined {
-  return content?.contentType === type.contentType ? (unencoded.get(content) as Collection<Value>) : undefined
-}
-
-function decodedOf<Value>(type: CollectionType<Value>, content: Content | null): Collection<Value> {
-  const collection = content ? decodeCollection(type, content) : EMPTY
+  const collection = content ? decodeCollection(type, content) : Collection.empty(type)
   if (collection === null) throw WRONG_TYPE
   return collection
 }
 
-function encodeLater<Value>(type: CollectionType<Value>, collection: Collection<Value>): Content {
-  let encoded: Content | undefined
-  const content: Content = {
-    contentType: type.contentType,
-    meta: NO_META,
-    get bytes() {
-      encoded ??= encodeCollection(type, (unencoded.get(content) as Collection<Value>).values)
-      unencoded.delete(content)
-      return encoded.bytes
-    },
-  }
-  unencoded.set(content, collection)
-  return content
-}
-
-/** Throws if the value would be too large. */
-export function encodeNow<Value>(
-  type: CollectionType<Value>,
-  values: ReadonlyMap<string, Value>,
+/** The content of the changed collection, or null if that is empty. Throws if it would be too large. */
+export function contentWith<Value>(
+  before: Collection<Value>,
+  changes: Changes<Value>,
   bytesMax: number,
-): Content {
+): Content | null {
+  const after = before.with(changes)
+  if (after.size === 0) return null
   // The encoding can be six times as long as the members, so it is not built if they cannot fit.
-  let bytes = 0
-  for (const [member, value] of values)
-    bytes += member.length + (typeof value === 'string' ? value.length + '["",""],'.length : '"",'.length)
-  const content = bytes > bytesMax ? null : encodeCollection(type, values)
-  if (content !== null && content.bytes.length <= bytesMax) return content
-  throw tooLarge(type.name, bytesMax, content?.bytes.length ?? bytes)
+  const punctuation = after.type.name === 'hash' ? '["",""],' : '"",'
+  const bytesMin = after.textBytes + after.size * punctuation.length
+  const bytes = bytesMin > bytesMax ? bytesMin : after.byteLength
+  if (bytes > bytesMax) throw tooLarge(after.type.name, bytesMax, bytes)
+  return encodeLater(after)
 }
 
 function tooLarge(name: CollectionType<unknown>['name'], bytesMax: number, bytes: number): ValueTooLarge {
@@ -110,21 +78,13 @@ export function readingMembers<Value>(
   })
 }
 
-/**
- * Changes a copy of a collection, because others may be reading the decoded one.
- *
- * A script may add thousands of members one by one. So a draft's further changes are encoded only once their bytes are
- * needed, and until then that draft changes its copy in place. A script that exceeds the size limit is discarded as a
- * whole, so such a change never has to be undone.
- */
+/** Gathers the changes of one command, so that the draft gets all of them or none. */
 export class Editor<Value> {
-  /** Read it before the first change. */
+  /** The collection without the changes. */
   readonly before: Collection<Value>
-  readonly #isOwn: boolean
-  #copy: Map<string, Value> | null = null
-  #addedBytesMax = 0
+  readonly #changes = new Map<string, Value | undefined>()
+  readonly #bytesMax: number
   #newMemberBytes = 0
-  readonly #requireRoom: (bytes: number) => void
 
   /** Stores the collection if `change` has changed it. An empty one is deleted. */
   static run<Value, Outcome>(
@@ -132,55 +92,44 @@ export class Editor<Value> {
     draft: Draft,
     change: (editor: Editor<Value>) => Outcome,
   ): Outcome {
-    const [held, last] = [draft.apply(GET).content, lastEdits.get(draft)]
-    const own = last?.content === held ? unencodedOf(type, held) : undefined
     const { valueBytesMax } = draft.limits
-    const editor = new Editor(own ?? decodedOf(type, held), own !== undefined, (bytes) => {
-      if (bytes > valueBytesMax) throw tooLarge(type.name, valueBytesMax, bytes)
-    })
+    const editor = new Editor(collectionIn(type, draft.apply(GET)), valueBytesMax)
     const outcome = change(editor)
-    const values = editor.#copy
-    if (values === null) return outcome
-    lastEdits.delete(draft)
-    if (values.size === 0) draft.apply(DELETE)
-    else {
-      const bytesMax = last?.content === held ? last.bytesMax + editor.#addedBytesMax : Infinity
-      const fits = bytesMax <= valueBytesMax
-      const content = fits ? encodeLater(type, collectionOf(values, type)) : encodeNow(type, values, valueBytesMax)
-      lastEdits.set(draft, { content, bytesMax: fits ? bytesMax : content.bytes.length })
-      draft.apply({ ...GET, op: 'replace', content })
-    }
+    if (editor.#changes.size === 0) return outcome
+    const content = contentWith(editor.before, editor.#changes, valueBytesMax)
+    draft.apply(content === null ? DELETE : { ...GET, op: 'replace', content })
     return outcome
   }
 
-  private constructor(before: Collection<Value>, isOwn: boolean, requireRoom: (bytes: number) => void) {
-    this.#requireRoom = requireRoom
+  private constructor(before: Collection<Value>, bytesMax: number) {
     this.before = before
-    this.#isOwn = isOwn
+    this.#bytesMax = bytesMax
   }
 
   get(member: string): Value | undefined {
-    return (this.#copy ?? this.before.values).get(member)
+    return this.#changes.has(member) ? this.#changes.get(member) : this.before.get(member)
   }
 
   /** Returns whether the member is new. */
   set(member: string, value: Value): boolean {
     const isNew = this.get(member) === undefined
     // V8 hashes a long string by its length alone, so adding megabytes of them would take quadratic time.
-    if (isNew) this.#requireRoom((this.#newMemberBytes += member.length))
-    this.#changed().set(member, value)
-    const bytes = member.length + (typeof value === 'string' ? value.length : 0)
-    this.#addedBytesMax += bytes * JSON_BYTES_MAX.byte + JSON_BYTES_MAX.entry
+    if (isNew) this.#newMemberBytes += member.length
+    if (this.#newMemberBytes > this.#bytesMax)
+      throw tooLarge(this.before.type.name, this.#bytesMax, this.#newMemberBytes)
+    this.#changes.set(member, value)
     return isNew
   }
 
   /** Returns how many of the members existed. */
   delete(members: readonly string[]): number {
-    return members.filter((member) => this.get(member) !== undefined && this.#changed().delete(member)).length
-  }
-
-  #changed(): Map<string, Value> {
-    return (this.#copy ??= this.#isOwn ? (this.before.values as Map<string, Value>) : new Map(this.before.values))
+    let count = 0
+    for (const member of members) {
+      if (this.get(member) === undefined) continue
+      this.#changes.set(member, undefined)
+      count++
+    }
+    return count
   }
 }
 
@@ -199,12 +148,12 @@ export function scanning<Value>(type: CollectionType<Value>, textOf?: (value: Va
   return reading(-3, (words) => {
     cursorOf(words[2])
     const plan = onKey(words, [GET], (result) => {
-      const { members, values } = collectionIn(type, result)
+      const members = collectionIn(type, result).members()
       if (members.length === 0) return ['0', []]
       const { glob, type: wanted } = scanOptionsOf(words.slice(3))
       if (wanted !== null) throw SYNTAX
-      const found = glob.filter(members, (member) => member)
-      const texts = textOf ? found.flatMap((member) => [member, textOf(values.get(member) as Value)]) : found
+      const found = glob.filter(members, ({ name }) => name)
+      const texts = textOf ? found.flatMap(({ name, value }) => [name, textOf(value)]) : namesOf(found)
       return ['0', texts.map(bulkOf)]
     })
     return { ...plan, isCostly: words.length > 3 }

@@ -1,6 +1,7 @@
 // The commands on hashes.
 
-import { type Collection, HASH } from '../../core/atomic/collections.ts'
+import { HASH } from '../../core/atomic/collections.ts'
+import type { Collection } from '../../core/atomic/decoded-collection.ts'
 import { isInt64, parseInt64 } from '../../core/atomic/steps.ts'
 import type { Draft } from '../draft.ts'
 import { REPLY_TOO_LARGE } from '../failures.ts'
@@ -17,12 +18,12 @@ import { sampling } from './samples.ts'
 const SHARED_BYTES_MIN = 256
 
 /** A command may name one large field many times, so its value is converted to bytes only once. */
-function hmget({ values }: Collection<string>, fields: readonly string[]): Reply {
-  const bytes = fields.reduce((sum, field) => sum + (values.get(field)?.length ?? 0), 0)
+function hmget(hash: Collection<string>, fields: readonly string[]): Reply {
+  const bytes = fields.reduce((sum, field) => sum + (hash.get(field)?.length ?? 0), 0)
   if (bytes > REPLY_BYTES_MAX) return REPLY_TOO_LARGE
   let large: Map<string, Buffer> | undefined
   return fields.map((field) => {
-    const value = values.get(field)
+    const value = hash.get(field)
     if (value === undefined || value.length < SHARED_BYTES_MIN) return bulkOf(value)
     large ??= new Map()
     if (!large.has(field)) large.set(field, bytesOf(value))
@@ -78,16 +79,16 @@ function hincrbyfloat(words: Words, draft: Draft): Reply {
 }
 
 export const HASH_COMMANDS: Readonly<Record<string, KeyCommand>> = {
-  hget: readingMembers(HASH, 3, ({ values }, [field = '']) => bulkOf(values.get(field))),
+  hget: readingMembers(HASH, 3, (hash, [field = '']) => bulkOf(hash.get(field))),
   hmget: readingMembers(HASH, -3, hmget),
-  hgetall: readingMembers(HASH, 2, ({ values }) => ({
-    map: Array.from(values, ([field, value]) => [bulkOf(field), bulkOf(value)]),
+  hgetall: readingMembers(HASH, 2, (hash) => ({
+    map: hash.members().map(({ name, value }) => [bulkOf(name), bulkOf(value)]),
   })),
-  hexists: readingMembers(HASH, 3, ({ values }, [field = '']) => Number(values.has(field))),
-  hlen: readingMembers(HASH, 2, ({ values }) => values.size),
-  hkeys: readingMembers(HASH, 2, ({ members }) => members.map(bulkOf)),
-  hvals: readingMembers(HASH, 2, ({ values }) => Array.from(values.values(), bulkOf)),
-  hstrlen: readingMembers(HASH, 3, ({ values }, [field = '']) => values.get(field)?.length ?? 0),
+  hexists: readingMembers(HASH, 3, (hash, [field = '']) => Number(hash.has(field))),
+  hlen: readingMembers(HASH, 2, (hash) => hash.size),
+  hkeys: readingMembers(HASH, 2, (hash) => hash.members().map(({ name }) => bulkOf(name))),
+  hvals: readingMembers(HASH, 2, (hash) => hash.members().map(({ value }) => bulkOf(value))),
+  hstrlen: readingMembers(HASH, 3, (hash, [field = '']) => hash.get(field)?.length ?? 0),
   hrandfield: sampling(HASH),
   hscan: scanning(HASH, (value) => value),
   hset: changing(-4, hset),

@@ -1,6 +1,7 @@
 // The commands that change several keys together. In an atomic database each is a transaction.
 
 import { SET } from '../../core/atomic/collections.ts'
+import { Collection } from '../../core/atomic/decoded-collection.ts'
 import { GET, STAT, type Step } from '../../core/atomic/steps.ts'
 import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
 import { needsAtomic } from '../databases.ts'
@@ -13,7 +14,7 @@ import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
 import { olderMembersOf, runAlone } from '../several-keys.ts'
 import { contentOf, keyOf, wordOf, wrongArity } from './arguments.ts'
-import { collectionIn, encodeNow, SETS_LEVEL } from './collections.ts'
+import { collectionIn, contentWith, SETS_LEVEL } from './collections.ts'
 import type { Context, KeyCommand, Shared } from './command.ts'
 import { DELETE, keysOf, onKey, programPlan, TOO_MANY_MEMBERS, writing } from './plans.ts'
 
@@ -85,19 +86,19 @@ function sunionstore(words: Words, drafts: Drafts): Reply {
   for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word))))) {
     if (source.cell.value === null) continue
     if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
-    const { values } = collectionIn(SET, source.apply(GET))
-    if (merged.has(values)) continue
-    merged.add(values)
-    members += values.size
-    for (const member of values.keys()) {
+    const set = collectionIn(SET, source.apply(GET))
+    if (merged.has(set)) continue
+    merged.add(set)
+    members += set.size
+    for (const { name } of set.members()) {
       const sizeBefore = union.size
-      if (union.set(member, true).size > sizeBefore) bytes += member.length + '"",'.length
+      if (union.set(name, true).size > sizeBefore) bytes += name.length + '"",'.length
     }
     // The encoding of these members is too large already.
     if (bytes > valueBytesMax) break
   }
-  const content = encodeNow(SET, union, valueBytesMax)
-  target.apply(union.size === 0 ? DELETE : { ...GET, op: 'put', content })
+  const content = contentWith(Collection.empty(SET), union, valueBytesMax)
+  target.apply(content === null ? DELETE : { ...GET, op: 'put', content })
   return union.size
 }
 

@@ -1,6 +1,7 @@
 // Reads the scores and ranges in commands on sorted sets, and finds the members in a range by binary search.
 
-import type { Collection } from '../../core/atomic/collections.ts'
+import type { Collection } from '../../core/atomic/decoded-collection.ts'
+import { countWhile, type Member } from '../../core/atomic/member-list.ts'
 import { ReplyError } from '../reply.ts'
 import { integerOf } from './arguments.ts'
 import { NOT_A_FLOAT } from './floats.ts'
@@ -32,7 +33,7 @@ export function scoreOf(text: string): number {
 }
 
 /** Whether a member comes before one end of a range. An upper end lies just after the members that it includes. */
-type End = (member: string, set: SortedSet) => boolean
+type End = (member: Member<number>) => boolean
 
 /** Redis is more lenient here than with a score: the number may be missing or out of range, or follow white space. */
 function scoreEndOf(text: string, isUpper: boolean): End {
@@ -40,13 +41,13 @@ function scoreEndOf(text: string, isUpper: boolean): End {
   const bound = number === '' ? 0 : doubleOf(number.replace(/^[\t-\r ]+/, ''))
   if (Number.isNaN(bound)) throw new ReplyError('ERR min or max is not a float')
   const isAfterEqual = isUpper !== text.startsWith('(')
-  return (member, { values }) => isBefore(values.get(member) as number, bound, isAfterEqual)
+  return ({ value }) => isBefore(value, bound, isAfterEqual)
 }
 
 function lexicalEndOf(text: string, isUpper: boolean): End {
   if (text === '-' || text === '+') return () => text === '+'
   if (!/^[[(]/.test(text)) throw new ReplyError('ERR min or max not valid string range item')
-  return (member) => isBefore(member, text.slice(1), isUpper !== text.startsWith('('))
+  return ({ name }) => isBefore(name, text.slice(1), isUpper !== text.startsWith('('))
 }
 
 function isBefore<Ordered extends number | string>(value: Ordered, bound: Ordered, isAfterEqual: boolean): boolean {
@@ -55,17 +56,11 @@ function isBefore<Ordered extends number | string>(value: Ordered, bound: Ordere
 
 /** The number of members before `end`. */
 export function rankOf(set: SortedSet, end: End): number {
-  let [low, high] = [0, set.members.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (end(set.members[middle] as string, set)) low = middle + 1
-    else high = middle
-  }
-  return low
+  return countWhile(set.size, (rank) => end(set.at(rank)))
 }
 
 function rankRangeOf(start: number, stop: number, isReversed: boolean): Range {
-  return ({ members: { length } }) => {
+  return ({ size: length }) => {
     const from = Math.min(start < 0 ? Math.max(0, length + start) : start, length)
     const to = Math.max(from, Math.min((stop < 0 ? length + stop : stop) + 1, length))
     return isReversed ? [length - to, length - from] : [from, to]

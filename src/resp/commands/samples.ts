@@ -1,7 +1,8 @@
 // Chooses members at random. A write that runs again chooses anew, which is safe: its reply and the value that it stores
 // always come from the same run.
 
-import type { Collection, CollectionType } from '../../core/atomic/collections.ts'
+import type { Collection, CollectionType } from '../../core/atomic/decoded-collection.ts'
+import type { Member } from '../../core/atomic/member-list.ts'
 import { GET } from '../../core/atomic/steps.ts'
 import { COSTLY_ELEMENTS_MIN, SAMPLE_BYTES_MAX, SAMPLE_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
@@ -17,34 +18,34 @@ const TOO_MANY = new ReplyError(
 )
 
 /** Up to `count` different members. This is a Fisher–Yates shuffle that stops early and only records its swaps. */
-export function sampleOf(members: readonly string[], count: number, { random }: Context): readonly string[] {
-  if (count >= members.length) return members
+export function sampleOf<Value>(
+  collection: Collection<Value>,
+  count: number,
+  { random }: Context,
+): readonly Member<Value>[] {
+  if (count >= collection.size) return collection.members()
   const swapped = new Map<number, number>()
   return Array.from({ length: count }, (_, at) => {
-    const other = at + Math.floor(random() * (members.length - at))
+    const other = at + Math.floor(random() * (collection.size - at))
     const chosen = swapped.get(other) ?? other
     swapped.set(other, swapped.get(at) ?? at)
-    return members[chosen] as string
+    return collection.at(chosen)
   })
 }
 
 /** With a negative count, members may repeat, so the size of the collection does not limit that of the reply. */
-function replyOf<Value>(
-  { members, values }: Collection<Value>,
-  count: number,
-  withValues: boolean,
-  context: Context,
-): Reply {
-  if (members.length === 0) return []
+function replyOf<Value>(collection: Collection<Value>, count: number, withValues: boolean, context: Context): Reply {
+  if (collection.size === 0) return []
   if (-count > SAMPLE_MEMBERS_MAX) throw TOO_MANY
-  const any = (): string => members[Math.floor(context.random() * members.length)] as string
-  const chosen = count < 0 ? Array.from({ length: -count }, any) : sampleOf(members, count, context)
-  const valueOf = (member: string): string => (withValues ? (values.get(member) as string) : '')
+  const any = (): Member<Value> => collection.at(Math.floor(context.random() * collection.size))
+  const chosen = count < 0 ? Array.from({ length: -count }, any) : sampleOf(collection, count, context)
+  const valueOf = ({ value }: Member<Value>): string => (withValues ? (value as string) : '')
   let bytes = 0
   if (count < 0)
     for (const member of chosen)
-      if ((bytes += member.length + valueOf(member).length) > SAMPLE_BYTES_MAX) throw TOO_MANY
-  return withValues ? { pairs: chosen.map((member) => [bulkOf(member), bulkOf(valueOf(member))]) } : chosen.map(bulkOf)
+      if ((bytes += member.name.length + valueOf(member).length) > SAMPLE_BYTES_MAX) throw TOO_MANY
+  if (!withValues) return chosen.map(({ name }) => bulkOf(name))
+  return { pairs: chosen.map((member) => [bulkOf(member.name), bulkOf(valueOf(member))]) }
 }
 
 function countOf(words: Words, isHash: boolean): number {
@@ -62,7 +63,7 @@ function countOf(words: Words, isHash: boolean): number {
 export function sampling<Value>(type: CollectionType<Value>): KeyCommand {
   return reading(-2, (words, context) => {
     if (words.length === 2)
-      return onKey(words, [GET], (result) => bulkOf(sampleOf(collectionIn(type, result).members, 1, context)[0]))
+      return onKey(words, [GET], (result) => bulkOf(sampleOf(collectionIn(type, result), 1, context)[0]?.name))
     const count = countOf(words, type.name === 'hash')
     return {
       ...onKey(words, [GET], (result) => replyOf(collectionIn(type, result), count, words.length === 4, context)),

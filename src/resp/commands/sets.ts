@@ -6,7 +6,7 @@ import type { Draft } from '../draft.ts'
 import type { Words } from '../parser.ts'
 import type { Reply } from '../reply.ts'
 import { popCountOf } from './arguments.ts'
-import { bulkOf, changingSet, Editor, readingMembers, removing, scanning, textsOf } from './collections.ts'
+import { bulkOf, changingSet, Editor, namesOf, readingMembers, removing, scanning, textsOf } from './collections.ts'
 import type { KeyCommand } from './command.ts'
 import { sampleOf, sampling } from './samples.ts'
 
@@ -25,17 +25,17 @@ function sadd(words: Words, draft: Draft): Reply {
 function spop(words: Words, draft: Draft): Reply {
   const count = popCountOf(words)
   return Editor.run(SET, draft, (set) => {
-    const popped = sampleOf(set.before.members, count ?? 1, draft)
+    const popped = namesOf(sampleOf(set.before, count ?? 1, draft))
     set.delete(popped)
     return count === null ? bulkOf(popped[0]) : { set: popped.map(bulkOf) }
   })
 }
 
 export const SET_COMMANDS: Readonly<Record<string, KeyCommand>> = {
-  sismember: readingMembers(SET, 3, ({ values }, [member = '']) => Number(values.has(member))),
-  smismember: readingMembers(SET, -3, ({ values }, members) => members.map((member) => Number(values.has(member)))),
-  smembers: readingMembers(SET, 2, ({ members }) => ({ set: inRedisOrder(members).map(bulkOf) })),
-  scard: readingMembers(SET, 2, ({ values }) => values.size),
+  sismember: readingMembers(SET, 3, (set, [member = '']) => Number(set.has(member))),
+  smismember: readingMembers(SET, -3, (set, members) => members.map((member) => Number(set.has(member)))),
+  smembers: readingMembers(SET, 2, (set) => ({ set: inRedisOrder(namesOf(set.members())).map(bulkOf) })),
+  scard: readingMembers(SET, 2, (set) => set.size),
   srandmember: sampling(SET),
   sscan: scanning(SET),
   sadd: changingSet(-3, sadd),

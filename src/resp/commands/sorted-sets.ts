@@ -1,6 +1,7 @@
 // The commands on sorted sets.
 
 import { compareScored, SORTED_SET } from '../../core/atomic/collections.ts'
+import type { Member } from '../../core/atomic/member-list.ts'
 import { GET } from '../../core/atomic/steps.ts'
 import type { Draft } from '../draft.ts'
 import type { Words } from '../parser.ts'
@@ -11,6 +12,7 @@ import {
   changingSet,
   collectionIn,
   Editor,
+  namesOf,
   readingMembers,
   removing,
   scanning,
@@ -32,8 +34,8 @@ function storedTextOf(score: number): string {
   return Number.isInteger(score) && Math.abs(score) <= 2 ** 62 ? String(BigInt(score)) : formatNumber(score, 17)
 }
 
-function pairsOf({ values }: SortedSet, members: readonly string[]): (readonly [Reply, Reply])[] {
-  return members.map((member) => [bulkOf(member), doubleOf(values.get(member))])
+function pairsOf(members: readonly Member<number>[]): (readonly [Reply, Reply])[] {
+  return members.map(({ name, value }) => [bulkOf(name), doubleOf(value)])
 }
 
 /** Reads the arguments of ZADD, and adds its options to `flags`. */
@@ -80,11 +82,11 @@ function zadd(words: Words, draft: Draft, flags: Set<string> = new Set()): Reply
 }
 
 function ranking(isReversed: boolean): KeyCommand {
-  return readingMembers(SORTED_SET, 3, (set, [member = '']) => {
-    const score = set.values.get(member)
-    if (score === undefined) return null
-    const rank = rankOf(set, (other) => compareScored([other, set.values.get(other) as number], [member, score]) < 0)
-    return isReversed ? set.members.length - 1 - rank : rank
+  return readingMembers(SORTED_SET, 3, (set, [name = '']) => {
+    const member = set.find(name)
+    if (member === undefined) return null
+    const rank = rankOf(set, (other) => compareScored(other, member) < 0)
+    return isReversed ? set.size - 1 - rank : rank
   })
 }
 
@@ -127,14 +129,14 @@ function rangeOptionsOf(
 
 /** The members of the ranks `from` up to `to` in the direction of reading, but at most `limit` after `offset`. */
 function sliceOf(
-  { members }: SortedSet,
+  set: SortedSet,
   [from, to]: readonly [number, number],
   { isReversed, offset, limit }: { isReversed: boolean; offset: number; limit: number },
-): readonly string[] {
+): readonly Member<number>[] {
   const count = Math.min(to - from - offset, limit < 0 ? Infinity : limit)
   if (offset < 0 || count <= 0) return []
   const start = isReversed ? to - offset - count : from + offset
-  const slice = members.slice(start, start + count)
+  const slice = set.members(start, start + count)
   return isReversed ? slice.reverse() : slice
 }
 
@@ -145,7 +147,7 @@ function readingRange(direction: Direction): KeyCommand {
     return onKey(words, [GET], (result) => {
       const set = collectionIn(SORTED_SET, result)
       const members = sliceOf(set, range(set), options)
-      return options.withScores ? { pairs: pairsOf(set, members) } : members.map(bulkOf)
+      return options.withScores ? { pairs: pairsOf(members) } : members.map(({ name }) => bulkOf(name))
     })
   })
 }
@@ -153,7 +155,7 @@ function readingRange(direction: Direction): KeyCommand {
 function removingRange(kind: RangeKind): KeyCommand {
   return changingSet(4, (words, draft) => {
     const range = rangeOf(kind, words[2] as Buffer, words[3] as Buffer)
-    return Editor.run(SORTED_SET, draft, (set) => set.delete(set.before.members.slice(...range(set.before))))
+    return Editor.run(SORTED_SET, draft, (set) => set.delete(namesOf(set.before.members(...range(set.before)))))
   })
 }
 
@@ -161,18 +163,18 @@ function popping(isReversed: boolean): KeyCommand {
   return changingSet(-2, (words, draft) => {
     const count = popCountOf(words)
     return Editor.run(SORTED_SET, draft, (set) => {
-      const members = sliceOf(set.before, [0, set.before.members.length], { isReversed, offset: 0, limit: count ?? 1 })
-      const pairs = pairsOf(set.before, members)
-      set.delete(members)
+      const members = sliceOf(set.before, [0, set.before.size], { isReversed, offset: 0, limit: count ?? 1 })
+      const pairs = pairsOf(members)
+      set.delete(namesOf(members))
       return count === null ? pairs.flat() : { pairs }
     })
   })
 }
 
 export const SORTED_SET_COMMANDS: Readonly<Record<string, KeyCommand>> = {
-  zscore: readingMembers(SORTED_SET, 3, ({ values }, [member = '']) => doubleOf(values.get(member))),
-  zmscore: readingMembers(SORTED_SET, -3, ({ values }, members) => members.map((one) => doubleOf(values.get(one)))),
-  zcard: readingMembers(SORTED_SET, 2, ({ values }) => values.size),
+  zscore: readingMembers(SORTED_SET, 3, (set, [member = '']) => doubleOf(set.get(member))),
+  zmscore: readingMembers(SORTED_SET, -3, (set, members) => members.map((one) => doubleOf(set.get(one)))),
+  zcard: readingMembers(SORTED_SET, 2, (set) => set.size),
   zcount,
   zrank: ranking(false),
   zrevrank: ranking(true),

@@ -12,7 +12,7 @@ export function contentOf(value: number): Content {
 }
 
 export function valueOf(content: Content): number {
-  return Number(decodeCollection(HASH, content)?.values.get('value') ?? Buffer.from(content.bytes).toString())
+  return Number(decodeCollection(HASH, content)?.get('value') ?? Buffer.from(content.bytes).toString())
 }
 
 export function answerOfStep({ op, needsString }: Step, result: StepResult): Answer {
