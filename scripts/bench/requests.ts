@@ -7,7 +7,7 @@ import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { checkOut, PROJECT_ROOT, whyUnavailable } from '../release/checkout.ts'
 import { releaseOf } from '../release/releases.ts'
 import { machineLine, printStatus } from './parts/report.ts'
-import { redisVersion } from './parts/servers.ts'
+import { redisName } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { etcdVersion, startEtcd } from './requests/etcd.ts'
 import { BUILD_PATHS, footprintsOf } from './requests/footprint.ts'
@@ -48,7 +48,7 @@ const KEYS_MIN = 2000
 const WARM_UP_SECONDS_MAX = 5
 const RIVALS = {
   etcd: { start: startEtcd, version: etcdVersion() },
-  redis: { start: startRedis, version: redisVersion()?.replace(/ server v=(\S+).*/, ' $1') },
+  redis: { start: startRedis, version: redisName() },
 }
 
 const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)

@@ -8,6 +8,17 @@ import { freePorts, type PortPair } from '../../harness/ports.ts'
 import { until } from '../../harness/waiting.ts'
 import type { Session } from './session.ts'
 
+/** A Redis server with these syncs each write before it answers, and starts a new replica's synchronization at once. */
+export const DURABLE_REDIS: readonly string[] = [
+  '--appendonly',
+  'yes',
+  '--appendfsync',
+  'always',
+  '--repl-diskless-sync-delay',
+  '0',
+]
+const READY_MS = 60_000
+
 /** Returns the pid. Unlike a Quorate node, another server does not exit with its parent. */
 export function spawnServer(
   session: Session,
@@ -32,6 +43,21 @@ export function redisVersion(): string | null {
   return status === 0 ? stdout.trim() : null
 }
 
+/** Such as "Redis 7.0.15", or null if Redis is not installed. */
+export function redisName(): string | null {
+  const version = redisVersion()
+  return version === null ? null : `Redis ${/v=(\S+)/.exec(version)?.[1] ?? version}`
+}
+
+/** Starts a durable primary with two replicas. Returns the primary's port. */
+export async function startReplicatedRedis(session: Session): Promise<{ port: number; pids: number[] }> {
+  const primary = await startRedisServer(session, DURABLE_REDIS)
+  const following = [...DURABLE_REDIS, '--replicaof', '127.0.0.1', String(primary.port)]
+  const replicas = [await startRedisServer(session, following), await startRedisServer(session, following)]
+  await until('both replicas follow', async () => (await redisReports(primary.port, 'WAIT 2 100')) === ':2', READY_MS)
+  return { port: primary.port, pids: [primary, ...replicas].map(({ pid }) => pid) }
+}
+
 /** Starts Redis with its default settings and `args`. */
 export async function startRedisServer(
   session: Session,
@@ -41,7 +67,7 @@ export async function startRedisServer(
   const settings = ['--port', String(port), '--bind', '127.0.0.1', '--dir', session.folder(), '--daemonize', 'no']
   const pid = spawnServer(session, 'redis-server', [...settings, ...args], redisEnvironment())
   const answers = async (): Promise<boolean> => (await redisReports(port, 'PING').catch(() => null)) === '+PONG'
-  await until('redis-server answers', answers, 10_000)
+  await until('redis-server answers', answers, READY_MS)
   return { port, pid }
 }
 
