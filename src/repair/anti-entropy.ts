@@ -389,8 +389,6 @@ export class AntiEntropy {
     let merged = await this.#merge(partition, copyId, first)
     for (let page = first; page.next !== null;) {
       page = await this.#page(peer, partition, mine, page.next, null)
-      // Packed records are safe only in a sync that ends with the peer's clock and tree. The next round makes one.
-      if (page.packed) throw new QuorateError('refused', `${peer} has finished its bootstrap during the sync`)
       merged += await this.#merge(partition, copyId, page)
     }
     return merged

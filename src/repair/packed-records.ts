@@ -3,10 +3,15 @@
 // tombstone GC strips it again. Packed records are copied in their stored form instead, and need neither step.
 //
 // Most records leave their context to the partition clock, which the receiver gets only at the end of the sync. Until
-// then the receiver cannot tell which versions the record has superseded. So a record is packed only if every
-// established primary has received its whole context. None of them can then send a superseded version. If a late hint
-// brings one, the walk of the Merkle trees with any of them removes it before the partition is complete. Stripped
-// records rely on the same argument.
+// then the receiver cannot tell which versions a packed record has superseded. So a record is packed only if, when the
+// sync began, every other primary had reported its whole context. That has two consequences:
+//
+// - No other primary holds a superseded version, or needs the context from the receiver. One that is bootstrapping too
+//   has no report, so nothing is packed then.
+// - The clock that the receiver joins covers the context. A superseded version that a late hint brings afterwards is
+//   refused, and one that came before is removed by the walk of the Merkle trees that follows the join.
+//
+// Stripped records rely on the same argument for the writes of other actors.
 //
 //   page: (bucket, or empty text for the bucket of the previous record | key | record)*, each with its length
 

@@ -54,16 +54,10 @@ export class ReportedClocks {
     return this.#commonTo(clusterView.ring.primaries(partition), partition, clusterView, own)
   }
 
-  /**
-   * Like `stable`, but only among the established primaries other than `requester`. Those that a membership change adds
-   * are left out, because each becomes complete only by syncing with the established ones.
-   */
+  /** Like `stable`, but `requester` need not have reported. */
   stableWithout(requester: string, partition: PartitionId, clusterView: ClusterView, own: DotSet): DotSet | null {
-    const { ring } = clusterView
-    const established = ring
-      .primaries(partition)
-      .filter((primary) => primary !== requester && !ring.isArriving(partition, primary))
-    return this.#commonTo(established, partition, clusterView, own)
+    const others = clusterView.ring.primaries(partition).filter((primary) => primary !== requester)
+    return this.#commonTo(others, partition, clusterView, own)
   }
 
   #commonTo(

@@ -7,7 +7,7 @@
 import { asCopies } from '../core/atomic/register.ts'
 import { ByteReader, ByteWriter, kept, TAIL_BYTES_MIN } from '../core/bytes.ts'
 import type { Dot } from '../core/causality/dot.ts'
-import type { DotSet } from '../core/causality/dot-set.ts'
+import { DotSet } from '../core/causality/dot-set.ts'
 import { encodeKeyState } from '../core/causality/key-state.ts'
 import { decodeRecord, encodeRecord, type KeyRecord, keyStateOf } from '../core/causality/record.ts'
 import { HAS_REFS, steadyDotAt } from '../core/causality/steady-record.ts'
@@ -28,6 +28,8 @@ export interface SyncPageDeps {
   readonly clock: Clock
   readonly storage: Storage
   readonly clusterView: () => ClusterView | null
+  /** Receives the duration of each slice. */
+  readonly noteWork: (ms: number) => void
 }
 
 /** Which records a page holds. */
@@ -36,7 +38,7 @@ export interface Selection {
   readonly mayBeWanted: RecordTest
   /** The exact test. It must agree with `mayBeWanted` on steady records. */
   readonly isWanted: (record: KeyRecord, clock: DotSet, bucket: string) => boolean
-  /** The dots that every established primary has. Null if no record may be packed. */
+  /** The dots that every primary but the requester has reported by now. Null if no record may be packed. */
   readonly stable: DotSet | null
 }
 
@@ -62,8 +64,9 @@ class PageReader {
   #recordBytes = 0
   /** The work of packing that has not been charged to a slice yet. */
   #packingWork = 0
-  /** These two are valid for one slice. */
+  /** Tests a dot against the clock of the current slice. Null if no record may be packed. */
   #isStable: ((dot: Dot) => boolean) | null = null
+  /** The forms of the buckets met in the current slice. */
   readonly #forms = new Map<string, Form>()
 
   constructor(deps: SyncPageDeps, request: SyncRequest, selection: Selection) {
@@ -74,30 +77,34 @@ class PageReader {
   }
 
   async read(): Promise<Page> {
-    const { storage, clock } = this.#deps
-    const { cursor } = this.#request
+    const { storage, clock, noteWork } = this.#deps
     const turns = new TimeSlicer(clock)
-    const after = cursor && decodeCursor(cursor)
+    const cursor = this.#request.cursor && decodeCursor(this.#request.cursor)
+    const after = cursor?.after ?? null
+    const stableNow = this.#selection.stable
+    const stableAtFirst = cursor === null ? stableNow : cursor.stable
+    const stable = stableNow && stableAtFirst && stableNow.intersect(stableAtFirst)
     let next: Buffer | null = null
-    this.#beginSlice()
+    this.#beginSlice(stable)
     for (const entry of storage.memtable.scanMatching(this.#partition, EVERY_HASH, this.#needsDecoding, after)) {
       if (entry !== null && this.#addIfWanted(entry) && this.#roomBytes <= 0) {
-        next = encodeCursor(entry)
+        next = encodeCursor({ after: entry, stable })
         break
       }
       const work = this.#packingWork + (entry === null ? WORK.passedOver * SIFTED : WORK.record)
       this.#packingWork = 0
       if (turns.isOver(work)) {
+        noteWork(turns.sliceMs)
         await turns.next()
-        this.#beginSlice()
+        this.#beginSlice(stable)
       }
     }
+    noteWork(turns.sliceMs)
     const records = await Promise.all(this.#records.map((one) => Promise.resolve(one)))
     return this.#packed.bytes === 0 ? { records, next } : { records, next, packed: this.#packed.finish() }
   }
 
-  #beginSlice(): void {
-    const { stable } = this.#selection
+  #beginSlice(stable: DotSet | null): void {
     this.#isStable = stable && hasStableContext(this.#deps.storage.clockOf(this.#partition), stable)
     this.#forms.clear()
   }
@@ -175,18 +182,27 @@ function formOf(clusterView: ClusterView | null, bucket: string): Form {
   return isAtomic ? 'as-copies' : 'as-stored'
 }
 
-function encodeCursor(position: ScanPosition): Buffer {
+/** Where the next page begins. The requester returns it unread. */
+interface Cursor {
+  readonly after: ScanPosition
+  /** Limits what later pages pack to dots of the first page's clock, which is the one that the requester joins. */
+  readonly stable: DotSet | null
+}
+
+function encodeCursor({ after, stable }: Cursor): Buffer {
   const writer = new ByteWriter(64)
-  writer.hex(hexOf(position.hash), 8)
-  writer.text(position.key)
-  writer.text(position.bucket)
+  writer.hex(hexOf(after.hash), 8)
+  writer.text(after.key)
+  writer.text(after.bucket)
+  stable?.encode(writer)
   return writer.finish()
 }
 
-function decodeCursor(bytes: Uint8Array): ScanPosition {
+function decodeCursor(bytes: Uint8Array): Cursor {
   const reader = new ByteReader(bytes)
   const hash = hash64FromHex(reader.hex(8)) as Hash64
-  const position = { hash, key: reader.text(), bucket: reader.text() }
+  const after = { hash, key: reader.text(), bucket: reader.text() }
+  const stable = reader.remaining > 0 ? DotSet.decode(reader) : null
   reader.end()
-  return position
+  return { after, stable }
 }

@@ -111,9 +111,10 @@ export class SyncService {
     const knowsBulk = this.#levelOf(from.name) >= BULK_SYNC_LEVEL
     const mayPack = knowsBulk && request.bootstrapping && !bootstrapping && leaves === null
     const stable = mayPack ? reported.stableWithout(from.name, partition, this.#clusterViewWith(from), clock) : null
+    const noteWork = (ms: number): void => this.#load.noteRepair(ms)
     const page = skipsRecords
       ? { records: [], next: null }
-      : await readPage(this.#deps, request, { mayBeWanted, isWanted, stable })
+      : await readPage({ ...this.#deps, noteWork }, request, { mayBeWanted, isWanted, stable })
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
     const marks = page.next === null ? missed() : null
     const floors = this.#levelOf(from.name) < WATCH_LEVEL ? undefined : this.#deps.floors?.encode(partition)

@@ -477,8 +477,8 @@ export class Replica {
   }
 
   /**
-   * Stores a stripped record of a bootstrap as it arrived, in `bytes`, without a merge. Returns false, and changes nothing,
-   * if this replica knows the key or one of its dots, if the bucket evicts, or if the disk is short of room.
+   * Stores a packed record unchanged (`repair/packed-records.ts`); `bytes` is its encoding. Returns false, and changes
+   * nothing, if this replica knows the key or one of its dots, if the bucket evicts, or if the disk is short of room.
    */
   storeIfNew({ partition, bucket, key }: KeyName, record: KeyRecord, bytes: Buffer): boolean {
     const storage = this.#storage

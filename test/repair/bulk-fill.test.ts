@@ -1,6 +1,6 @@
 // A bootstrapping replica receives stripped records packed, and ends up with exactly what a merge would have given it.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { ByteWriter, MalformedBytes, whole } from '../../src/core/bytes.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { decodeRecord, EMPTY_RECORD, encodeRecord } from '../../src/core/causality/record.ts'
@@ -156,6 +156,44 @@ test('a superseded version from a late hint is gone before the partition is comp
   await y.receive(key, write(version({ actor: A, counter: 1 }, textOf(0))))
   await y.antiEntropy.round('z')
   expect(await y.texts(key)).toEqual(['newer'])
+})
+
+test('a record keeps its context if a second joining node holds the version that it replaced', async () => {
+  const { x, y, z, keys } = await beforeRebuild()
+  const [key] = keys as [KeyName]
+  vi.spyOn(x.clusterView.ring, 'isArriving').mockImplementation((_partition, member) => member !== 'x')
+  await z.bootstrap.begin('a join')
+  for (const { partition } of keys) x.reported.retract(partition, 'z')
+  await z.antiEntropy.round('x')
+  for (const { partition } of keys) x.reported.retract(partition, 'z')
+  await overwrite(key, [x])
+  await fillUntilLastPage(x, y, key)
+  await z.antiEntropy.round('y')
+  expect(z.bootstrap.isBootstrapping(key.partition)).toBe(false)
+  expect(await z.texts(key)).toEqual(['newer'])
+})
+
+test('a record keeps its context if the clock of the first page does not cover it', async () => {
+  const { x, y, z, keys } = await beforeRebuild()
+  const { partition } = keys[0]!
+  const last = [...x.storage.memtable.scan(partition, null)].at(-1)!
+  const index = keys.findIndex(({ key }) => key === last.key)
+  const [first, second, third] = [index + 1, KEYS + 1, KEYS + 2].map((counter) => ({ actor: A, counter }))
+  const delayed = write(version(second!, 'delayed'), DotSet.of(first!))
+  let isWritten = false
+  x.onRequest = async (request) => {
+    if (isWritten || request.type !== 'exchange' || request.partition !== partition || request.cursor === null) return
+    isWritten = true
+    for (const primary of [x, z]) {
+      await primary.receive(keys[index]!, delayed)
+      await primary.receive(keys[index]!, write(version(third!, null), DotSet.of(first!, second!)))
+    }
+    await x.antiEntropy.round('z')
+  }
+  await y.antiEntropy.round('x')
+  expect(isWritten).toBe(true)
+  await y.receive(keys[index]!, delayed)
+  expect(await y.texts(keys[index]!)).toEqual([])
 })
 
 test('nothing is packed without a report from the third primary', async () => {
