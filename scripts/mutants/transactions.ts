@@ -15,8 +15,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('lock-resent', [
     edit(
       TRANSACTION,
-      'const reply = await locks.send(this.#plan, this.#plan.name.bucket, sent)',
-      'let reply = await locks.send(this.#plan, this.#plan.name.bucket, sent)\n    if (reply.mayApply) reply = await locks.send(this.#plan, this.#plan.name.bucket, sent)',
+      'const reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)',
+      'let reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)\n    if (reply.mayApply) reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)',
     ),
   ]),
   mutant('attempt-id-reused', [edit(TRANSACTION, 'attempt: Buffer.from(', 'attempt: this.id ??= Buffer.from(')]),
@@ -35,8 +35,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('decides-without-its-lock', [
     edit(
       LOCK,
-      '  if (held?.attempt !== lock.attempt)',
-      "  if (action === 'decide' && held === null) held = { ...lock, writes: NO_WRITES }\n  if (held?.attempt !== lock.attempt)",
+      '  const own = lockOf',
+      "  if (action === 'decide' && state.lock === null && !lockOfAttempt(state, lock.attempt)) state = { decisions, lock: { ...lock, writes: NO_WRITES } }\n  const own = lockOf",
     ),
   ]),
   mutant('read-only-not-decided', [
@@ -65,8 +65,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ),
     edit(
       TRANSACTION,
-      '      const hasRecord =',
-      '      if (token) await locks.send(this.#plan, name.bucket, { steps: [STAT], token, ageMs: 0, locking })\n      const hasRecord =',
+      '      attempt.releasing = this.#complete(',
+      '      if (token) await locks.send(this.#plan, name.bucket, { steps: [STAT], token, ageMs: 0, locking })\n      attempt.releasing = this.#complete(',
     ),
     edit(PROPOSAL, "if (next.status === 'done') {", "if (next.status === 'done' || token !== null) {"),
   ]),
@@ -76,20 +76,24 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('missing-lock-means-aborted', [
     edit(
       TRANSACTION,
-      'this.#isInDoubt = reply.mayApply &&',
-      "this.#isInDoubt = reply.verdict !== 'done' && reply.mayApply &&",
+      'const isInDoubt = reply.mayApply &&',
+      "const isInDoubt = reply.verdict !== 'done' && reply.mayApply &&",
     ),
   ]),
-  mutant('released-after-unknown-decision', [edit(TRANSACTION, 'if (!this.#isInDoubt) abandon()', 'abandon()')]),
+  mutant('released-after-unknown-decision', [edit(TRANSACTION, '    else abandon()', '    abandon()')]),
   mutant('releases-any-lock', [
-    edit(LOCK, 'if (held?.attempt !== lock.attempt)', "if (action !== 'release' && held?.attempt !== lock.attempt)"),
+    edit(
+      LOCK,
+      'own = lockOfAttempt(state, lock.attempt)',
+      "own = lockOfAttempt(state, lock.attempt) ?? (action === 'release' ? state.lock : null)",
+    ),
   ]),
   mutant('anchor-released-early', [edit(LOCKS, ' && !areStored.includes(false))', ')')]),
   mutant('abort-only-reads-anchor', [
     edit(
       LOCK,
       '  const writes = new Map(lock.writes)\n',
-      "  if (action === 'resolve') return { cell, lock: held, status: 'unmet' }\n  const writes = new Map(lock.writes)\n",
+      "  if (action === 'resolve') return { cell, lock: own, decisions, status: 'unmet' }\n  const writes = new Map(lock.writes)\n",
     ),
   ]),
   mutant('released-if-anchor-is-silent', [edit(LOCKS, "    if (verdict !== 'done') return\n", '')]),
@@ -115,15 +119,15 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ),
   ]),
   mutant('sweeper-ignores-lock', [
-    edit(SWEEPER, 'if (lock !== null) return await', 'if (lock !== null && !this.#isEmpty(name)) return await'),
-    edit(SWEEPER, ' || register.lock !== null) return', ') return'),
+    edit(SWEEPER, 'if (held.length > 0) return', 'if (held.length > 0 && !this.#isEmpty(name)) return'),
+    edit(SWEEPER, ' || locksIn(register).length > 0)', ')'),
     edit(
       SWEEPER,
       '  offer(name: KeyName): void {',
       '  #isEmpty(name) {\n    const { value, results } = decodeRegister(this.#deps.acceptor.held(name).register)\n    return value === null && results === null\n  }\n\n  offer(name: KeyName): void {',
     ),
   ]),
-  mutant('sweeper-never-resolves', [edit(SWEEPER, 'await locks.resolveIfAbandoned(name, lock)', 'undefined')]),
+  mutant('sweeper-never-resolves', [edit(SWEEPER, 'locks.resolveIfAbandoned(name, lock)', 'undefined')]),
   mutant(
     'follows-a-clear',
     [
@@ -134,6 +138,22 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       ),
     ],
     ({ followers, pools }) => !followers && !pools,
+  ),
+  mutant('decision-dropped-for-next-lock', [edit(LOCK, 'decisions: kept, status', 'decisions, status')]),
+  mutant('read-not-repeated', [edit('atomic/optimistic-read.ts', 'keys.length === 1 ||', 'keys.length >= 1 ||')]),
+  mutant('unlocked-read-ignores-lock', [
+    edit('atomic/optimistic-read.ts', ' || hidesValue(seen.register?.lock ?? null))', ')'),
+  ]),
+  // These two are safe, so only the checks of progress catch them.
+  mutant(
+    'turn-without-time',
+    [edit('atomic/lock-queue.ts', '(turns + TURNS_NEEDED) * this.#turnMs', '0')],
+    ({ seed }) => seed % 2 === 0,
+  ),
+  mutant(
+    'abandoned-waiters-take-turns',
+    [edit(LOCKS, 'if (waitersNow().includes(waiter)) waiter.refuse()', '')],
+    ({ seed }) => seed % 2 === 1,
   ),
   mutant('listing-ignores-lock', [edit('replica/list.ts', 'isLockedVersion) ? null :', 'isLockedVersion) ? false :')]),
 ]

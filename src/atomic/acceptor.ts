@@ -4,6 +4,7 @@
 // Invariants: nothing is granted or reported before it is durable, and a storage that has lost its state grants and
 // reports nothing until the partition is rebuilt.
 
+import { locksIn } from '../core/atomic/lock.ts'
 import { type AcceptorState, type Ballot, type Held, mayPromise, mayVote, NO_BALLOT } from '../core/atomic/paxos.ts'
 import { decodeRegister, isCopy, marked, type Register, storedExpiryOf } from '../core/atomic/register.ts'
 import { MalformedBytes } from '../core/bytes.ts'
@@ -12,14 +13,15 @@ import { holds } from '../core/causality/key-state.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { greatestTimestamp, NO_META, type Version } from '../core/causality/version.ts'
 import type { Eventually } from '../core/receiver.ts'
-import { idOf, type KeyName } from '../core/ring/partition.ts'
+import { idOf, type KeyName, type PartitionId } from '../core/ring/partition.ts'
 import { invariant, QuorateError } from '../errors.ts'
-import type {
-  AcceptReply,
-  AcceptRequest,
-  AtomicAddress,
-  PrepareReply,
-  PrepareRequest,
+import {
+  type AcceptReply,
+  type AcceptRequest,
+  type AtomicAddress,
+  isReadOnlyPrepare,
+  type PrepareReply,
+  type PrepareRequest,
 } from '../protocol/atomic-messages.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
@@ -35,6 +37,8 @@ export interface AcceptorDeps {
   readonly service: ReplicaService
   readonly bootstrap: BootstrapState
   readonly ballots: Ballots
+  /** A random number that identifies this process. */
+  readonly run: () => number
 }
 
 /** The promise rejects if the disk fails or is too slow for the request's budget. The request may still have taken effect. */
@@ -50,6 +54,8 @@ export class Acceptor {
   /** The ids (`idOf`) of the keys for which this node's proposer has commands. */
   readonly proposing: Set<string> = new Set()
   readonly #deps: AcceptorDeps
+  /** How many promises this process has given to a sweeper, by partition. */
+  readonly #sweeps = new Map<PartitionId, number>()
 
   constructor(deps: AcceptorDeps) {
     this.#deps = deps
@@ -78,10 +84,11 @@ export class Acceptor {
     const held = heldIn(storage.memtable.peek(partition, bucket, key))
     let { lsn } = held
     let isGranted = true
-    if (purpose !== 'read') {
+    if (!isReadOnlyPrepare(request)) {
       const id = idOf(request)
       isGranted = mayPromise(this.#stateOf(id, held), ballot) && !(purpose === 'sweep' && this.proposing.has(id))
       if (isGranted) lsn = Math.max(lsn, this.#promise(id, ballot))
+      if (isGranted && purpose === 'sweep') this.#sweeps.set(partition, (this.#sweeps.get(partition) ?? 0) + 1)
     }
     const register = isGranted && held.register && held.ballot !== known ? this.held(request).register : null
     const { highest } = ballots.promises
@@ -94,6 +101,7 @@ export class Acceptor {
         ballot: held.ballot,
         isVote: held.isVote,
         register,
+        sweepStamp: purpose === 'stamped-read' ? this.#deps.run() + (this.#sweeps.get(partition) ?? 0) : undefined,
       },
       budgetMs,
     )
@@ -159,7 +167,8 @@ export class Acceptor {
     // The revision can outgrow the ballot. Later ballots must exceed it, because a key in a new generation of the bucket
     // starts its revisions at its ballot.
     if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
-    if (decoded?.lock) for (const { revision } of decoded.lock.writes.values()) ballots.keepAbove(revision)
+    if (decoded !== null)
+      for (const { writes } of locksIn(decoded)) for (const { revision } of writes.values()) ballots.keepAbove(revision)
     const merged = replica.storeVote({ partition, bucket, key }, entry, before, keyState, !request.addsData)
     if (merged === null) return { type: 'refused', reason: 'storage-full' }
     const { record } = merged

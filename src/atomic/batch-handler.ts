@@ -3,6 +3,7 @@
 // Invariant: a key whose result is null was left unchanged.
 
 import { MalformedBytes } from '../core/bytes.ts'
+import { isReadOnlyPrepare } from '../protocol/atomic-messages.ts'
 import {
   type AtomicReply,
   type AtomicRequest,
@@ -47,7 +48,7 @@ function resultsOf(requests: readonly AtomicRequest[], replies: readonly Reply[]
   let bytes = 0
   return replies.map((reply, at) => {
     const request = requests[at]
-    const isRead = request?.type === 'prepare' && request.purpose === 'read'
+    const isRead = request?.type === 'prepare' && isReadOnlyPrepare(request)
     if (
       isRead &&
       reply.type === 'prepare' &&

@@ -38,6 +38,8 @@ export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly takeover: { at: number }
   /** Identifies this process among a register's writers. */
   readonly run: () => number
+  /** See `LockContext`. */
+  readonly mayKeepDecisions: () => boolean
   /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
   /** Keeps the node from stopping until the work has ended, and reports its error. */
@@ -227,11 +229,11 @@ export class ProposalBatch {
   }
 
   #propose(base: Register | null, ballot: Ballot): Proposal {
-    const { clock, run, nowMs, takeover } = this.#deps
+    const { clock, run, nowMs, takeover, mayKeepDecisions } = this.#deps
     const monotonicMs = clock.monotonic()
     if (base?.results && base.writers.at(-1)?.run !== run()) takeover.at = monotonicMs
     const commands = this.#jobs.map((job) => (job.command.token === null ? job.command : this.#aged(job, monotonicMs)))
-    return propose(base, commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs })
+    return propose(base, commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs, mayKeepDecisions })
   }
 
   /**

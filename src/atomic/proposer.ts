@@ -14,18 +14,19 @@ import { idOf, type KeyName } from '../core/ring/partition.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
 import { type BatchKey, failureOf, type Job, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './batch.ts'
 import { cacheStore, registerStore } from './cell-stores.ts'
-import { LockQueue } from './lock-queue.ts'
+import { LockQueue, type Waiter } from './lock-queue.ts'
 import { hasProgram, type Programs, SerialBatch } from './serial-batch.ts'
 
 export interface ProposerDeps extends ProposalBatchDeps {
   readonly keys: KeyCoordinator
   readonly programs: Programs | undefined
+  readonly levelOf: (member: string) => number
   /** Keeps the node from stopping until the returned function is called. */
   readonly beginWork: () => () => void
 }
 
 interface Lane extends BatchKey {
-  waiting: Job[]
+  waiting: Waiter[]
   batch: ProposalBatch | SerialBatch | null
   /** Null until a job meets a lock. */
   blocked: LockQueue | null
@@ -52,6 +53,11 @@ export class Proposer {
   /** The listener is called after each batch that leaves a lock on a key whose commands have met one. */
   onLockMet(listener: LockListener): void {
     this.#onLockMet = listener
+  }
+
+  /** The commands that wait here for the key's lock. */
+  waitersFor(name: KeyName): readonly Waiter[] {
+    return this.#lanes.get(idOf(name))?.blocked?.lockers ?? []
   }
 
   /** See `Job` for `transitMs`. */
@@ -100,8 +106,8 @@ export class Proposer {
     if (lane.batch === null) this.#runNext(lane, own)
   }
 
-  readonly #block = (lane: Lane, job: Job): boolean => {
-    lane.blocked ??= new LockQueue(this.#deps.clock, () => {
+  readonly #block = (lane: Lane, job: Waiter): boolean => {
+    lane.blocked ??= new LockQueue(this.#deps, () => {
       if (lane.batch === null) this.#runNext(lane, null)
     })
     return lane.blocked.add(job, lane.lock)
@@ -135,7 +141,7 @@ export class Proposer {
   #runNext(lane: Lane, own: OwnCopy | null): void {
     const deps = this.#deps
     const { blocked } = lane
-    if (blocked !== null) lane.waiting = blocked.next(lane.waiting)
+    if (blocked !== null) lane.waiting = blocked.next(lane.waiting, lane.lock)
     if (lane.waiting.length === 0) {
       lane.batch = null
       if (blocked?.isEmpty === false) return
@@ -164,7 +170,7 @@ export class Proposer {
     if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, lane.name, settings), taken)
     if (!taken.some(isSerial)) return new ProposalBatch(deps, lane, taken, done)
     if (taken.some(({ command }) => command.locking !== undefined))
-      lane.waiting.unshift(...taken.splice(taken.findIndex((job) => isSerial(job) !== isSerial(taken[0] as Job))))
+      lane.waiting.unshift(...taken.splice(taken.findIndex((job) => isSerial(job) !== isSerial(taken[0] as Waiter))))
     const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
     const isSerialFirst = serial[0] === taken[0]
     lane.waiting.unshift(...(isSerialFirst ? plain : serial))
@@ -184,7 +190,7 @@ function isSerial({ command }: Job): boolean {
   return hasProgram(command.steps)
 }
 
-class QueuedJob implements Job, Timed {
+class QueuedJob implements Waiter, Timed {
   readonly command: Command
   readonly arrivedAt: number
   readonly transitMs: number | null
@@ -195,7 +201,7 @@ class QueuedJob implements Job, Timed {
   isBlocked = false
   isOver = false
   /** Returns whether the job waits for the lock that it has met. Null for a job that never does. */
-  block: ((lane: Lane, job: Job) => boolean) | null = null
+  block: ((lane: Lane, job: Waiter) => boolean) | null = null
   readonly #lane: Lane
   readonly #fanOut: FanOut
   readonly #done: Done
@@ -228,8 +234,14 @@ class QueuedJob implements Job, Timed {
     this.end(failureOf(this, verdict, this.#lane.batch?.tally ?? null))
   }
 
+  refuse(): void {
+    this.block = null
+    this.end(failureOf(this, 'locked', null))
+  }
+
   end(reply: CommandReply): void {
     if (this.isOver) return
+    if (reply.verdict === 'no-quorum') this.#lane.blocked?.noteFailure()
     if (reply.verdict === 'locked' && this.block?.(this.#lane, this)) {
       // The chosen proposal has defeated all earlier ones.
       this.exposures = 0

@@ -26,7 +26,13 @@ import type { KeyName } from '../core/ring/partition.ts'
 import type { Primaries } from '../core/ring/ring.ts'
 import { invariant } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { AcceptRequest, AtomicAddress, CommandReply, PrepareRequest } from '../protocol/atomic-messages.ts'
+import {
+  type AcceptRequest,
+  type AtomicAddress,
+  type CommandReply,
+  isReadOnlyPrepare,
+  type PrepareRequest,
+} from '../protocol/atomic-messages.ts'
 import type { Acceptor, Stored } from './acceptor.ts'
 import type { Ballots } from './ballots.ts'
 import { type AcceptingRound, type Answer, FastAccept, isGranted, withoutBase } from './fast-accept.ts'
@@ -57,6 +63,7 @@ type Ask = (member: string, request: AcceptRequest, done: (answer: Answer) => vo
 type Phase = Omit<QuorumCall<Answer>, 'clock' | 'hedgeMs'> & Required<Pick<QuorumCall<Answer>, 'judge'>>
 
 const UNREACHABLE: Loss = { type: 'unreachable' }
+const NO_REPORTS: ReadonlyMap<string, Held> = new Map()
 const NO_ANSWERS: ReadonlyMap<string, Answer> = new Map()
 
 export class PaxosRound implements AcceptingRound {
@@ -72,6 +79,8 @@ export class PaxosRound implements AcceptingRound {
   #answers: Pick<ReadonlyMap<string, Answer>, 'get'> | null = null
   /** The acceptors that the last phase asked, if not all. */
   #asked: readonly string[] | null = null
+  /** What the acceptors reported to `read`. */
+  #reports = NO_REPORTS
   #addsData = false
 
   constructor(deps: PaxosRoundDeps, view: ClusterView, name: KeyName, deadlineAt: number, trace: string | null) {
@@ -90,8 +99,11 @@ export class PaxosRound implements AcceptingRound {
     return isQuorum(this.primaries, this.#deps.canAsk)
   }
 
-  /** Returns the chosen proposal, or null if the acceptors that answer do not agree on one. It changes nothing. */
-  async read(asksAll: boolean = false): Promise<Held | null> {
+  /**
+   * Returns the chosen proposal, or null if the acceptors that answer do not agree on one. It changes nothing.
+   * The acceptors that `isStamping` selects are asked for their sweep stamps too.
+   */
+  async read(asksAll: boolean = false, isStamping?: (member: string) => boolean): Promise<Held | null> {
     const { canAsk, acceptor, replicas } = this.#deps
     const { primaries, acceptors } = this
     const isAcceptor = acceptors.includes(this.self)
@@ -110,16 +122,28 @@ export class PaxosRound implements AcceptingRound {
       asksAgain: isAway,
       ask: (member, done) => {
         asked.push(member)
-        this.#ask(member, request, done)
+        this.#ask(member, isStamping?.(member) ? { ...request, purpose: 'stamped-read' } : request, done)
       },
       judge: (answers) => {
         if (answers.size < needed && primaries.others === null && own.isVote) return 'open'
         const reports = reportsIn(answers, own)
+        this.#reports = reports
         chosen = chosenOf(primaries, reports)
         return chosen !== null ? 'enough' : isQuorum(primaries, (member) => reports.has(member)) ? 'doubtful' : 'open'
       },
     })
     return chosen
+  }
+
+  /** After `read`: the sweep stamps of the acceptors that hold no register, by member. */
+  sweepStamps(): ReadonlyMap<string, number> {
+    const stamps = new Map<string, number>()
+    for (const [member, { register }] of this.#reports) {
+      const answer = this.#answers?.get(member)
+      if (register === null && answer?.type === 'prepare' && answer.sweepStamp !== undefined)
+        stamps.set(member, answer.sweepStamp)
+    }
+    return stamps
   }
 
   /** Returns what the reachable acceptors hold, chosen or not. This node's record counts even during a rebuild. */
@@ -364,7 +388,7 @@ export class PaxosRound implements AcceptingRound {
     const { request } = queued.question
     // A batch is answered only when all its requests are. So reads and accepts are batched separately, and a prepare is
     // sent alone, since it may wait for an fsync that the other keys do not need.
-    const group = request.type === 'accept' ? 'accept' : request.purpose === 'read' ? 'read' : null
+    const group = request.type === 'accept' ? 'accept' : isReadOnlyPrepare(request) ? 'read' : null
     const bytes = request.key.length + (request.type === 'accept' ? (request.register?.length ?? 0) : 0)
     this.#deps.replicas.queueAtomic(member, group, bytes, queued)
   }

@@ -11,26 +11,26 @@ import { heldSince } from '../coordinator/held-up.ts'
 import { FAILED, type Loss } from '../coordinator/replica-answers.ts'
 import { slowLast } from '../coordinator/read-targets.ts'
 import { contentBytesOf } from '../coordinator/batch-requests.ts'
-import { takesLock } from '../core/atomic/lock.ts'
+import { CONTENTION_LEVEL, type Locking, takesLock } from '../core/atomic/lock.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
-import { decodeRegister } from '../core/atomic/register.ts'
+import { decodeRegister, type Register } from '../core/atomic/register.ts'
 import { PROGRAM_LEVEL } from '../core/atomic/steps.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Receiver } from '../core/receiver.ts'
 import { idOf, type KeyName } from '../core/ring/partition.ts'
+import type { Primaries } from '../core/ring/ring.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
 import type { KeyOptions, RetryOptions } from '../coordinator/operations.ts'
 import type { KeyPlan } from '../coordinator/plan.ts'
 import type { Refused } from '../replica/replica.ts'
 import { type OwnCopy, ownCopyOf } from './batch.ts'
 import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
-import { PaxosRound } from './round.ts'
+import { PaxosRound, type VoteTally } from './round.ts'
 
 export interface RouterDeps extends ProposerDeps {
   /** How long to keep trying while links come up or member tables are synced. */
   readonly reachGraceMs: number
-  readonly levelOf: (member: string) => number
 }
 
 /**
@@ -47,18 +47,34 @@ const CONTENDED_MS = 50
 const CONTENDED_AFTER_COLLISION_MS = 1000
 /** The approximate encoded size of a step, without its value. */
 const STEP_BYTES = 32
-const UNLOCKING_MAX = 512
+/** The forwarding slots of each kind of command that a transaction sends while it holds a lock. */
+const HOLDER_SLOTS = 512
 
 /** A plan for any key of the bucket. */
 export type Route = Pick<KeyPlan, 'deadlineAt' | 'ring' | 'self' | 'settings'> & {
   readonly options: KeyOptions & RetryOptions
 }
 
+export interface Observation {
+  readonly register: Register | null
+  readonly membersDigest: string
+  readonly primaries: Primaries
+  /** See `PaxosRound.sweepStamps`. */
+  readonly sweepStamps: ReadonlyMap<string, number>
+  readonly tally: VoteTally
+}
+
 export class Router {
   readonly #deps: RouterDeps
   readonly #proposer: Proposer
+  /**
+   * A command keeps its forwarding slot while it waits for a lock. So the commands of a transaction that holds a lock
+   * never wait for such a slot: its owner may be waiting for them. This forwarder is for senders that hold nothing.
+   */
   readonly #forwarder: Forwarder
-  /** For the commands that end a lock, which must not wait for a slot behind those that wait for the lock. */
+  /** For holders that wait for a further lock. */
+  readonly #locking: Forwarder
+  readonly #tryLocking: Forwarder
   readonly #unlocking: Forwarder
   /** The members that recently refused a command, each with the monotonic time until which it is asked last. */
   readonly #avoided = new Map<string, number>()
@@ -68,7 +84,9 @@ export class Router {
     this.#deps = deps
     this.#proposer = proposer
     this.#forwarder = new Forwarder(deps.clock)
-    this.#unlocking = new Forwarder(deps.clock, UNLOCKING_MAX)
+    this.#locking = new Forwarder(deps.clock, HOLDER_SLOTS)
+    this.#tryLocking = new Forwarder(deps.clock, HOLDER_SLOTS)
+    this.#unlocking = new Forwarder(deps.clock, HOLDER_SLOTS)
   }
 
   execute(route: Route, name: KeyName, command: Command, receiver: Receiver<CommandReply>): void {
@@ -127,9 +145,8 @@ export class Router {
       if (mayApply) return asRetry(command, waitedMs + clockBoundMs)
       return wasSent || since !== null ? asRetry(command, waitedMs) : aged(command, waitedMs)
     }
-    const { locking } = command
-    const forwarder = locking === undefined || takesLock(locking) ? this.#forwarder : this.#unlocking
-    const forwarded = forwarder.run<CommandReply>({
+    const locking = command.locking && this.#withoutWaitForSlot(command.locking)
+    const forwarded = this.#forwarderOf(locking).run<CommandReply>({
       self: view.self,
       deadlineAt,
       effect: isRead ? 'none' : effectOf(command),
@@ -177,6 +194,34 @@ export class Router {
       },
       (error: unknown) => receiver.reject(error),
     )
+  }
+
+  /** A holder that finds no slot in which to wait for a lock only tries to take it. */
+  #withoutWaitForSlot(locking: Locking): Locking {
+    const lacksSlot = this.#forwarderOf(locking) === this.#locking && !this.#locking.hasFreeSlot
+    return lacksSlot ? { ...locking, action: 'try-lock' } : locking
+  }
+
+  #forwarderOf(locking: Locking | undefined): Forwarder {
+    if (locking === undefined) return this.#forwarder
+    if (locking.action === 'lock') return locking.key === locking.lock.anchor ? this.#forwarder : this.#locking
+    return locking.action === 'try-lock' ? this.#tryLocking : this.#unlocking
+  }
+
+  /** Reads the chosen register from the acceptors, without waiting for a lock. Null if no quorum agrees on one. */
+  async observe(name: KeyName, deadlineAt: number, trace: string | null): Promise<Observation | null> {
+    const { clusterView, levelOf } = this.#deps
+    const round = new PaxosRound(this.#deps, clusterView(), name, deadlineAt, trace)
+    const chosen = await round.read(false, (member) => levelOf(member) >= CONTENTION_LEVEL)
+    if (chosen === null) return null
+    const register = chosen.register && decodeRegister(chosen.register)
+    return {
+      register,
+      membersDigest: round.address.membersDigest,
+      primaries: round.primaries,
+      sweepStamps: round.sweepStamps(),
+      tally: round.tally,
+    }
   }
 
   salvage({ name, deadlineAt, options }: KeyPlan): ReturnType<PaxosRound['salvage']> {

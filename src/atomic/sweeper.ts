@@ -11,7 +11,7 @@
 //
 // Tombstone GC also offers every locked key. The sweeper never removes one, but resolves a lock that is abandoned.
 
-import type { Lock } from '../core/atomic/lock.ts'
+import { type Lock, locksIn } from '../core/atomic/lock.ts'
 import { newestOf } from '../core/atomic/paxos.ts'
 import type { Command } from '../core/atomic/proposal.ts'
 import { decodeRegister, isLocked } from '../core/atomic/register.ts'
@@ -46,22 +46,22 @@ export class Sweeper {
     this.#proposer = proposer
   }
 
-  /** The number of keys whose record on this node has a lock, among those that tombstone GC has come across. */
+  /** The number of keys whose record on this node has a lock or a decision, among those that tombstone GC has come across. */
   countLocks(): number {
-    for (const [id, name] of this.#locked) if (this.#lockOf(name) === null) this.#locked.delete(id)
+    for (const [id, name] of this.#locked) if (this.#locksOf(name).length === 0) this.#locked.delete(id)
     return this.#locked.size
   }
 
   /** Includes the key in that count if it is locked, and returns whether it is. */
   note(name: KeyName): boolean {
-    const isHeld = this.#lockOf(name) !== null
+    const isHeld = this.#locksOf(name).length > 0
     if (isHeld && this.#locked.set(idOf(name), name).size % LOCKS_PER_RECOUNT === 0) this.countLocks()
     return isHeld
   }
 
-  #lockOf(name: KeyName): Lock | null {
+  #locksOf(name: KeyName): readonly Lock[] {
     const { register } = this.#deps.acceptor.held(name)
-    return register && isLocked(register) ? decodeRegister(register).lock : null
+    return register && isLocked(register) ? locksIn(decodeRegister(register)) : []
   }
 
   offer(name: KeyName): void {
@@ -92,12 +92,13 @@ export class Sweeper {
 
   async #sweep(name: KeyName): Promise<void> {
     const { acceptor, ballots, clock, clusterView, canAsk, locks } = this.#deps
-    const lock = this.#lockOf(name)
-    if (lock !== null) return await locks.resolveIfAbandoned(name, lock)
+    const held = this.#locksOf(name)
+    if (held.length > 0) return void (await Promise.all(held.map((lock) => locks.resolveIfAbandoned(name, lock))))
     if (this.#needsRewrite(name)) await this.#proposer.propose(name, REWRITE, BUDGET_MS, null)
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
-    if (register === null || register.value !== null || register.results !== null || register.lock !== null) return
+    if (register === null || register.value !== null || register.results !== null || locksIn(register).length > 0)
+      return
     const round = new PaxosRound(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
     if (round.primaries.others !== null || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk))
       return

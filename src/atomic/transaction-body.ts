@@ -20,7 +20,6 @@ import { type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
 import { READ_BYTES_MAX, READS_TOO_LARGE, type TransactionBody } from './transaction.ts'
 
 export interface Body extends TransactionBody {
-  readonly mayWrite: boolean
   /** The outcome of the last computation or, for a replay, what the verdict tells of an earlier one. */
   outcomeOf(verdict: number, isReplayed: boolean, diagnostics: Diagnostics): TransactOutcome
 }
@@ -31,7 +30,7 @@ const VERDICTS = 16
 const UNKNOWN_STATE = applyStep({ revision: 0, value: null }, GET, 0).result
 
 export function bodyOf(options: TransactOptions, settings: BucketSettings, random: Random): Body {
-  const { keys, ops, program, valueBytesMax } = options
+  const { keys, ops, program, valueBytesMax, commitMs = 0 } = options
   const steps = ops.map((operation) => stepOf(operation.op, operation, settings, random))
   const mayWrite = program !== undefined || !ops.every(isReading)
   // A retry of a transaction that only reads must get values, so it just runs again.
@@ -40,9 +39,11 @@ export function bodyOf(options: TransactOptions, settings: BucketSettings, rando
   return {
     keys,
     reads: new Set(program ? keys : ops.filter(({ op }) => op === 'get' || op === 'increment').map(({ key }) => key)),
+    checks: new Set(ops.filter(({ op }) => op === 'check').map(({ key }) => key)),
     mayWrite,
     mayAddData: program !== undefined || ops.some(({ op }) => op === 'put' || op === 'increment'),
     valueBytesMax,
+    commitMs,
     token,
     ageMs: token === null ? 0 : (options.retryAgeMs ?? 0),
     failsOn(cells) {

@@ -58,6 +58,10 @@ export class Forwarder {
     this.#freeSlots = forwardedMax
   }
 
+  get hasFreeSlot(): boolean {
+    return this.#freeSlots > 0
+  }
+
   async run<Reply extends { readonly type: string }>(request: Forwardable<Reply>): Promise<Forwarded<Reply>> {
     const clock = this.#clock
     const { self, deadlineAt, effect } = request

@@ -144,6 +144,8 @@ export interface TransactOptions extends KeyOptions, RetryOptions {
   readonly ops: readonly KeyOperation[]
   /** Runs instead of `ops`. */
   readonly program?: TransactionProgram
+  /** The last part of the timeout, in which the caller has no use for a lock that it does not have yet. */
+  readonly commitMs?: number | undefined
   /** The limit on each value, and on all new values together. */
   readonly valueBytesMax: number
 }

@@ -11,6 +11,7 @@ import { Proposer, type ProposerDeps } from '../atomic/proposer.ts'
 import { Router } from '../atomic/router.ts'
 import { Sweeper } from '../atomic/sweeper.ts'
 import type { KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
+import { CONTENTION_LEVEL } from '../core/atomic/lock.ts'
 import { RUNS } from '../core/atomic/register.ts'
 import { parseStoredName, storedNameOf } from '../core/bucket-generation.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
@@ -46,7 +47,9 @@ export function buildAtomicPlane(
   const { storage, replica, bootstrap, clusterViewCache, clusterView, featureLevels, requests, buckets } = below
   const { clock, random, replicas, hybrid } = shared
   const ballots = new Ballots(storage)
-  const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots })
+  let runId: number | undefined
+  const run = (): number => (runId ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS)
+  const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots, run })
   const levelOf = (member: string): number => featureLevels.of(member)
   const floors = new GenerationFloors({
     storage,
@@ -61,7 +64,6 @@ export function buildAtomicPlane(
   buckets.promises.onRollover((bucket, ended) => floors.noteRollover(bucket, ended))
   const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
   let floorsTried = 0
-  let run: number | undefined
   const deps = {
     ...shared,
     acceptor,
@@ -73,7 +75,8 @@ export function buildAtomicPlane(
     levelOf,
     olderMembers: featureLevels.olderMembers,
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
-    run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),
+    run,
+    mayKeepDecisions: () => featureLevels.cluster >= CONTENTION_LEVEL,
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),
     background: lifecycle.background.own,
     beginWork: () => lifecycle.background.begin(),
@@ -81,7 +84,7 @@ export function buildAtomicPlane(
   }
   const proposer = new Proposer(deps)
   const router = new Router(deps, proposer)
-  const locks = new Locks(deps, router)
+  const locks = new Locks(deps, router, proposer)
   proposer.onLockMet((name, lock, waitedMs) => deps.background(locks.resolveIfAbandoned(name, lock, waitedMs)))
 
   // If the promise rejects, the request may have taken effect, so it must not be answered with a refusal. The link then

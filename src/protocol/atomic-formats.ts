@@ -42,7 +42,7 @@ import { packName } from './key-formats.ts'
 import { BOOLEAN, type Field, type Formats, type Layouts, nullable, optional, OPTIONAL_FLAG } from './layout.ts'
 
 // Enumerations travel as their position in these lists: append only.
-const PURPOSES: readonly PrepareRequest['purpose'][] = ['read', 'propose', 'sweep']
+const PURPOSES: readonly PrepareRequest['purpose'][] = ['read', 'propose', 'sweep', 'stamped-read']
 const VERDICTS: readonly CommandReply['verdict'][] = [
   'done',
   'mismatch',
@@ -85,10 +85,13 @@ export const PREPARE: Formats<PrepareRequest, PrepareReply> = {
     },
   },
   reply: {
-    pack: (reply, to) =>
-      to.push(reply.isGranted, reply.highest, reply.ballot, reply.isVote, reply.register && inPlace(reply.register)),
+    pack(reply, to) {
+      to.push(reply.isGranted, reply.highest, reply.ballot, reply.isVote, reply.register && inPlace(reply.register))
+      if (reply.sweepStamp !== undefined) to.push(reply.sweepStamp)
+    },
     parse(fields, at) {
-      exactly(fields, at + 5)
+      const hasStamp = fields.length > at + 5
+      exactly(fields, at + (hasStamp ? 6 : 5))
       return {
         type: 'prepare',
         isGranted: boolean(fields, at),
@@ -96,6 +99,7 @@ export const PREPARE: Formats<PrepareRequest, PrepareReply> = {
         ballot: whole(fields, at + 2),
         isVote: boolean(fields, at + 3),
         register: binaryOrNull(fields, at + 4),
+        sweepStamp: hasStamp ? whole(fields, at + 5) : undefined,
       }
     },
   },

@@ -13,14 +13,18 @@ export interface AtomicAddress {
   readonly settingsVersion: number
 }
 
-/** Asks an acceptor for the proposal that it holds and, unless it is a `read`, for a promise. */
+/** Asks an acceptor for the proposal that it holds and, unless it is a read, for a promise. */
 export interface PrepareRequest extends AtomicAddress {
   readonly type: 'prepare'
-  /** A `sweep` is not granted while the receiver itself is proposing for the key. */
-  readonly purpose: 'read' | 'propose' | 'sweep'
+  /** A `sweep` is not granted while the receiver itself is proposing for the key. `stamped-read` needs feature level 4. */
+  readonly purpose: 'read' | 'propose' | 'sweep' | 'stamped-read'
   readonly ballot: Ballot
   /** The ballot of the register that the sender already has. The reply leaves that register out. */
   readonly known: Ballot
+}
+
+export function isReadOnlyPrepare({ purpose }: PrepareRequest): boolean {
+  return purpose === 'read' || purpose === 'stamped-read'
 }
 
 export interface PrepareReply {
@@ -33,6 +37,8 @@ export interface PrepareReply {
   readonly isVote: boolean
   /** Null if the sender already has it, if the acceptor holds a tombstone or nothing, or if the promise is not granted. */
   readonly register: Uint8Array | null
+  /** For a `stamped-read`: a number that changes when the acceptor restarts, or grants a `sweep` in the key's partition. */
+  readonly sweepStamp?: number | undefined
 }
 
 /** Asks an acceptor to vote for a proposal. */

@@ -143,7 +143,7 @@ async function takeTurn(name: string, shared: Shared): Promise<() => void> {
 
 function requestOf({ target }: Execution, endsAt: number): TransactRequest {
   const timeoutMs = Math.max(0, Math.ceil(endsAt - performance.now())) + COMMIT_MS
-  return { ...target, timeoutMs, arrivedBeforeDrain: true }
+  return { ...target, timeoutMs, commitMs: COMMIT_MS, arrivedBeforeDrain: true }
 }
 
 async function commit(

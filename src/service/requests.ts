@@ -176,6 +176,8 @@ export interface TransactRequest
   /** In any order. The program must itself keep each value within the limits. */
   readonly keys?: readonly string[]
   readonly program?: TransactionProgram
+  /** See `TransactOptions`. */
+  readonly commitMs?: number
 }
 
 export interface ListRequest extends BucketRequest {

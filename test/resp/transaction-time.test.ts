@@ -27,15 +27,15 @@ it('leaves time to commit after the last run, and starts none whose time ran out
   const now = vi.spyOn(performance, 'now').mockReturnValue(0)
   onTestFinished(() => now.mockRestore())
   const timeouts: unknown[] = []
-  const run = nodeWith(async ({ timeoutMs = 0 }) => {
-    timeouts.push(timeoutMs)
+  const run = nodeWith(async ({ timeoutMs = 0, commitMs }) => {
+    timeouts.push(timeoutMs, commitMs)
     await new Promise(setImmediate)
     now.mockReturnValue(timeoutMs + 1)
     return OVERLOADED
   })
   const [, second] = await Promise.all([run(), run()])
   expect(second).toMatch(/TRYAGAIN the transaction ran out of time/)
-  expect(timeouts).toEqual([OPERATION_TIMEOUT_MS + 1000])
+  expect(timeouts).toEqual([OPERATION_TIMEOUT_MS + 1000, 1000])
 })
 
 it('does not wait for the turn of another node in the same process', async () => {

@@ -1,14 +1,17 @@
 // The lock that a transaction puts on each of its keys, and the commands that take and remove it. The transaction's
 // smallest key is its anchor. It is locked first, and the transaction commits in one step there. The anchor's lock then
-// holds the writes to the other keys, and stays until each of them has been stored.
+// holds the writes to the other keys, and stays until each of them has been stored. That may take long, so if the next
+// transaction wants the key meanwhile, the decided lock moves to the register's list of decisions.
 //
-// Invariant: an attempt locks a key at most once. So if the anchor lacks the attempt's lock, the attempt has either
-// stored all its writes or can never commit, and its other locks may be removed.
+// Invariant: an attempt locks a key at most once. So if the anchor has neither the attempt's lock nor its decision, the
+// attempt has either stored all its writes or can never commit, and its other locks may be removed.
 
 import type { Cell } from './steps.ts'
 
 /** The feature level of transactions. */
 export const TRANSACTION_LEVEL = 3
+/** The feature level of a register's decisions, of the read that `atomic/optimistic-read.ts` sends, and of early refusals. */
+export const CONTENTION_LEVEL = 4
 
 /** The state in which a transaction leaves a key. */
 export interface Write extends Cell {
@@ -32,6 +35,18 @@ export interface Lock {
 
 export const LOCK_ID_BYTES = 12
 export const NO_WRITES: Lock['writes'] = new Map()
+export const NO_DECISIONS: readonly Lock[] = []
+/** Every round rewrites the decisions, and the register must fit into a peer message. Beyond these, the next lock waits. */
+export const DECISIONS_MAX = 64
+export const DECISION_BYTES_MAX: number = 3 * 2 ** 20
+
+/** What transactions keep in a register. */
+export interface LockState {
+  /** Null unless a transaction holds the key. */
+  readonly lock: Lock | null
+  /** The decided locks that have made way for a later one, and whose writes may not all be stored. Oldest first. */
+  readonly decisions: readonly Lock[]
+}
 
 /**
  * - `lock` waits for another attempt's lock, and `try-lock` does not.
@@ -63,29 +78,88 @@ export function isDecided({ writes }: Lock): boolean {
   return writes.size > 0
 }
 
-/** Whether reads and writes of the key must wait. A decided anchor has its own write, so only transactions wait for it. */
+/** Whether reads and writes of the key must wait. A decided anchor has its own write, so they pass it. */
 export function hidesValue(lock: Lock | null): boolean {
   return lock !== null && !isDecided(lock)
 }
 
-export interface Locked {
+export interface Locked extends LockState {
   readonly cell: Cell
-  readonly lock: Lock | null
-  /** `unmet`: the key does not have this attempt's lock. `decided`: the attempt had committed before this command. */
+  /** `unmet`: the key has no trace of this attempt. `decided`: the attempt had committed before this command. */
   readonly status: 'done' | 'unmet' | 'decided'
 }
 
-/** Returns null if the command takes a lock and the key has one. */
-export function applyLocking(cell: Cell, held: Lock | null, locking: Locking, nowMs: number): Locked | null {
+export interface LockContext {
+  readonly nowMs: number
+  /** Whether every member can read a register with decisions. */
+  readonly mayKeepDecisions?: (() => boolean) | undefined
+}
+
+/** Returns null if the command takes a lock and must wait for another. */
+export function applyLocking(cell: Cell, state: LockState, locking: Locking, context: LockContext): Locked | null {
   const { action, key, lock } = locking
-  if (takesLock(locking)) return held ? null : { cell, lock: { ...lock, lockedAtMs: nowMs }, status: 'done' }
-  if (held?.attempt !== lock.attempt) return { cell, lock: held, status: 'unmet' }
-  if (action !== 'release' && isDecided(held)) return { cell, lock: held, status: 'decided' }
+  if (takesLock(locking)) return takeLock(cell, state, lock, context)
+  const { decisions } = state
+  const own = lockOfAttempt(state, lock.attempt)
+  if (own === null) return { cell, lock: state.lock, decisions, status: 'unmet' }
+  if (action !== 'release' && isDecided(own)) return { cell, lock: state.lock, decisions, status: 'decided' }
+  if (own !== state.lock)
+    return { cell, lock: state.lock, decisions: decisions.filter((decision) => decision !== own), status: 'done' }
   const writes = new Map(lock.writes)
   writes.delete(key)
-  const record = action === 'decide' && writes.size > 0 ? { ...held, writes } : null
-  return { cell: afterWrite(cell, lock.writes.get(key)), lock: record, status: 'done' }
+  const record = action === 'decide' && writes.size > 0 ? { ...own, writes } : null
+  return { cell: afterWrite(cell, lock.writes.get(key)), lock: record, decisions, status: 'done' }
 }
+
+function takeLock(cell: Cell, { lock: held, decisions }: LockState, wanted: Lock, context: LockContext): Locked | null {
+  const lock = { ...wanted, lockedAtMs: context.nowMs }
+  if (held === null) return { cell, lock, decisions, status: 'done' }
+  if (!isDecided(held) || context.mayKeepDecisions?.() !== true) return null
+  const kept = [...decisions, held]
+  const fits = kept.length <= DECISIONS_MAX && writtenBytesOf(kept) <= DECISION_BYTES_MAX
+  return fits ? { cell, lock, decisions: kept, status: 'done' } : null
+}
+
+/** The attempt's lock or decision. */
+export function lockOfAttempt({ lock, decisions }: LockState, attempt: string): Lock | null {
+  return lock?.attempt === attempt ? lock : (decisions.find((decision) => decision.attempt === attempt) ?? null)
+}
+
+/** The decisions and the lock. */
+export function locksIn({ lock, decisions }: LockState): readonly Lock[] {
+  return lock === null ? decisions : [...decisions, lock]
+}
+
+/** An upper bound on the encoded numbers and lengths of one write. */
+const WRITE_OVERHEAD_BYTES = 48
+
+function writtenBytesOf(locks: readonly Lock[]): number {
+  let bytes = 0
+  for (const { writes } of locks) {
+    for (const [key, { value }] of writes) {
+      bytes += WRITE_OVERHEAD_BYTES + Buffer.byteLength(key)
+      if (value === null) continue
+      const { content } = value
+      bytes += content.bytes.length + Buffer.byteLength(content.contentType + content.meta.join())
+    }
+  }
+  return bytes
+}
+
+/**
+ * The result window keeps this number with a transaction's token, in the place of a revision. It tells a coordinator
+ * that has missed the reply to its decision whether that decision took effect, or the one of a duplicate request.
+ */
+export function tagOf({ attempt }: Lock): number {
+  return Number.parseInt(attempt.slice(0, TAG_HEX_DIGITS), 16)
+}
+
+/** `revision` is that of a remembered result. The window keeps only its lowest 32 bits. */
+export function hasTagOf(lock: Lock, revision: number): boolean {
+  return revision % 16 ** TAG_HEX_DIGITS === tagOf(lock)
+}
+
+const TAG_HEX_DIGITS = 8
 
 function afterWrite(cell: Cell, write: Write | undefined): Cell {
   if (write === undefined) return cell

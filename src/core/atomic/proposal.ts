@@ -6,7 +6,16 @@
 
 import { isSmallerCollection } from './collections.ts'
 import { type IdempotencyToken, NO_META } from '../causality/version.ts'
-import { applyLocking, hidesValue, type Locking, takesLock } from './lock.ts'
+import {
+  applyLocking,
+  hidesValue,
+  type LockContext,
+  type Locking,
+  lockOfAttempt,
+  NO_DECISIONS,
+  tagOf,
+  takesLock,
+} from './lock.ts'
 import type { Ballot } from './paxos.ts'
 import { encodeLock, type Register } from './register.ts'
 import { OpenWindow, type Remembered } from './result-window.ts'
@@ -57,10 +66,9 @@ export interface Proposal {
   readonly results: readonly CommandResult[]
 }
 
-export interface Proposing {
+export interface Proposing extends LockContext {
   readonly run: number
   readonly ballot: Ballot
-  readonly nowMs: number
   readonly monotonicMs: number
 }
 
@@ -74,6 +82,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   // A register is removed only under a ballot above its revision, so a new one continues above all earlier revisions.
   const first: Cell = base ?? { revision: ballot, value: null }
   let lock = base?.lock ?? null
+  let decisions = base?.decisions ?? NO_DECISIONS
   let cell = hidesValue(lock) ? first : afterExpiry(first, nowMs)
   let held = first.value?.content
   let isRemembering = false
@@ -90,7 +99,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     const earlier = isLookup ? window.find(token, cell.revision) : null
     if (earlier === 'mismatch') return earlier
     if (earlier !== null) return [{ ...replayed(earlier, read, cell), version: 0, sum: earlier.number }]
-    const next = applyLocking(cell, lock, locking, nowMs)
+    const next = applyLocking(cell, { lock, decisions }, locking, by)
     if (next === null) return 'locked'
     if (isLookup && !window.covers(ageMs)) {
       isRemembering = true
@@ -102,11 +111,14 @@ export function propose(base: Register | null, commands: readonly Command[], by:
       needsSpace ||= locking.needsSpace
       hasChangedLock = true
       lock = next.lock
+      decisions = next.decisions
       cell = hidesValue(lock) ? next.cell : afterExpiry(next.cell, nowMs)
       const number = BigInt(locking.verdict)
-      if (token && !isLookup) window.add(token, { status: 'decided', existed: false, revision: cell.revision, number })
+      if (token && !isLookup)
+        window.add(token, { status: 'decided', existed: false, revision: tagOf(locking.lock), number })
     }
-    const record = locking.action === 'resolve' && next.status === 'decided' && next.lock
+    const record =
+      locking.action === 'resolve' && next.status === 'decided' && lockOfAttempt(next, locking.lock.attempt)
     const result = { ...apply(read), status: next.status }
     return [record ? { ...result, content: { contentType: '', meta: NO_META, bytes: encodeLock(record) } } : result]
   }
@@ -135,7 +147,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   const { revision, value } = cell
   const others = writers.filter((writer) => writer.run !== run).slice(1 - WRITERS_MAX)
   return {
-    register: { revision, value, writers: [...others, { run, ballot }], results: window.close(), lock },
+    register: { revision, value, writers: [...others, { run, ballot }], results: window.close(), lock, decisions },
     isChange: isRemembering || cell !== first || hasChangedLock,
     addsData: needsSpace || (value !== null && value.content !== held && !isSmallerCollection(value.content, held)),
     results,

@@ -2,7 +2,8 @@
 // ordinary last-writer-wins version whose timestamp is the ballot, so storage and repair treat it like any other value.
 //
 //   flags u8 | revision | writers: count; run 6 B, ballot | [results: clock, monotonic time, entries as bytes]
-//   | [lock] | [value: revision − version | written at | [expiry] | content type | meta | bytes up to the end]
+//   | [lock] | [decisions: count; lock]
+//   | [value: revision − version | written at | [expiry] | content type | meta | bytes up to the end]
 //
 //   lock: attempt 12 B | anchor | owner | locked at | patience | writes: count; key, flags u8, revision, [value]
 //
@@ -12,7 +13,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { KeyState } from '../causality/key-state.ts'
 import { codeOfContentType, contentTypeOf } from '../causality/version-encoding.ts'
 import { NO_META, type Version } from '../causality/version.ts'
-import { type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from './lock.ts'
+import { isDecided, type Lock, LOCK_ID_BYTES, type LockState, NO_DECISIONS, NO_WRITES, type Write } from './lock.ts'
 import type { Ballot } from './paxos.ts'
 import { RESULT_BYTES, type ResultWindow } from './result-window.ts'
 import type { Value } from './steps.ts'
@@ -24,7 +25,7 @@ export interface Writer {
   readonly ballot: Ballot
 }
 
-export interface Register {
+export interface Register extends LockState {
   /** Grows with every change of the value or its expiry. */
   readonly revision: number
   /** Null if the key is absent. */
@@ -33,8 +34,6 @@ export interface Register {
   readonly writers: readonly Writer[]
   /** Null if no result of an idempotent write is remembered. */
   readonly results: ResultWindow | null
-  /** Null unless a transaction holds the key. */
-  readonly lock: Lock | null
 }
 
 const RUN_BYTES = 6
@@ -46,15 +45,18 @@ const HAS_VALUE = 2
 const EXPIRES = 4
 const HAS_RESULTS = 8
 const HAS_LOCK = 16
+const HAS_DECISIONS = 32
+const ALL_FLAGS = COPY | HAS_VALUE | EXPIRES | HAS_RESULTS | HAS_LOCK | HAS_DECISIONS
 /** In the flags of a write. */
 const KEEPS_CONTENT = 1
 
 const scratch = new ByteWriter()
 
-export function encodeRegister({ revision, value, writers, results, lock }: Register): Buffer {
+export function encodeRegister({ revision, value, writers, results, lock, decisions }: Register): Buffer {
+  const hasDecisions = decisions.length > 0
   const writer = scratch
   writer.begin()
-  writer.u8(flagsOf(value) | (results ? HAS_RESULTS : 0) | (lock ? HAS_LOCK : 0))
+  writer.u8(flagsOf(value) | (results ? HAS_RESULTS : 0) | (lock ? HAS_LOCK : 0) | (hasDecisions ? HAS_DECISIONS : 0))
   writer.varint(revision)
   writer.varint(writers.length)
   for (const { run, ballot } of writers) {
@@ -67,6 +69,10 @@ export function encodeRegister({ revision, value, writers, results, lock }: Regi
     writer.bytes(results.entries)
   }
   if (lock) writeLock(writer, lock)
+  if (hasDecisions) {
+    writer.varint(decisions.length)
+    for (const decision of decisions) writeLock(writer, decision)
+  }
   if (value) {
     writeValueHead(writer, value, revision)
     writer.raw(value.content.bytes)
@@ -124,7 +130,7 @@ function writeValueHead(
 export function decodeRegister(bytes: Uint8Array): Register {
   const reader = new ByteReader(bytes)
   const flags = reader.u8()
-  if (flags > (COPY | HAS_VALUE | EXPIRES | HAS_RESULTS | HAS_LOCK)) throw new MalformedBytes('unknown register flags')
+  if (flags > ALL_FLAGS) throw new MalformedBytes('unknown register flags')
   const revision = reader.varint()
   const writers: Writer[] = []
   for (let left = reader.count(RUN_BYTES + 1); left > 0; left--)
@@ -133,9 +139,16 @@ export function decodeRegister(bytes: Uint8Array): Register {
     flags & HAS_RESULTS ? { clockMs: reader.varint(), monotonicMs: reader.varint(), entries: reader.bytes() } : null
   if (results && results.entries.length % RESULT_BYTES !== 0) throw new MalformedBytes('truncated result')
   const lock = flags & HAS_LOCK ? readLock(reader) : null
+  const decisions = flags & HAS_DECISIONS ? readDecisions(reader) : NO_DECISIONS
   const value = readValue(reader, flags, revision, true)
   reader.end()
-  return { revision, value, writers, results, lock }
+  return { revision, value, writers, results, lock, decisions }
+}
+
+function readDecisions(reader: ByteReader): readonly Lock[] {
+  const decisions = Array.from({ length: reader.count(LOCK_ID_BYTES) }, () => readLock(reader))
+  if (decisions.length === 0 || !decisions.every(isDecided)) throw new MalformedBytes('a decision without writes')
+  return decisions
 }
 
 /** Throws `MalformedBytes`. */
@@ -175,12 +188,13 @@ function readValue(reader: ByteReader, flags: number, revision: number, isLast: 
 }
 
 /** The expiry to store in the register's version. After it, tombstone GC offers the key to the sweeper. */
-export function storedExpiryOf({ value, lock }: Register): number | null {
-  return value === null || lock !== null ? 0 : value.expiresAtMs
+export function storedExpiryOf({ value, lock, decisions }: Register): number | null {
+  return value === null || lock !== null || decisions.length > 0 ? 0 : value.expiresAtMs
 }
 
+/** Whether the register has a lock or a decision. Either must stay until its transaction is resolved. */
 export function isLocked(register: Uint8Array): boolean {
-  return ((register[0] ?? 0) & HAS_LOCK) !== 0
+  return ((register[0] ?? 0) & (HAS_LOCK | HAS_DECISIONS)) !== 0
 }
 
 /** Needs no knowledge of the bucket's mode, because the only other versions with an expiry of 0 have metadata. */

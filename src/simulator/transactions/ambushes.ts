@@ -40,6 +40,10 @@ type Kind = (typeof ON_LOCKS | typeof ON_OTHERS)[number]
 /** The operation that one transaction runs on three new keys, and the ambushes on the first commands for each key. */
 export interface Script {
   readonly op: 'get' | 'put'
+  /** A program takes locks even if it only reads. */
+  readonly isProgram?: true
+  /** The position of the key whose first read without a lock is overtaken by writes. */
+  readonly overtakenRead?: number
   readonly locks?: readonly (Kind | null)[]
   readonly releases?: readonly (Kind | null)[]
 }
@@ -48,7 +52,8 @@ export interface Script {
 export const SCRIPTS: readonly Script[] = [
   { op: 'put', locks: ['slow-command', 'hasty-waiter'] },
   { op: 'put', locks: ['late-command', 'hasty-waiter'] },
-  { op: 'get', locks: [null, null, 'overtaken-command'] },
+  { op: 'get', isProgram: true, locks: [null, null, 'overtaken-command'] },
+  { op: 'get', overtakenRead: 2 },
   { op: 'put', releases: [null, 'lost-command', 'slow-command'] },
 ]
 
@@ -86,6 +91,8 @@ export class CommandAmbushes {
   readonly #scripted = new Map<string, Kind>()
   /** See `afterDecisionAt`. */
   readonly #interludes = new Map<string, () => Promise<void>>()
+  /** See `forgetAttemptsOn`. */
+  #forgottenKey: string | null = null
 
   constructor(world: World, operator: Operator, rate: number, rival: Rival) {
     this.#rival = rival
@@ -103,7 +110,8 @@ export class CommandAmbushes {
     this.#interludes.clear()
   }
 
-  follow({ locks = [], releases = [] }: Script, keys: readonly string[]): void {
+  follow({ locks = [], releases = [], overtakenRead }: Script, keys: readonly string[]): void {
+    if (overtakenRead !== undefined) this.#scripted.set(`read ${keys[overtakenRead]}`, 'overtaken-command')
     for (const [at, kind] of locks.entries()) if (kind) this.#scripted.set(`lock ${keys[at]}`, kind)
     for (const [at, kind] of releases.entries()) if (kind) this.#scripted.set(`release ${keys[at]}`, kind)
   }
@@ -113,9 +121,24 @@ export class CommandAmbushes {
     this.#interludes.set(anchor, interlude)
   }
 
+  /** Until it is called with null, a coordinator that asks for this key's lock forgets the attempt, as in a restart. */
+  forgetAttemptsOn(key: string | null): void {
+    this.#forgottenKey = key
+  }
+
   #attach(host: Host): void {
     const [locks, process] = [host.node?.components?.atomic.locks, host.process]
     if (!locks || !process) return
+    const observe = locks.observe.bind(locks)
+    locks.observe = async (route, bucket, key) => {
+      const isOvertaken =
+        this.#scripted.delete(`read ${key}`) || (this.#rate > 0 && this.#random.chance(this.#rate / 2))
+      if (isOvertaken) {
+        this.#note('overtaken-read', key)
+        await this.#letRivalPass(process, route.options.key)
+      }
+      return observe(route, bucket, key)
+    }
     const send = locks.send.bind(locks)
     locks.send = (route, bucket, given) => {
       const command = this.#rate > 0 && takesLock(given.locking) ? this.#impatient(given) : given
@@ -130,6 +153,10 @@ export class CommandAmbushes {
           locks.resolve({ bucket, key, partition: route.ring.partitionIdOf(bucket, key, route.settings.n) }, lock),
       }
       this.#correctClock(process)
+      if (action === 'lock' && key === this.#forgottenKey) {
+        locks.running.delete(lock.attempt)
+        return passing.send().then(() => new Promise(() => {}))
+      }
       const interlude = action === 'decide' && this.#interludes.get(key)
       if (!interlude) return this.#pass(passing)
       this.#interludes.delete(key)
@@ -164,11 +191,7 @@ export class CommandAmbushes {
       return IN_DOUBT
     }
     if (kind === 'slow-command') await delay()
-    if (kind === 'overtaken-command') {
-      await sleep(process.clock, RIVAL_DELAY_MS)
-      await this.#rival(locking.lock.anchor)
-      await sleep(process.clock, 0)
-    }
+    if (kind === 'overtaken-command') await this.#letRivalPass(process, locking.lock.anchor)
     if (locking.action === 'decide') await this.#deliverLate(passing)
     const reply = await passing.send()
     if (kind === 'lost-reply') return IN_DOUBT
@@ -179,6 +202,12 @@ export class CommandAmbushes {
     }
     if (this.#rate > 0 && takesLock(locking) && reply.results[0]?.expiresAtMs) this.#stepClock(process)
     return reply
+  }
+
+  async #letRivalPass({ clock }: SimulatedProcess, anchor: string): Promise<void> {
+    await sleep(clock, RIVAL_DELAY_MS)
+    await this.#rival(anchor)
+    await sleep(clock, 0)
   }
 
   /**

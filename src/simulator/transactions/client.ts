@@ -14,6 +14,7 @@ import { tally, type World } from '../world.ts'
 import type { Group } from './group.ts'
 
 type Op = KeyOperation['op']
+type Form = 'program' | 'operations' | 'idempotent'
 
 interface Planned extends Pick<KeyOperation, 'op' | 'precondition'> {
   readonly key: AtomicKey
@@ -79,11 +80,11 @@ export class TransactionClient {
   }
 
   /** Runs one operation on every key of the group. Resolves with whether that was answered. */
-  onEveryKey(group: Group, op: Op, timeoutMs: number): Promise<boolean> {
+  onEveryKey(group: Group, op: Op, timeoutMs: number, form: Form = 'idempotent'): Promise<boolean> {
     return this.#run(
       group,
       group.keys.map((key) => this.#plain(key, op)),
-      'idempotent',
+      form,
       timeoutMs,
     )
   }
@@ -109,12 +110,7 @@ export class TransactionClient {
     return { key, op, condition: 'always', amount: this.#client.random.integer(1, 2 ** 31), ttlMs: null }
   }
 
-  async #run(
-    group: Group,
-    planned: readonly Planned[],
-    form: 'program' | 'operations' | 'idempotent',
-    timeoutMs?: number,
-  ): Promise<boolean> {
+  async #run(group: Group, planned: readonly Planned[], form: Form, timeoutMs?: number): Promise<boolean> {
     const keys = group.keys.filter((key) => planned.some((one) => one.key === key))
     const anchor = keys[0] as AtomicKey
     const common = { keys: keys.map(({ name }) => name), valueBytesMax: VALUE_BYTES_MAX }

@@ -1,6 +1,6 @@
 // Runs one seed with transactions: clients mix them with single operations, commands and listings on groups of three keys,
 // while the ordinary faults come and go and ambushes hit their commands. Some seeds clear the bucket meanwhile. Afterwards
-// no lock may remain, transactions must succeed, and each group's history must be strictly serializable (G25).
+// no lock may remain, transactions must succeed, also in a crowd, and each group's history must be strictly serializable (G25).
 
 import { isLocked } from '../../core/atomic/register.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
@@ -18,10 +18,14 @@ import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import { CommandAmbushes, type Script, SCRIPTS } from './ambushes.ts'
 import { TransactionClient } from './client.ts'
+import { Crowd } from './crowd.ts'
 import { Group } from './group.ts'
 import { ambushRateOf, isCleared, transactionPlanOf } from './plan.ts'
+import { checkAbandonedQueue, checkLongQueue } from './progress.ts'
 
-const CLIENTS = 10
+const CLIENTS = 9
+/** The crowd that meets the faults. */
+const CROWD = { callers: 10, timeoutMs: 150, activeMs: 300 }
 /** How many groups are in use at a time. */
 const GROUPS = 4
 const ACTIVE_MS = 3000
@@ -53,6 +57,8 @@ class Workload {
   readonly #current = [...this.#groups]
   /** The clears that have or may have taken effect. `end` is infinite unless one is acknowledged. */
   readonly #clears = new Set<Interval>()
+  #ambushes: CommandAmbushes | null = null
+  #crowd: Crowd | null = null
 
   async work({ world, faults }: Stage): Promise<void> {
     const { time } = world.cluster
@@ -60,11 +66,12 @@ class Workload {
     const isOver = (): boolean => time.now >= until
     const rival = this.#clientOf(world, 'rival')
     const ambushes = new CommandAmbushes(world, faults.operator, ambushRateOf(world.plan.seed), async (anchor) => {
-      const group = this.#groups.find(({ prefix }) => anchor.startsWith(prefix)) as Group
-      for (const key of group.keys.filter(({ name }) => name > anchor))
+      const group = this.#groups.find(({ prefix }) => anchor.startsWith(prefix))
+      for (const key of group?.keys.filter(({ name }) => name > anchor) ?? [])
         if (!(await rival.operate(key, () => world.cluster.serving, { op: 'increment', timeoutMs: RIVAL_TIMEOUT_MS })))
           return
     })
+    this.#ambushes = ambushes
     const ambushVotes = async (): Promise<void> => {
       const client = this.#clientOf(world, 'ambusher')
       const onVotes = new Ambushes(world, faults, client)
@@ -75,7 +82,8 @@ class Workload {
     const disturb = (): Promise<unknown> => Promise.all([ambushVotes(), faults.run(isOver)])
     const all = Array.from({ length: CLIENTS }, (_, i) => this.#runClient(world, `client-${i}`, isOver))
     all.push(...SCRIPTS.map((script) => this.#runScript(world, ambushes, script)))
-    if (isCleared(world.plan)) all.push(this.#clearTwice(world, ambushes))
+    // A clear would reset the counters of a crowd.
+    all.push(isCleared(world.plan) ? this.#clearTwice(world, ambushes) : this.#runCrowd(world))
     await time.runToCompletion(Promise.all([...all, wait(time, CALM_MS).then(disturb)]), ACTIVE_MS + FAULTS_END_MS)
     ambushes.end()
   }
@@ -105,6 +113,22 @@ class Workload {
     }
   }
 
+  async #runCrowd(world: World): Promise<void> {
+    const { time, random } = world.cluster
+    const crowd = new Crowd(world, 'crowd')
+    this.#crowd = crowd
+    await wait(time, random.fork('start of the crowd').next() * (ACTIVE_MS - CROWD.activeMs))
+    const until = time.now + CROWD.activeMs
+    await crowd.run(CROWD.callers, CROWD.timeoutMs, () => time.now >= until)
+  }
+
+  /** Each seed runs one of the checks of progress. */
+  async #checkCrowds(world: World): Promise<void> {
+    await this.#crowd?.checkCounters()
+    if (world.plan.seed % 2 === 0 || this.#ambushes === null) await checkLongQueue(world)
+    else await checkAbandonedQueue(world, this.#ambushes)
+  }
+
   async #runScript(world: World, ambushes: CommandAmbushes, script: Script): Promise<void> {
     const group = this.#newGroup()
     const client = this.#clientOf(world, `scripted-${group.prefix}`)
@@ -112,7 +136,7 @@ class Workload {
       script,
       group.keys.map(({ name }) => name),
     )
-    await new TransactionClient(world, client).onEveryKey(group, script.op, TIMEOUT_MS)
+    await new TransactionClient(world, client).onEveryKey(group, script.op, TIMEOUT_MS, script.isProgram && 'program')
     for (const key of group.keys.toReversed())
       await client.operate(key, () => world.cluster.serving, { op: 'get', timeoutMs: 400 })
   }
@@ -179,6 +203,7 @@ class Workload {
       await client.list(group)
     }
     await cluster.time.runToCompletion(Promise.all(this.#groups.map(useAgain)))
+    await cluster.time.runToCompletion(this.#checkCrowds(world))
     await checkNoLockRemains(world)
     for (const { prefix, keys, history } of this.#groups) {
       const clears = [...this.#clears].map((clear) => clearOf(keys, clear))

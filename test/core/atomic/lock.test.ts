@@ -1,14 +1,23 @@
 // The commands on a key's lock, as a proposal applies them.
 
 import { expect, test } from 'vitest'
-import { type Lock, type Locking, NO_WRITES, type Write } from '../../../src/core/atomic/lock.ts'
+import {
+  DECISION_BYTES_MAX,
+  DECISIONS_MAX,
+  type Lock,
+  type Locking,
+  NO_WRITES,
+  type Write,
+} from '../../../src/core/atomic/lock.ts'
 import { type Command, propose } from '../../../src/core/atomic/proposal.ts'
 import {
   decodeLock,
   decodeRegister,
   encodeLock,
   encodeRegister,
+  isLocked,
   type Register,
+  storedExpiryOf,
 } from '../../../src/core/atomic/register.ts'
 import { EMPTY, GET, STAT } from '../../../src/core/atomic/steps.ts'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
@@ -25,7 +34,7 @@ const writeOf = (text: string): Write => ({
   keepsContent: false,
 })
 const lockOf = (attempt: number, writes: Record<string, Write> = {}): Lock => ({
-  attempt: String(attempt).repeat(24),
+  attempt: String(attempt).padStart(24, '0'),
   anchor: 'a',
   owner: 'n1',
   lockedAtMs: 0,
@@ -42,8 +51,14 @@ const READ: Command = { steps: [GET], token: null, ageMs: 0 }
 const PUT: Command = { ...READ, steps: [{ ...GET, op: 'put', content: contentOf('old'), ttlMs: 100 }] }
 
 /** Every register passes through its encoding. */
-function next(base: Register | null, commands: readonly Command[], nowMs = 0) {
-  const proposal = propose(base, commands, { run: 1, ballot: 100, nowMs, monotonicMs: 0 })
+function next(base: Register | null, commands: readonly Command[], nowMs = 0, keepsDecisions = false) {
+  const proposal = propose(base, commands, {
+    run: 1,
+    ballot: 100,
+    nowMs,
+    monotonicMs: 0,
+    mayKeepDecisions: () => keepsDecisions,
+  })
   const statuses = proposal.results.map((result) => (typeof result === 'string' ? result : result[0]?.status))
   return { ...proposal, statuses, register: decodeRegister(encodeRegister(proposal.register)) }
 }
@@ -82,6 +97,30 @@ test('the first of a decision and a resolution settles the attempt', () => {
   expect(statuses).toEqual(['done', 'decided', 'decided', 'done', 'locked'])
   const record = encodeLock(lockOf(1, { b: writeOf('other') }))
   expect(results).toMatchObject([{}, [{ content: { bytes: record } }], {}, [{ content: contentOf('own') }], 'locked'])
+})
+
+const commitOf = (attempt: number, text: string = 'other'): Command[] => [
+  on('a', 'lock', lockOf(attempt)),
+  on('a', 'decide', lockOf(attempt, { b: writeOf(text) })),
+]
+
+test('a decision makes way for the next lock, and is reported until its own release', () => {
+  const { register, statuses } = next(null, [...commitOf(1), on('a', 'lock', lockOf(2))], 0, true)
+  expect(statuses).toEqual(['done', 'done', 'done'])
+  const aborted = next(register, [on('a', 'resolve', lockOf(2)), on('a', 'resolve', lockOf(1)), commitOf(1)[1]!, READ])
+  expect(aborted.statuses).toEqual(['done', 'decided', 'decided', 'absent'])
+  expect(aborted.results[1]).toMatchObject([{ content: { bytes: encodeLock(lockOf(1, { b: writeOf('other') })) } }])
+  const withValue = next(aborted.register, [PUT]).register
+  expect([isLocked(encodeRegister(withValue)), storedExpiryOf(withValue)]).toEqual([true, 0])
+  expect(next(register, [on('a', 'release', lockOf(1))]).register).toMatchObject({ lock: lockOf(2), decisions: [] })
+})
+
+test('a register keeps a limited number and size of decisions, and then the next lock waits', () => {
+  const many = Array.from({ length: DECISIONS_MAX + 1 }, (_, at) => commitOf(at)).flat()
+  const large = commitOf(1, 'x'.repeat(DECISION_BYTES_MAX))
+  const lockAfter = (commands: Command[]) => next(null, [...commands, on('a', 'lock', lockOf(999))], 0, true).statuses
+  expect(lockAfter(many)).toEqual([...many.map(() => 'done'), 'locked'])
+  expect(lockAfter(large)).toEqual(['done', 'done', 'locked'])
 })
 
 test('a command on a lock survives the wire, and a truncated lock is refused', () => {

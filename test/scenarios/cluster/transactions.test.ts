@@ -8,58 +8,8 @@ import { decodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic, beginIncrement, BUCKET } from './atomic-helpers.ts'
-import { KEY, MIB, nodeOf, type Scenario } from './scenario.ts'
-
-const contentOf = (text: string) => ({ contentType: 'text/plain', meta: [], bytes: Buffer.from(text) })
-const put = (key: string, text: string, more = {}): KeyOperation => ({
-  op: 'put',
-  key,
-  content: contentOf(text),
-  ...more,
-})
-const add = (key: string, by: number): KeyOperation => ({ op: 'increment', key, by: BigInt(by) })
-const get = (key: string): KeyOperation => ({ op: 'get', key })
-const ABSENT = { precondition: { type: 'none' } } as const
-
-function begin(through: Host, ops: readonly KeyOperation[], options: Partial<TransactOptions> = {}) {
-  const keys = options.keys ?? [...new Set(ops.map(({ key }) => key))].sort()
-  const common = { bucket: BUCKET, key: keys[0] ?? '', keys, ops, valueBytesMax: MIB, timeoutMs: 5000 }
-  return nodeOf(through).coordinator.transact({ ...common, ...options })
-}
-
-function run(scenario: Scenario, ...args: Parameters<typeof begin>) {
-  return scenario.cluster.time.runToCompletion(begin(...args))
-}
-
-/** Locks the keys for two seconds, with a transaction that never decides. */
-async function hold(scenario: Scenario, through: Host, ...keys: string[]) {
-  const reached = Promise.withResolvers<void>()
-  const program = () => {
-    reached.resolve()
-    return new Promise<never>(() => {})
-  }
-  void begin(through, [], { keys, program, timeoutMs: 2000 })
-  await scenario.cluster.time.runToCompletion(reached.promise)
-}
-
-async function valuesOf(scenario: Scenario, through: Host, ...keys: string[]) {
-  const values = []
-  for (const key of keys) values.push((await scenario.shows(through, { timeoutMs: 5000 }, key))?.[0] ?? null)
-  return values
-}
-
-/** Counts by the stored registers, because the gauge knows only the locks that tombstone GC has come across. */
-function locksOn({ cluster }: Scenario, keys: readonly string[]): number {
-  const counts = cluster.serving.map((host) => {
-    const { sweeper } = host.node!.components!.atomic
-    for (const key of keys) {
-      const partition = host.node!.components!.clusterView().ring.partitionIdOf(BUCKET, key, 3)
-      sweeper.note({ partition, bucket: BUCKET, key })
-    }
-    return sweeper.countLocks()
-  })
-  return counts.reduce((sum, count) => sum + count, 0)
-}
+import { KEY, MIB, nodeOf } from './scenario.ts'
+import { ABSENT, add, begin, get, hold, locksOn, put, run, valuesOf } from './transaction-helpers.ts'
 
 test('operations run in order and see the earlier ones, and one that fails undoes all', async () => {
   const scenario = await beginAtomic()

@@ -1,0 +1,58 @@
+// Divides a transaction's keys into groups that are read, locked or released together. A command on a lock rewrites the
+// key's whole value on every replica, so many large values at once would delay all other keys on those links and disks.
+
+/** The expected size of the values of one group. */
+const GROUP_BYTES = 4 * 2 ** 20
+/** The values of a group cannot exceed this, however wrong the estimates are. */
+const GROUP_BYTES_MAX = 64 * 2 ** 20
+/** Until a transaction has seen this many values, it assumes that the unknown ones have this share of the greatest size. */
+const SAMPLES_MIN = 8
+const ASSUMED_SHARE = 1 / 4
+
+/** Yields the keys in order. `bytesOf` is asked about a group's keys only when that group is needed. */
+export function* groupsOf(
+  keys: readonly string[],
+  keysMax: number,
+  bytesOf: (key: string) => number,
+): Generator<readonly string[]> {
+  let group: string[] = []
+  let bytes = 0
+  for (const key of keys) {
+    group.push(key)
+    bytes += bytesOf(key)
+    if (group.length < keysMax && bytes < GROUP_BYTES) continue
+    yield group
+    group = []
+    bytes = 0
+  }
+  if (group.length > 0) yield group
+}
+
+/** Groups the keys of one transaction, whose sizes it learns only as it goes. */
+export class KeyGroups {
+  readonly #valueBytesMax: number
+  readonly #ownBytesOf: (key: string) => number | null
+  #samples = 0
+  #largestBytes = 0
+
+  /** `ownBytesOf` returns null for a key of which this node has no copy. */
+  constructor(valueBytesMax: number, ownBytesOf: (key: string) => number | null) {
+    this.#valueBytesMax = valueBytesMax
+    this.#ownBytesOf = ownBytesOf
+  }
+
+  noteSize(bytes: number): void {
+    this.#samples++
+    this.#largestBytes = Math.max(this.#largestBytes, bytes)
+  }
+
+  of(keys: readonly string[]): Iterable<readonly string[]> {
+    const keysMax = Math.ceil(GROUP_BYTES_MAX / this.#valueBytesMax)
+    return groupsOf(keys, keysMax, (key) => this.#ownBytesOf(key) ?? this.#assumedBytes())
+  }
+
+  #assumedBytes(): number {
+    const unseenBytes = this.#samples < SAMPLES_MIN ? this.#valueBytesMax * ASSUMED_SHARE : 0
+    return Math.max(this.#largestBytes, unseenBytes)
+  }
+}
