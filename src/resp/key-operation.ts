@@ -17,15 +17,28 @@ import type {
 } from '../service/requests.ts'
 import type { Mode } from './databases.ts'
 import { errorOf } from './failures.ts'
+import type { Words } from './parser.ts'
 import { slices } from './time-slices.ts'
 
-export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'content' | 'sum'>
+export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'content' | 'sum'> & {
+  /** Whether the content is the reply to a `ShortRead`, and not the key's value. */
+  readonly isReply?: true
+}
+
+/** A read of a collection whose reply has few elements. */
+export interface ShortRead {
+  readonly words: Words
+  /** The text in the reply is at most this many times as long as the collection. */
+  readonly texts: number
+}
 
 export interface KeyOperation {
   readonly key: string
   readonly steps: readonly Step[]
   /** The command or option that an `lww` bucket without eviction cannot run, if there is one. */
   readonly atomicFeature?: string | undefined
+  /** Set if the one step may be replaced by a program (`joined-steps.ts`). */
+  readonly shortRead?: ShortRead | undefined
 }
 
 /** The principal and database that a command runs with. A connection has a new one after each AUTH and SELECT. */

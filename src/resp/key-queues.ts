@@ -12,6 +12,7 @@ import { WRONG_TYPE } from './commands/arguments.ts'
 import type { Shared } from './commands/command.ts'
 import { type Databases, type Mode, needsAtomic } from './databases.ts'
 import { errorOf, tryAgain, UnknownOutcome } from './failures.ts'
+import { joinSteps, mayRunReads } from './joined-steps.ts'
 import {
   hasCostlyType,
   isRead,
@@ -58,6 +59,7 @@ interface Gathered<Tag> {
 }
 
 export class KeyQueues<Tag = unknown> {
+  readonly #shared: Shared
   readonly #service: KvService
   readonly #databases: Databases
   readonly #counters: RedisCounters
@@ -71,14 +73,11 @@ export class KeyQueues<Tag = unknown> {
   readonly #isWatched: (bucket: string, key: string) => boolean
   readonly #gathered: Record<'get' | 'put', Gathered<Tag> | null> = { get: null, put: null }
 
-  constructor(
-    { service, databases, counters }: Shared,
-    ends: PlainEnds<Tag>,
-    isWatched: (bucket: string, key: string) => boolean,
-  ) {
-    this.#service = service
-    this.#databases = databases
-    this.#counters = counters
+  constructor(shared: Shared, ends: PlainEnds<Tag>, isWatched: (bucket: string, key: string) => boolean) {
+    this.#shared = shared
+    this.#service = shared.service
+    this.#databases = shared.databases
+    this.#counters = shared.counters
     this.#ends = ends
     this.#isWatched = isWatched
   }
@@ -180,8 +179,17 @@ export class KeyQueues<Tag = unknown> {
     if (mode === 'lww' && atomicFeature !== undefined)
       return this.#fail([first], needsAtomic(atomicFeature, target.bucket))
     const queue = this.#queues.get(key)
-    const run = queue ? [first, ...(queue.splice(0, countSharing(first, queue, mode)) as Waiter[])] : [first]
-    const whole = run.length === 1 ? operation : { key, steps: run.flatMap((waiter) => waiter.operation.steps) }
+    const run = queue
+      ? [first, ...(queue.splice(0, countSharing(first, queue, mode, this.#shared)) as Waiter[])]
+      : [first]
+    const joined =
+      run.length === 1
+        ? null
+        : joinSteps(
+            run.map((waiter) => waiter.operation),
+            this.#shared,
+          )
+    const whole = joined === null ? operation : { key, steps: joined.steps }
     // A cache's read with R=1 could be older than the revision that WATCH got, and EXEC would then lose an update.
     const isExact = mode === 'cache' && !isWrite && run.some(({ isWatched }) => isWatched)
     runSteps(
@@ -190,7 +198,8 @@ export class KeyQueues<Tag = unknown> {
       isExact ? { ...whole, atomicFeature: 'WATCH' } : whole,
       isWrite || isExact ? mode : null,
       {
-        resolve: (results) => {
+        resolve: (unmarked) => {
+          const results = joined?.marked(unmarked) ?? unmarked
           const refusal = mode === 'absent' && results[0]?.existed ? this.#databases.whyUnusable(target.bucket) : null
           if (refusal) return this.#fail(run, refusal)
           if (!isWrite) for (const { existed } of results) this.#counters.countRead(existed)
@@ -221,8 +230,9 @@ function asReadError(error: unknown): unknown {
 }
 
 /** How many operations at the head of the queue can run in one call with `first`. */
-function countSharing(first: Waiter, queue: readonly (Waiter | Turn)[], mode: Mode): number {
+function countSharing(first: Waiter, queue: readonly (Waiter | Turn)[], mode: Mode, shared: Shared): number {
   if (first.isWrite && mode !== 'atomic') return 0
+  const runsReads = mayRunReads([first.operation], shared)
   let [steps, bytes, gets] = [0, 0, 0]
   const end = [first, ...queue].findIndex((waiter) => {
     if (typeof waiter === 'function' || waiter.target !== first.target) return true
@@ -232,7 +242,8 @@ function countSharing(first: Waiter, queue: readonly (Waiter | Turn)[], mode: Mo
       if (condition === 'revision') return true
       steps++
       bytes += content?.bytes.length ?? 0
-      if (op === 'get') gets++
+      const returnsValue = op === 'get' && !(runsReads && waiter.operation.shortRead?.texts === 0)
+      if (returnsValue) gets++
     }
     return steps > SHARED_STEPS_MAX || bytes > SHARED_BYTES_MAX || gets > SHARED_GETS_MAX
   })

@@ -71,6 +71,13 @@ export const COSTLY_BYTES_MIN: number = 2 * KIB
 export const COSTLY_ELEMENTS_MIN = 64
 /** Commands that change a value of this size have a queue of their own, because it may take long to decode. */
 export const LARGE_VALUE_BYTES_MIN: number = 32 * KIB
+/**
+ * A read of at most this many bytes, whose reply has at most this many elements, may run as a program
+ * (`joined-steps.ts`). Such replies leave the other programs of their command at least half of the limit on all replies.
+ */
+export const SHORT_READ_BYTES_MAX = 512
+export const SHORT_REPLY_ELEMENTS_MAX = 128
+export const SHORT_REPLIES_BYTES_MAX: number = 4 * MIB
 /** The commands that a connection starts in one turn without a time slice. They count as for `COMMAND_BYTES_MAX`. */
 export const TURN_BYTES_MAX: number = 32 * KIB
 

@@ -33,6 +33,7 @@ import {
   type Task,
 } from './execution.ts'
 import { TOO_MANY_KEYS } from './failures.ts'
+import { joinSteps } from './joined-steps.ts'
 import { isRead, type KeyOperation, type Result } from './key-operation.ts'
 import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
 import { usesOnlyDeclaredKeys } from './lua/declared-keys.ts'
@@ -168,11 +169,11 @@ export class Transaction {
       atomicFeature: 'WATCH',
     }))
     const operations = [...guards, ...plans.flatMap((plan) => plan.operations)]
-    const steps = operations.flatMap((operation) => operation.steps)
+    const { steps, marked } = joinSteps(operations, this.#shared)
     const atomicFeature = operations.find((operation) => operation.atomicFeature)?.atomicFeature
     const whole = operations.slice(0, 1).map(({ key }) => ({ key, steps, atomicFeature }))
     const task: Task = async (execution) => {
-      const results = await runOperations(whole, execution)
+      const results = marked(await runOperations(whole, execution))
       if (watch && results[0]?.status === 'unmet') return NULL_ARRAY
       let at = watch ? 1 : 0
       const pending = plans.map((plan) => {

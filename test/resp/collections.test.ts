@@ -36,6 +36,31 @@ describe('on three nodes', () => {
   })
   afterAll(() => cluster.stop())
 
+  it.for([0, 1])(
+    'reads between the changes of a pipeline or transaction see each version in database %i',
+    async (database) => {
+      const client = await clientOf(1, database)
+      await client.send('ZADD', 'ranks', ...range(5000).flatMap((at) => [at, `player ${at}`]))
+      const commandsFrom = (first: number): string[] =>
+        range(5).flatMap((at) => [
+          `ZADD ranks ${first + at}.5 me`,
+          'ZRANK ranks me',
+          'ZREVRANGE ranks 0 0',
+          'HLEN ranks',
+        ])
+      const repliesFrom = (first: number): unknown[] =>
+        range(5).flatMap((at) => [
+          matching(/^:[01]$/),
+          `:${first + at + 1}`,
+          ['*1', '$player 4999'],
+          matching(/^-WRONGTYPE/),
+        ])
+      expect(await client.pipeline(...commandsFrom(100))).toEqual(repliesFrom(100))
+      const replies = await client.pipeline('MULTI', ...commandsFrom(200), 'EXEC')
+      expect(elementsOf(replies.at(-1))).toEqual(repliesFrom(200))
+    },
+  )
+
   it.for([0, 1])('each member is popped once in database %i, while clients of all nodes compete', async (database) => {
     const clients = await Promise.all([0, 1, 2, 0, 1, 2].map((node) => clientOf(node, database)))
     const members = range(120).map((at) => `member ${at} of a set that is large enough to be remembered`)

@@ -8,11 +8,12 @@ import { GET } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
-import { COSTLY_ELEMENTS_MIN } from '../limits.ts'
+import { COSTLY_ELEMENTS_MIN, SHORT_READ_BYTES_MAX, SHORT_REPLY_ELEMENTS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
-import { type Reply, ValueTooLarge } from '../reply.ts'
-import { cursorOf, SYNTAX, WRONG_TYPE } from './arguments.ts'
-import type { KeyCommand } from './command.ts'
+import { decodeReply } from '../program-codec.ts'
+import { attempt, type Reply, ValueTooLarge } from '../reply.ts'
+import { cursorOf, keyOf, SYNTAX, WRONG_TYPE } from './arguments.ts'
+import type { CommandPlan, KeyCommand } from './command.ts'
 import { changing, DELETE, onKey, reading } from './plans.ts'
 import { scanOptionsOf } from './scans.ts'
 
@@ -66,14 +67,39 @@ function tooLarge(name: CollectionType<unknown>['name'], bytesMax: number, bytes
   )
 }
 
-/** A read whose arguments cannot be wrong. */
+/** `texts` is as in `ShortRead`, or null if the reply may have many elements. */
+export function readPlanOf<Value>(
+  type: CollectionType<Value>,
+  words: Words,
+  texts: number | null,
+  reply: (collection: Collection<Value>) => Reply,
+): CommandPlan {
+  const isShort = texts !== null && words.reduce((sum, word) => sum + word.length, 0) <= SHORT_READ_BYTES_MAX
+  const shortRead = isShort ? { words, texts } : undefined
+  return {
+    operations: [{ key: keyOf(words[1]), steps: [GET], shortRead }],
+    reply: (results) => {
+      const result = results[0] as Result
+      return result.isReply ? decodeReply(result.content?.bytes) : attempt(() => reply(collectionIn(type, result)))
+    },
+  }
+}
+
+/**
+ * A read whose arguments cannot be wrong. Its reply has all members, or else a number or a text for each argument, if
+ * there are any.
+ */
 export function readingMembers<Value>(
   type: CollectionType<Value>,
   arity: number,
+  returns: 'all' | 'numbers' | 'texts',
   reply: (collection: Collection<Value>, texts: readonly string[]) => Reply,
 ): KeyCommand {
   return reading(arity, (words) => {
-    const plan = onKey(words, [GET], (result) => reply(collectionIn(type, result), textsOf(words)))
+    const count = words.length - 2
+    const isShort = returns !== 'all' && count <= SHORT_REPLY_ELEMENTS_MAX
+    const texts = returns === 'texts' ? count : 0
+    const plan = readPlanOf(type, words, isShort ? texts : null, (collection) => reply(collection, textsOf(words)))
     return words.length > COSTLY_ELEMENTS_MIN ? { ...plan, isCostly: true } : plan
   })
 }

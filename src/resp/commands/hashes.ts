@@ -79,16 +79,16 @@ function hincrbyfloat(words: Words, draft: Draft): Reply {
 }
 
 export const HASH_COMMANDS: Readonly<Record<string, KeyCommand>> = {
-  hget: readingMembers(HASH, 3, (hash, [field = '']) => bulkOf(hash.get(field))),
-  hmget: readingMembers(HASH, -3, hmget),
-  hgetall: readingMembers(HASH, 2, (hash) => ({
+  hget: readingMembers(HASH, 3, 'texts', (hash, [field = '']) => bulkOf(hash.get(field))),
+  hmget: readingMembers(HASH, -3, 'texts', hmget),
+  hgetall: readingMembers(HASH, 2, 'all', (hash) => ({
     map: hash.members().map(({ name, value }) => [bulkOf(name), bulkOf(value)]),
   })),
-  hexists: readingMembers(HASH, 3, (hash, [field = '']) => Number(hash.has(field))),
-  hlen: readingMembers(HASH, 2, (hash) => hash.size),
-  hkeys: readingMembers(HASH, 2, (hash) => hash.members().map(({ name }) => bulkOf(name))),
-  hvals: readingMembers(HASH, 2, (hash) => hash.members().map(({ value }) => bulkOf(value))),
-  hstrlen: readingMembers(HASH, 3, (hash, [field = '']) => hash.get(field)?.length ?? 0),
+  hexists: readingMembers(HASH, 3, 'numbers', (hash, [field = '']) => Number(hash.has(field))),
+  hlen: readingMembers(HASH, 2, 'numbers', (hash) => hash.size),
+  hkeys: readingMembers(HASH, 2, 'all', (hash) => hash.members().map(({ name }) => bulkOf(name))),
+  hvals: readingMembers(HASH, 2, 'all', (hash) => hash.members().map(({ value }) => bulkOf(value))),
+  hstrlen: readingMembers(HASH, 3, 'numbers', (hash, [field = '']) => hash.get(field)?.length ?? 0),
   hrandfield: sampling(HASH),
   hscan: scanning(HASH, (value) => value),
   hset: changing(-4, hset),

@@ -32,10 +32,10 @@ function spop(words: Words, draft: Draft): Reply {
 }
 
 export const SET_COMMANDS: Readonly<Record<string, KeyCommand>> = {
-  sismember: readingMembers(SET, 3, (set, [member = '']) => Number(set.has(member))),
-  smismember: readingMembers(SET, -3, (set, members) => members.map((member) => Number(set.has(member)))),
-  smembers: readingMembers(SET, 2, (set) => ({ set: inRedisOrder(namesOf(set.members())).map(bulkOf) })),
-  scard: readingMembers(SET, 2, (set) => set.size),
+  sismember: readingMembers(SET, 3, 'numbers', (set, [member = '']) => Number(set.has(member))),
+  smismember: readingMembers(SET, -3, 'numbers', (set, members) => members.map((member) => Number(set.has(member)))),
+  smembers: readingMembers(SET, 2, 'all', (set) => ({ set: inRedisOrder(namesOf(set.members())).map(bulkOf) })),
+  scard: readingMembers(SET, 2, 'numbers', (set) => set.size),
   srandmember: sampling(SET),
   sscan: scanning(SET),
   sadd: changingSet(-3, sadd),

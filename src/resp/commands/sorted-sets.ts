@@ -2,25 +2,25 @@
 
 import { compareScored, SORTED_SET } from '../../core/atomic/collections.ts'
 import type { Member } from '../../core/atomic/member-list.ts'
-import { GET } from '../../core/atomic/steps.ts'
 import type { Draft } from '../draft.ts'
+import { SHORT_REPLY_ELEMENTS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { type Reply, ReplyError } from '../reply.ts'
 import { integerOf, popCountOf, SYNTAX, wordOf } from './arguments.ts'
 import {
   bulkOf,
   changingSet,
-  collectionIn,
   Editor,
   namesOf,
   readingMembers,
+  readPlanOf,
   removing,
   scanning,
   textsOf,
 } from './collections.ts'
 import type { KeyCommand } from './command.ts'
 import { formatNumber } from './floats.ts'
-import { onKey, reading } from './plans.ts'
+import { reading } from './plans.ts'
 import { type RangeKind, rangeOf, rankOf, scoreOf, type SortedSet } from './ranges.ts'
 
 const ADD_FLAGS: ReadonlySet<string> = new Set(['nx', 'xx', 'gt', 'lt', 'ch', 'incr'])
@@ -82,7 +82,7 @@ function zadd(words: Words, draft: Draft, flags: Set<string> = new Set()): Reply
 }
 
 function ranking(isReversed: boolean): KeyCommand {
-  return readingMembers(SORTED_SET, 3, (set, [name = '']) => {
+  return readingMembers(SORTED_SET, 3, 'numbers', (set, [name = '']) => {
     const member = set.find(name)
     if (member === undefined) return null
     const rank = rankOf(set, (other) => compareScored(other, member) < 0)
@@ -92,8 +92,8 @@ function ranking(isReversed: boolean): KeyCommand {
 
 const zcount = reading(4, (words) => {
   const range = rangeOf('byscore', words[2] as Buffer, words[3] as Buffer)
-  return onKey(words, [GET], (result) => {
-    const [from, to] = range(collectionIn(SORTED_SET, result))
+  return readPlanOf(SORTED_SET, words, 0, (set) => {
+    const [from, to] = range(set)
     return to - from
   })
 })
@@ -140,12 +140,21 @@ function sliceOf(
   return isReversed ? slice.reverse() : slice
 }
 
+/** The most members that a range can have, whatever the size of the set. */
+function countMaxOf(words: Words, { kind, limit }: { kind: RangeKind; limit: number }): number {
+  if (kind !== 'byrank') return limit < 0 ? Infinity : limit
+  const start = Number(integerOf(words[2]))
+  const stop = Number(integerOf(words[3]))
+  const countFromSameEnd = start < 0 ? stop < 0 : stop >= 0
+  return countFromSameEnd ? stop - start + 1 : Infinity
+}
+
 function readingRange(direction: Direction): KeyCommand {
   return reading(-4, (words) => {
     const options = rangeOptionsOf(words, direction)
     const range = rangeOf(options.kind, words[2] as Buffer, words[3] as Buffer, options.isReversed)
-    return onKey(words, [GET], (result) => {
-      const set = collectionIn(SORTED_SET, result)
+    const isShort = countMaxOf(words, options) <= SHORT_REPLY_ELEMENTS_MAX
+    return readPlanOf(SORTED_SET, words, isShort ? 1 : null, (set) => {
       const members = sliceOf(set, range(set), options)
       return options.withScores ? { pairs: pairsOf(members) } : members.map(({ name }) => bulkOf(name))
     })
@@ -172,9 +181,9 @@ function popping(isReversed: boolean): KeyCommand {
 }
 
 export const SORTED_SET_COMMANDS: Readonly<Record<string, KeyCommand>> = {
-  zscore: readingMembers(SORTED_SET, 3, (set, [member = '']) => doubleOf(set.get(member))),
-  zmscore: readingMembers(SORTED_SET, -3, (set, members) => members.map((one) => doubleOf(set.get(one)))),
-  zcard: readingMembers(SORTED_SET, 2, (set) => set.size),
+  zscore: readingMembers(SORTED_SET, 3, 'numbers', (set, [member = '']) => doubleOf(set.get(member))),
+  zmscore: readingMembers(SORTED_SET, -3, 'numbers', (set, members) => members.map((one) => doubleOf(set.get(one)))),
+  zcard: readingMembers(SORTED_SET, 2, 'numbers', (set) => set.size),
   zcount,
   zrank: ranking(false),
   zrevrank: ranking(true),
