@@ -93,6 +93,7 @@ export class CommandAmbushes {
   readonly #interludes = new Map<string, () => Promise<void>>()
   /** See `forgetAttemptsOn`. */
   #forgottenKey: string | null = null
+  #decisionDelayMs = 0
 
   constructor(world: World, operator: Operator, rate: number, rival: Rival) {
     this.#rival = rival
@@ -124,6 +125,11 @@ export class CommandAmbushes {
   /** Until it is called with null, a coordinator that asks for this key's lock forgets the attempt, as in a restart. */
   forgetAttemptsOn(key: string | null): void {
     this.#forgottenKey = key
+  }
+
+  /** Makes every coordinator hold its locks for this much longer before it decides. */
+  delayDecisions(delayMs: number): void {
+    this.#decisionDelayMs = delayMs
   }
 
   #attach(host: Host): void {
@@ -192,6 +198,7 @@ export class CommandAmbushes {
     }
     if (kind === 'slow-command') await delay()
     if (kind === 'overtaken-command') await this.#letRivalPass(process, locking.lock.anchor)
+    if (locking.action === 'decide' && this.#decisionDelayMs > 0) await sleep(process.clock, this.#decisionDelayMs)
     if (locking.action === 'decide') await this.#deliverLate(passing)
     const reply = await passing.send()
     if (kind === 'lost-reply') return IN_DOUBT

@@ -125,8 +125,8 @@ class Workload {
   /** Each seed runs one of the checks of progress. */
   async #checkCrowds(world: World): Promise<void> {
     await this.#crowd?.checkCounters()
-    if (world.plan.seed % 2 === 0 || this.#ambushes === null) await checkLongQueue(world)
-    else await checkAbandonedQueue(world, this.#ambushes)
+    const check = world.plan.seed % 2 === 0 ? checkLongQueue : checkAbandonedQueue
+    if (this.#ambushes !== null) await check(world, this.#ambushes)
   }
 
   async #runScript(world: World, ambushes: CommandAmbushes, script: Script): Promise<void> {
