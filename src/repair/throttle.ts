@@ -12,8 +12,8 @@ import { ClientLoad, type ClientLoadDeps } from './client-load.ts'
 export const WORK = {
   record: 1,
   passedOver: 0.05,
-  packed: 0.2,
-  copied: 1,
+  packed: 0.4,
+  copied: 2.5,
   swept: 2,
   pruned: 3,
   merged: 6,
