@@ -84,7 +84,7 @@ export const MEASURED: CostModel = {
   },
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 13e-6, perByte: 8e-9 },
-  rebuild: { each: 30e-6, perByte: 25e-9 },
+  rebuild: { each: 7e-6, perByte: 35e-9 },
   processBytes: 175e6,
 }
 

@@ -36,7 +36,10 @@ export interface Forwarded<Reply> {
 }
 
 const PAUSE_MS = 25
-/** Well below a link's `inboundMax`, because a paused link would also delay the votes and writes of these requests. */
+/**
+ * The slots of all of a node's forwarders together stay below a link's `inboundMax`, because a paused link would also
+ * delay the votes and writes of these requests.
+ */
 const FORWARDED_MAX = 1024
 const REPLY_MS_MAX = 100
 const NOT_SENT: Loss = { type: 'unreachable' }
