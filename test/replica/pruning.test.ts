@@ -12,7 +12,7 @@ const LOCK = { attempt: '0'.repeat(24), anchor: 'a', owner: 'n1', lockedAtMs: 1,
 function pruned(lock: typeof LOCK | null, stable: DotSet) {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(100) }
   const value = { content, version: 1, writtenAtMs: 1, expiresAtMs: null }
-  const bytes = encodeRegister({ revision: 1, value, writers: [], results: null, lock })
+  const bytes = encodeRegister({ revision: 1, value, writers: [], results: null, lock, decisions: [] })
   const version = { dot, timestamp: 1, expiresAtMs: 0, token: null, content: { ...content, bytes } }
   const { record } = mergeIntoRecord(
     undefined,
