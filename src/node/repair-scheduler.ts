@@ -328,8 +328,9 @@ export class RepairScheduler {
     const { bootstrap, rebuildTracker, partitionHandoff, options } = this.#deps
     const { arrived, keys, bytes } = rebuildTracker.progress
     // The count is unknown until the first round, so report at least one while bootstrapping.
-    const open = bootstrap.isActive ? Math.max(1, rebuildTracker.awaitedPartitions) : 0
-    const pace = open > 0 ? rebuildTracker.progress.pace(options.clock.monotonic(), open) : undefined
+    const awaited = bootstrap.isActive ? rebuildTracker.awaitedPartitions : 0
+    const open = bootstrap.isActive ? Math.max(1, awaited) : 0
+    const pace = open > 0 ? rebuildTracker.progress.pace(options.clock.monotonic(), awaited) : undefined
     return { open, done: arrived.size, keys, bytes, leaving: partitionHandoff.left, ...(pace && { pace }) }
   }
 

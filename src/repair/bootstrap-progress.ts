@@ -68,6 +68,8 @@ export class BootstrapProgress {
   }
 
   #secondsLeft(open: number, partitionsPerSecond: number, bytesPerSecond: number): number | null {
+    // What remains is to compare with the other primaries, and one of them may be down.
+    if (open === 0) return null
     if (partitionsPerSecond > 0) return Math.ceil(open / partitionsPerSecond)
     if (bytesPerSecond === 0 || this.arrived.size === 0) return null
     // A large partition takes longer than the window. Keys are spread evenly, so the others are about as large.

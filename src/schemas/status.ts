@@ -92,7 +92,10 @@ export const ClusterJson = Type.Object({
 const paceJson = Type.Object({
   keysPerSecond: count('Keys received in a second, over about the last ten seconds.'),
   bytesPerSecond: count(),
-  secondsLeft: orNull(count(), 'The time that the open partitions need at this pace. Null while nothing arrives.'),
+  secondsLeft: orNull(
+    count(),
+    'The time that the open partitions need at this pace. Null while nothing arrives, and once all have arrived.',
+  ),
 })
 
 export const ProgressJson = Type.Object({

@@ -36,6 +36,12 @@ it('estimates from the bytes if a partition takes longer than the window', () =>
   expect(pace(10)?.secondsLeft).toBeLessThanOrEqual(330)
 })
 
+it('gives no time once every partition has arrived, since the rest may wait for a member', () => {
+  const { receive, pace } = bootstrap(10)
+  receive(5, 100)
+  expect(pace(0)?.secondsLeft).toBeNull()
+})
+
 it('gives no time while nothing arrives, and no pace before the start or after the end', () => {
   const { progress, receive, pace } = bootstrap(10)
   expect(pace(5)).toBeUndefined()
