@@ -552,7 +552,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bulk-fill-overwrites-writes',
-    guarantee: 'G1, G4',
+    guarantee: 'G1, G4, G5',
     needs: fault('wipe'),
     edits: [
       edit(
