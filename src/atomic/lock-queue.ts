@@ -48,7 +48,7 @@ export class LockQueue {
   /** The jobs that `next` let through last. They may need several batches, and nothing overtakes them meanwhile. */
   #passed: readonly Waiter[] = []
   #timer: Timer | null = null
-  /** Who is tried next, even if no command ends the lock. */
+  /** Which waiters are tried next, even if no command ends the lock. */
   #due: 'nobody' | 'first' | 'all' = 'nobody'
   /** The attempt that was last met, and when it was first met, in monotonic time. */
   #met = { attempt: NO_ATTEMPT, at: 0 }
