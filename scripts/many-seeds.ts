@@ -1,7 +1,7 @@
 // Runs many seeds in worker processes and reports progress. Results are sorted by seed, so the report does not depend
 // on the order in which workers finish.
 
-import { counted } from '../src/command/text.ts'
+import { counted } from '../src/tools/command/text.ts'
 import { SIMULATE } from '../src/simulator/describe.ts'
 import { Report } from '../src/simulator/report.ts'
 import type { SeedResult } from '../src/simulator/run.ts'

@@ -2,7 +2,7 @@
 // shortest scenario found that still violates the guarantee, and `--html FILE` draws that scenario or the whole seed.
 
 import { writeFileSync } from 'node:fs'
-import { counted } from '../src/command/text.ts'
+import { counted } from '../src/tools/command/text.ts'
 import { planOf } from '../src/simulator/full-plan.ts'
 import { drawPicture, type HistoryEvent } from '../src/simulator/picture.ts'
 import { Report } from '../src/simulator/report.ts'

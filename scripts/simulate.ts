@@ -5,8 +5,8 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { useCompileCache } from '../src/cli/runtime.ts'
-import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../src/cli/seed-range.ts'
+import { useCompileCache } from '../src/tools/cli/runtime.ts'
+import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../src/tools/cli/seed-range.ts'
 import { GUARANTEES } from '../src/simulator/violation.ts'
 import type { Workload } from '../src/simulator/workloads.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'
@@ -144,7 +144,7 @@ async function main(): Promise<number> {
     })
   }
   if (values.merge !== undefined) {
-    const { simulateMerge } = await import('../src/cli/merge-simulation.ts')
+    const { simulateMerge } = await import('../src/tools/cli/merge-simulation.ts')
     return simulateMerge(values.merge, seedsOf(values.seed ?? values.seeds ?? MERGE_SEEDS_DEFAULT), process)
   }
   const seed = values.seed === undefined ? null : wholeNumber('seed', values.seed, 0, USAGE)

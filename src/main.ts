@@ -16,18 +16,18 @@ if (major < MAJOR_MIN) {
   process.exitCode = 1
 } else {
   const args = process.argv.slice(2)
-  const { reexecAsServer, useCompileCache } = await import('./cli/runtime.ts')
+  const { reexecAsServer, useCompileCache } = await import('./tools/cli/runtime.ts')
   useCompileCache()
-  const { commandOf } = await import('./cli/catalogue.ts')
+  const { commandOf } = await import('./tools/cli/catalogue.ts')
   const command = commandOf(args) ?? ''
   if (process.platform === 'win32' && (command === 'start' || command === 'dev'))
     process.stderr.write("Quorate's server does not support Windows; run it in WSL or in Docker.\n")
   if (command === 'start') reexecAsServer(process.argv[1] ?? '', args)
   else if (['import', 'export', 'backup', 'restore'].includes(command)) {
-    const { keepHeapSmall } = await import('./cli/engine-flags.ts')
+    const { keepHeapSmall } = await import('./tools/cli/engine-flags.ts')
     keepHeapSmall()
   }
-  const { run } = await import('./cli/program.ts')
+  const { run } = await import('./tools/cli/program.ts')
   process.exitCode = await run(args)
 }
 

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../scripts/harness/cluster.ts'
 import { WITHOUT_SETTINGS } from '../scripts/harness/node-process.ts'
 import { until } from '../scripts/harness/waiting.ts'
-import { startCluster, type TestCluster } from '../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
 

@@ -1,6 +1,6 @@
 // A logger that records its lines, for tests of log output.
 
-import type { Logger } from '../src/telemetry/log.ts'
+import type { Logger } from '../src/support/telemetry/log.ts'
 
 export interface Line {
   readonly level: 'debug' | 'info' | 'warn' | 'error'

@@ -4,11 +4,11 @@ import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { isNativeAccelerationEnabled, Packr } from 'msgpackr'
 import { expect, test, vi } from 'vitest'
-import { codecOf } from '../src/client/codecs.ts'
-import { requestFormat } from '../src/http/batch/formats.ts'
-import { unpack } from '../src/message-pack.ts'
-import { decodeFrame, encodeFrame } from '../src/protocol/codec.ts'
-import { decodeProgram, decodeReply, packReply, programStep } from '../src/resp/program-codec.ts'
+import { codecOf } from '../src/clients/client/codecs.ts'
+import { requestFormat } from '../src/server/http/batch/formats.ts'
+import { unpack } from '../src/support/message-pack.ts'
+import { decodeFrame, encodeFrame } from '../src/support/protocol/codec.ts'
+import { decodeProgram, decodeReply, packReply, programStep } from '../src/server/resp/program-codec.ts'
 
 vi.hoisted(() => vi.stubEnv('MSGPACKR_NATIVE_ACCELERATION_DISABLED', 'true'))
 

@@ -1,12 +1,12 @@
 // A node's ports that serve no HTTP API, for one test.
 
 import { onTestFinished } from 'vitest'
-import { NODE_EVENT_LOOP } from '../src/http/overload.ts'
-import { SocketTransport } from '../src/io/socket-transport.ts'
-import { createRespServer } from '../src/resp/server.ts'
-import { AccessControl } from '../src/service/access-control.ts'
-import { Admission } from '../src/service/admission.ts'
-import { RedisCounters } from '../src/telemetry/traffic.ts'
+import { NODE_EVENT_LOOP } from '../src/server/http/overload.ts'
+import { SocketTransport } from '../src/server/io/socket-transport.ts'
+import { createRespServer } from '../src/server/resp/server.ts'
+import { AccessControl } from '../src/server/service/access-control.ts'
+import { Admission } from '../src/server/service/admission.ts'
+import { RedisCounters } from '../src/support/telemetry/traffic.ts'
 import { startNode } from './http/in-memory-node.ts'
 import { recordingLogger } from './recording-logger.ts'
 

@@ -1,6 +1,6 @@
 // A logger that keeps its lines for a test to read.
 
-import type { Logger } from '../src/telemetry/log.ts'
+import type { Logger } from '../src/support/telemetry/log.ts'
 
 export interface RecordingLogger extends Logger {
   readonly lines: Record<string, unknown>[]

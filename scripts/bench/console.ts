@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { startCluster } from '../../src/testing/index.ts'
+import { startCluster } from '../../src/tools/testing/index.ts'
 import { launch } from '../chromium.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { machineLine, printStatus, tableOf, verdict } from './parts/report.ts'

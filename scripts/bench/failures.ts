@@ -1,7 +1,7 @@
 // The failures benchmark: the client's p99 with one member of three stalled or dead, against that of the healthy cluster.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, connect } from '../../src/client/index.ts'
+import { type Client, connect } from '../../src/clients/client/index.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { Cluster } from '../harness/cluster.ts'
 import type { NodeProcess } from '../harness/node-process.ts'

@@ -3,7 +3,7 @@
 // less.
 
 import { tmpdir } from 'node:os'
-import { type CostModel, MEASURED } from '../../src/capacity/measured.ts'
+import { type CostModel, MEASURED } from '../../src/tools/capacity/measured.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { machineLine, megabytes, printStatus, tableOf } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
-const source = join(root, 'src/console')
+const source = join(root, 'src/clients/console')
 const target = join(root, 'dist/pages')
 const SWAGGER = 'node_modules/swagger-ui-dist'
 /** The notices that the licences of the bundled libraries require. */
@@ -30,7 +30,7 @@ if (!existsSync(stamp) || readFileSync(stamp, 'utf8') !== digest) await build()
 async function build() {
   mkdirSync(target, { recursive: true })
   const shared = {
-    icon: asset('icon', 'svg', text('src/console/icon.svg')),
+    icon: asset('icon', 'svg', text('src/clients/console/icon.svg')),
     licences: asset(
       'licences',
       'txt',
@@ -49,7 +49,7 @@ async function build() {
     ...shared,
     renderer: asset('swagger-ui', 'js', text(`${SWAGGER}/swagger-ui-bundle.js`)),
     script: asset('docs', 'js', await bundle('reference/main.ts')),
-    style: asset('docs', 'css', text(`${SWAGGER}/swagger-ui.css`, 'src/console/reference/style.css')),
+    style: asset('docs', 'css', text(`${SWAGGER}/swagger-ui.css`, 'src/clients/console/reference/style.css')),
   })
   write('sources.sha256', digest)
 }
@@ -77,7 +77,7 @@ async function bundle(entry) {
  * @param {Record<string, string>} files
  */
 function page(name, files) {
-  const html = text(`src/console/${name}.html`)
+  const html = text(`src/clients/console/${name}.html`)
   write(
     `${name}.html`,
     html.replace(/\{\{(\w+)\}\}/g, (all, /** @type {string} */ file) => (files[file] ? `${name}/${files[file]}` : all)),

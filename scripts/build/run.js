@@ -17,7 +17,7 @@ if (existsSync(compiler)) {
   rmSync(`${root}dist`, { recursive: true, force: true })
   const args = [compiler, '-p', `${root}scripts/build/tsconfig.json`, ...process.argv.slice(2)]
   const step = (/** @type {string} */ name) => run([`${root}scripts/build/${name}.js`])
-  process.exitCode = run(args) || step('commonjs') || step('server') || step('pages')
+  process.exitCode = run(args) || step('commonjs') || step('entry-aliases') || step('server') || step('pages')
 } else {
   process.stderr.write('dist was not built because TypeScript is not installed; run "npm ci --include=dev" first\n')
   // `npm ci --omit=dev` in a clone must succeed, since the sources run without a build. A package without `dist` must not be made.

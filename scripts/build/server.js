@@ -83,7 +83,7 @@ function keepLocations(locationOf) {
  * @returns {import('rolldown').Plugin}
  */
 function leaveOutSimulator(locationOf) {
-  const location = locationOf('cli/merge-simulation.ts')
+  const location = locationOf('tools/cli/merge-simulation.ts')
   const id = URL.canParse(location) ? location : `../${location}`
   return {
     name: 'leave-out-simulator',

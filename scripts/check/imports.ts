@@ -2,14 +2,20 @@
 // modules, between the files of one module, and between scripts.
 
 import { posix } from 'node:path'
-import { OPEN_TO_ALL, LOADS_USER_CODE, MODULES, type AllowedImports } from './modules.ts'
+import { OPEN_TO_ALL, LOADS_USER_CODE, MODULES, PARTS, type AllowedImports } from './modules.ts'
 import { checkSources, references, violation, type Source, type Violation } from './source.ts'
 
-/** The module of a project path: `src/core/ring/x.ts` → core, `src/errors.ts` → errors; null outside src. */
+/**
+ * The module of a project path, or null outside `src`: `replica` for `src/dynamo/replica/list.ts`, and `core` for
+ * `src/core/ring/partition.ts`. A module in the wrong part gets a name that no table lists, such as `dynamo/http`.
+ */
 export function moduleOf(path: string): string | null {
-  const [top, first] = path.split('/')
-  if (top !== 'src' || first === undefined) return null
-  return first.replace(/\.tsx?$/, '')
+  const [top, part, name] = path.replace(/\.tsx?$/, '').split('/')
+  if (top !== 'src' || part === undefined) return null
+  const modules = PARTS[part]
+  if (modules === undefined) return `src/${part}`
+  if (modules === null || name === undefined) return part
+  return modules.includes(name) ? name : `${part}/${name}`
 }
 
 export function importViolations(

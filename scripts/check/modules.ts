@@ -1,5 +1,21 @@
-// Which module may import which. A module is a folder of `src`, or a file directly in it. Whatever is not listed is
-// forbidden.
+// Where each module is, and which module may import which. Whatever is not listed is forbidden.
+
+/**
+ * The parts of `src` from top to bottom, each with its modules. A module is a folder or a file in the folder of its part.
+ * A part without a list is itself one module.
+ */
+export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
+  main: null,
+  tools: ['cli', 'testing', 'transfer', 'command', 'capacity'],
+  simulator: null,
+  clients: ['client', 'adapters', 'console'],
+  server: ['http', 'resp', 'service', 'node', 'io'],
+  extensions: ['atomic', 'data-types', 'cache', 'watch'],
+  dynamo: ['coordinator', 'repair', 'cluster', 'replica', 'storage', 'link'],
+  support: ['protocol', 'ports', 'schemas', 'config', 'telemetry', 'message-pack', 'key-record'],
+  core: null,
+  errors: null,
+}
 
 export interface AllowedImports {
   /** Modules whose values and types may be imported. */
@@ -16,7 +32,7 @@ export interface AllowedImports {
 export const OPEN_TO_ALL: readonly string[] = ['errors']
 
 /** The one file that may compute the name of an import, because the user names the module. */
-export const LOADS_USER_CODE = 'src/cli/merge-simulation.ts'
+export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
 
 const LOWER = ['protocol', 'ports', 'core']
 const ENGINE = [

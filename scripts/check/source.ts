@@ -4,7 +4,7 @@ import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAst } from 'rolldown/parseAst'
 import type { ESTree } from 'rolldown/utils'
-import { counted } from '../../src/command/text.ts'
+import { counted } from '../../src/tools/command/text.ts'
 import { PROJECT } from './process.ts'
 
 export interface Source {

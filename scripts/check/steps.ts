@@ -12,7 +12,7 @@ export const STEPS: readonly Step[] = [
   { name: 'imports', command: ['node', 'scripts/check/imports.ts'] },
   { name: 'banned', command: ['node', 'scripts/check/banned.ts'] },
   { name: 'types', command: ['tsc', '-p', 'tsconfig.json'] },
-  { name: 'console-types', command: ['tsc', '-p', 'src/console/tsconfig.json'] },
+  { name: 'console-types', command: ['tsc', '-p', 'src/clients/console/tsconfig.json'] },
   {
     name: 'lint',
     command: ['oxlint', '--type-aware', '--deny-warnings', 'src', 'test', 'scripts', 'examples'],

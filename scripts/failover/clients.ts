@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import type { NodeAddress, TestCluster } from '../../src/testing/index.ts'
+import type { NodeAddress, TestCluster } from '../../src/tools/testing/index.ts'
 import { findPython, NO_REDIS_PY, TOOLS_ENV } from '../../test/resp/tools.ts'
 import { until } from '../harness/waiting.ts'
 

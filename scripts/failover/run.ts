@@ -1,7 +1,7 @@
 // Prints how long each client of the Redis guide goes without an acknowledged write when the node that it uses fails.
 // The arguments choose among the faults below; by default all are run.
 
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { machineLine, markdown, whole } from '../bench/parts/report.ts'
 import { inSession, type Session } from '../bench/parts/session.ts'
 import { GuideClient, LIBRARIES, redisFlags } from './clients.ts'

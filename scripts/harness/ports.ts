@@ -1,9 +1,9 @@
 // Finds free loopback ports for processes that a script starts itself.
 
 import { randomInt } from 'node:crypto'
-import { HOST } from '../../src/cli/child-node.ts'
-import { listenIfFree, portsInUse } from '../../src/cli/free-ports.ts'
-import { reservePorts } from '../../src/testing/port-blocks.ts'
+import { HOST } from '../../src/tools/cli/child-node.ts'
+import { listenIfFree, portsInUse } from '../../src/tools/cli/free-ports.ts'
+import { reservePorts } from '../../src/tools/testing/port-blocks.ts'
 
 const LOWEST = 20_000
 /** Enough for nine nodes of `quorate dev`, and the lock. */

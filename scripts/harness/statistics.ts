@@ -1,6 +1,6 @@
 // Statistics for the benchmarks: medians and spreads, and windows and percentiles of cumulative histograms.
 
-import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
+import type { LatencyHistogram } from '../../src/support/telemetry/latency.ts'
 
 export function median(values: readonly number[]): number {
   return quantile(values, 0.5)

@@ -20,7 +20,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     needs: ({ memory }) => memory,
     edits: [
       edit(
-        'atomic/acceptor.ts',
+        'extensions/atomic/acceptor.ts',
         'bootstrap.hasLostState(address.partition) ?',
         'this.#deps.storage.durable && bootstrap.hasLostState(address.partition) ?',
       ),
@@ -31,7 +31,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'atomic/round.ts',
+        'extensions/atomic/round.ts',
         'this.primaries = ring.quorumsOf(partition)',
         'this.primaries = { ...ring.quorumsOf(partition), readers: ring.quorumsOf(partition).readers.filter(deps.canAsk) }',
       ),
@@ -40,14 +40,16 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-vote-before-sync',
     guarantee: 'G19',
-    edits: [edit('atomic/acceptor.ts', 'return storage.isSynced(lsn) ? reply :', 'return lsn >= 0 ? reply :')],
+    edits: [
+      edit('extensions/atomic/acceptor.ts', 'return storage.isSynced(lsn) ? reply :', 'return lsn >= 0 ? reply :'),
+    ],
   },
   {
     name: 'atomic-wiped-node-votes',
     guarantee: 'G19',
     edits: [
       edit(
-        'atomic/acceptor.ts',
+        'extensions/atomic/acceptor.ts',
         'bootstrap.hasLostState(address.partition) ?',
         '!this.#deps.storage.durable && bootstrap.hasLostState(address.partition) ?',
       ),
@@ -70,7 +72,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'repair/tombstone-gc.ts',
+        'dynamo/repair/tombstone-gc.ts',
         '    if (expiresAtMs < criteria.purgeBeforeMs) onExpiredRegister?.({ partition, bucket, key })\n',
         '    if (expiresAtMs < criteria.purgeBeforeMs) replica.remove(partition, entry)\n',
       ),
@@ -91,13 +93,17 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     name: 'atomic-generation-starts-at-own-ballot',
     guarantee: 'G19',
     edits: [
-      edit('atomic/generation-floors.ts', '    ballots.keepAbove(floor)\n', '    ballots.keepAbove(floor * 0)\n'),
+      edit(
+        'extensions/atomic/generation-floors.ts',
+        '    ballots.keepAbove(floor)\n',
+        '    ballots.keepAbove(floor * 0)\n',
+      ),
     ],
   },
   {
     name: 'atomic-floor-omits-revisions',
     guarantee: 'G19',
-    edits: [edit('atomic/acceptor.ts', 'decoded.revision > ballot', 'decoded.revision < 0')],
+    edits: [edit('extensions/atomic/acceptor.ts', 'decoded.revision > ballot', 'decoded.revision < 0')],
   },
   {
     name: 'atomic-proposer-applies-again',
@@ -114,7 +120,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     name: 'atomic-pause-goes-unnoticed',
     guarantee: 'G19',
     needs: heldUpWrite,
-    edits: [edit('coordinator/pauses.ts', 'if (wasBusy) return', 'if (wasBusy || gapMs > 0) return')],
+    edits: [edit('dynamo/coordinator/pauses.ts', 'if (wasBusy) return', 'if (wasBusy || gapMs > 0) return')],
   },
   {
     name: 'atomic-retry-applies-again',
@@ -142,14 +148,14 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-program-commits-unconditionally',
     guarantee: 'G19',
-    edits: [edit('atomic/cell-stores.ts', "base.value === null ? 'absent' : 'revision'", "'always'")],
+    edits: [edit('extensions/atomic/cell-stores.ts', "base.value === null ? 'absent' : 'revision'", "'always'")],
   },
   {
     name: 'atomic-program-repeats-after-unknown',
     guarantee: 'G19',
     edits: [
       edit(
-        'atomic/router.ts',
+        'extensions/atomic/router.ts',
         "isRead ? 'none' : effectOf(command)",
         "isRead ? 'none' : command.steps.some(({ op }) => op === 'program') ? 'idempotent' : effectOf(command)",
       ),
@@ -158,7 +164,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-timed-out-program-commits',
     guarantee: 'G19',
-    edits: [edit('atomic/serial-batch.ts', '      if (jobs.some(({ isOver }) => isOver)) continue\n', '')],
+    edits: [edit('extensions/atomic/serial-batch.ts', '      if (jobs.some(({ isOver }) => isOver)) continue\n', '')],
   },
   {
     name: 'atomic-guard-skips-nothing',

@@ -19,9 +19,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'broken-invariant-in-background',
     guarantee: 'crash',
     edits: [
-      edit('repair/tombstone-gc.ts', 'import { reportIfBug }', 'import { invariant, reportIfBug }'),
+      edit('dynamo/repair/tombstone-gc.ts', 'import { reportIfBug }', 'import { invariant, reportIfBug }'),
       edit(
-        'repair/tombstone-gc.ts',
+        'dynamo/repair/tombstone-gc.ts',
         '    return passed\n',
         "    return passed.then(() => invariant(false, 'mutant'))\n",
       ),
@@ -32,7 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'crash',
     edits: [
       edit(
-        'replica/peer-handlers.ts',
+        'dynamo/replica/peer-handlers.ts',
         "'scan', async (_from, request, budgetMs) => {",
         "'scan', async (_from, request, budgetMs) => { if (request.after !== null) throw new TypeError('mutant')",
       ),
@@ -41,24 +41,24 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'removal-ignores-rebuild',
     guarantee: 'G1, G9',
-    edits: [edit('node/change-guard.ts', ' || reply.bootstrapping)', ')')],
+    edits: [edit('server/node/change-guard.ts', ' || reply.bootstrapping)', ')')],
   },
   {
     name: 'coalesced-read-joins-older-fan-out',
     guarantee: 'G9, G4',
     edits: [
       edit(
-        'cache/read-coalescer.ts',
+        'extensions/cache/read-coalescer.ts',
         '      lane.queued.push(caller)\n',
         '      if (!options.context && lane.flying.length > 0) return void lane.flying.push(caller)\n      lane.queued.push(caller)\n',
       ),
       edit(
-        'cache/read-coalescer.ts',
+        'extensions/cache/read-coalescer.ts',
         'for (const group of byDeadline(callers, startedAt)) {',
         'for (const group of [callers]) {',
       ),
       edit(
-        'cache/read-coalescer.ts',
+        'extensions/cache/read-coalescer.ts',
         'if (lane.flying !== callers) return\n',
         'if (lane.flying !== callers) return\n      lane.flying = []\n',
       ),
@@ -68,31 +68,37 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'crashed-replica-counts-as-strict',
     guarantee: 'G9, G4, G18',
     needs: fault('forgetful-quorum'),
-    edits: [edit('replica/replica-service.ts', "durability === 'memory' && this.#isResyncing(partition)", 'false')],
+    edits: [
+      edit('dynamo/replica/replica-service.ts', "durability === 'memory' && this.#isResyncing(partition)", 'false'),
+    ],
   },
   {
     name: 'fast-path-ignores-disagreement',
     guarantee: 'G9',
     edits: [
-      edit('coordinator/fast-read.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
-      edit('coordinator/fast-read.ts', '!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'false'),
+      edit('dynamo/coordinator/fast-read.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
+      edit('dynamo/coordinator/fast-read.ts', '!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'false'),
     ],
   },
   {
     name: 'batch-acknowledged-before-fsync',
     guarantee: 'G1, G7',
-    edits: [edit('replica/replica-service.ts', '{ durable: isDurable, budgetMs }', '{ durable: false, budgetMs }')],
+    edits: [
+      edit('dynamo/replica/replica-service.ts', '{ durable: isDurable, budgetMs }', '{ durable: false, budgetMs }'),
+    ],
   },
   {
     name: 'local-cache-outlives-write',
     guarantee: 'G7',
-    edits: [edit('cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(this, at)))', '')],
+    edits: [
+      edit('extensions/cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(this, at)))', ''),
+    ],
   },
   {
     name: 'all-reads-left-to-the-transfer',
     guarantee: 'G9, G12',
     needs: fault('split-minds'),
-    edits: [edit('replica/bootstrap-state.ts', 'lsn <= this.#lastBeforeMove && ', '')],
+    edits: [edit('dynamo/replica/bootstrap-state.ts', 'lsn <= this.#lastBeforeMove && ', '')],
   },
   {
     name: 'pending-primaries-ignored',
@@ -100,12 +106,12 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('split-minds'),
     edits: [
       edit(
-        'coordinator/plan.ts',
+        'dynamo/coordinator/plan.ts',
         'writeTargets: ring.primaries(partition),',
         'writeTargets: ring.hasJoiningNodes && !ring.pending?.isRead ? primaries : ring.primaries(partition),',
       ),
       edit(
-        'coordinator/plan.ts',
+        'dynamo/coordinator/plan.ts',
         'others: others && otherPrimaries(others, options, settings),',
         'others: ring.hasJoiningNodes && !ring.pending?.isRead ? null : others && otherPrimaries(others, options, settings),',
       ),
@@ -116,7 +122,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1, G9, G12',
     edits: [
       edit(
-        'repair/partition-handoff.ts',
+        'dynamo/repair/partition-handoff.ts',
         '!ring.isPrimary(partition, self)',
         '!ring.isPrimary(partition, self) || ring.isGoing(self)',
       ),
@@ -140,7 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G7, G9',
     edits: [
       edit(
-        'coordinator/write-back.ts',
+        'dynamo/coordinator/write-back.ts',
         '  return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)',
         '  void repairUntil(deps, plan, keyState, members, [], () => false)\n  return { holding: needed, refused: [], hasMovedOn: false }',
       ),
@@ -151,7 +157,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G2, G6',
     edits: [
       edit(
-        'coordinator/new-version.ts',
+        'dynamo/coordinator/new-version.ts',
         'writeKeyState(version, context.seen, context.tokenTombstones)',
         'writeKeyState(version, content ? context.seen.subtract(context.seen) : context.seen, content ? [] : context.tokenTombstones)',
       ),
@@ -162,7 +168,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G2',
     edits: [
       edit(
-        'coordinator/key-coordinator.ts',
+        'dynamo/coordinator/key-coordinator.ts',
         'const context = given ?? contextOf(found.keyState)',
         'const context = contextOf(found.keyState)',
       ),
@@ -173,20 +179,20 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G4, G9, G15',
     edits: [
       edit('core/causality/touch.ts', 'timestamp: held.timestamp,', 'timestamp: Math.max(time, held.timestamp),'),
-      edit('replica/write-limits.ts', 'compareOrigins(held, arriving) >= 0', 'compareOrigins(held, held) >= 0'),
+      edit('dynamo/replica/write-limits.ts', 'compareOrigins(held, arriving) >= 0', 'compareOrigins(held, held) >= 0'),
     ],
   },
   {
     name: 'touch-accepted-without-its-value',
     guarantee: 'G4, G9, G15',
-    edits: [edit('replica/write-limits.ts', 'if (arriving?.touch && ', 'if (arriving?.touch === null && ')],
+    edits: [edit('dynamo/replica/write-limits.ts', 'if (arriving?.touch && ', 'if (arriving?.touch === null && ')],
   },
   {
     name: 'read-does-not-name-what-it-shows',
     guarantee: 'G6',
     edits: [
       edit(
-        'coordinator/answers.ts',
+        'dynamo/coordinator/answers.ts',
         "= { type: 'found', versions, context, etag",
         "= { type: 'found', versions, context: { ...context, seen: DotSet.empty() }, etag",
       ),
@@ -208,7 +214,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G14',
     edits: [
       edit(
-        'service/intake.ts',
+        'server/service/intake.ts',
         'MethodRules<Method>\n    this.#release?.()',
         "MethodRules<Method>\n    if (outcome.type !== 'quorum-not-met') this.#release?.()",
       ),
@@ -218,7 +224,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'reads-never-hedge',
     guarantee: 'G11',
     edits: [
-      edit('coordinator/read-round.ts', 'this.#hasHedged = true', 'this.#hasHedged = true; if (this.open) return'),
+      edit(
+        'dynamo/coordinator/read-round.ts',
+        'this.#hasHedged = true',
+        'this.#hasHedged = true; if (this.open) return',
+      ),
     ],
   },
   {
@@ -226,7 +236,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G11',
     edits: [
       edit(
-        'coordinator/write-fallbacks.ts',
+        'dynamo/coordinator/write-fallbacks.ts',
         'if (!sloppy || this.#byPrimary.has(primary)',
         'if (true || this.#byPrimary.has(primary)',
       ),
@@ -237,7 +247,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1, G5',
     edits: [
       edit(
-        'repair/hint-delivery.ts',
+        'dynamo/repair/hint-delivery.ts',
         '    if (!(await send(hint, budgetMs))) {\n',
         '    this.#deps.storage.hints.remove(hint)\n    if (!(await send(hint, budgetMs))) {\n',
       ),
@@ -248,7 +258,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1',
     edits: [
       edit(
-        'replica/replica.ts',
+        'dynamo/replica/replica.ts',
         'return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result',
         'return result',
       ),
@@ -306,7 +316,7 @@ export const MUTANTS: readonly Mutant[] = [
         '  facts = { ...facts, primariesHolding: facts.primariesHolding + facts.fallbackCount }\n  const overlaps = facts.requestW',
       ),
       edit(
-        'coordinator/answers.ts',
+        'dynamo/coordinator/answers.ts',
         'replied: counts.primaries,\n      hinted: 0',
         'replied: counts.acknowledged, hinted: 0',
       ),
@@ -318,7 +328,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('wipe', 'bit-rot'),
     edits: [
       edit('core/quorum/read-tally.ts', "return event.bootstrapping ? 'filling' : 'complete'", "return 'complete'"),
-      edit('coordinator/read-round.ts', '    if (answer.bootstrapping) return\n', ''),
+      edit('dynamo/coordinator/read-round.ts', '    if (answer.bootstrapping) return\n', ''),
     ],
   },
   {
@@ -328,7 +338,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('duplicates', 'lossy-network'),
     edits: [
       edit(
-        'link/in-flight.ts',
+        'dynamo/link/in-flight.ts',
         '    if (waiting === undefined) return true\n',
         "    if (waiting === undefined) { if (reply.type === 'write') this.old?.get(id)?.done({ reply, storage, time }); return true }\n    if (reply.type === 'write') (this.old ??= new Map()).set(id, waiting)\n",
       ),
@@ -342,14 +352,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read-error-becomes-not-found',
     guarantee: 'G13, G1',
-    edits: [edit('storage/wal-reader.ts', 'of reader.unreadable)', 'of [])')],
+    edits: [edit('dynamo/storage/wal-reader.ts', 'of reader.unreadable)', 'of [])')],
   },
   {
     name: 'failed-answer-becomes-not-found',
     guarantee: 'G9, G13',
     edits: [
       edit(
-        'coordinator/read-round.ts',
+        'dynamo/coordinator/read-round.ts',
         "    if (answer.type !== 'answered') {\n",
         "    if (answer.type === 'failed') answer = { type: 'answered', keyState: null, same: false, missing: NOTHING_MISSING, bootstrapping: false, predatesMove: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
       ),
@@ -360,12 +370,12 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G13, G1',
     edits: [
       edit(
-        'storage/wal-reader.ts',
+        'dynamo/storage/wal-reader.ts',
         '      isFirstFrame = false\n',
         '      if (tailOffset >= 0) return\n      isFirstFrame = false\n',
       ),
       edit(
-        'storage/wal-reader.ts',
+        'dynamo/storage/wal-reader.ts',
         '      tailOffset = gap.offset\n',
         '      if (tailOffset < 0) tailOffset = gap.offset\n',
       ),
@@ -374,14 +384,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'gap-in-the-log-overlooked',
     guarantee: 'G13, G1',
-    edits: [edit('storage/wal-reader.ts', 'position.nextBatch > 0 && batch > position.nextBatch', 'false')],
+    edits: [edit('dynamo/storage/wal-reader.ts', 'position.nextBatch > 0 && batch > position.nextBatch', 'false')],
   },
   {
     name: 'read-ignores-its-context',
     guarantee: 'G8',
     edits: [
       edit(
-        'coordinator/read-round.ts',
+        'dynamo/coordinator/read-round.ts',
         'this.#missing = params.mustInclude ?? NOTHING_MISSING',
         'this.#missing = NOTHING_MISSING',
       ),
@@ -390,7 +400,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'put-answers-with-the-replicas-context',
     guarantee: 'G2',
-    edits: [edit('replica/written.ts', 'returnContext && only && !bootstrapping', 'returnContext && !bootstrapping')],
+    edits: [
+      edit('dynamo/replica/written.ts', 'returnContext && only && !bootstrapping', 'returnContext && !bootstrapping'),
+    ],
   },
   {
     name: 'time-out-reported-as-not-applied',
@@ -408,7 +420,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1',
     needs: ({ endedActorsMax }) => endedActorsMax < 0,
     edits: [
-      edit('repair/actor-retirement.ts', 'if (!antiEntropy.hasSyncedWithAll(syncDigest))', 'if (false)'),
+      edit('dynamo/repair/actor-retirement.ts', 'if (!antiEntropy.hasSyncedWithAll(syncDigest))', 'if (false)'),
       edit('core/membership/actor-epochs.ts', 'retired: lastActorOf(epoch - 4)', 'retired: lastActorOf(epoch - 1)'),
       edit('core/membership/actor-epochs.ts', 'return lastActorOf(epoch - 3)', 'return lastActorOf(epoch)'),
     ],
@@ -434,7 +446,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G3',
     edits: [
       edit(
-        'node/data-plane.ts',
+        'server/node/data-plane.ts',
         'new DotAllocator(random,',
         'new DotAllocator({ bytes: ((n) => (count) => (n++ ? random.bytes(count) : Buffer.from(options.name.padEnd(8).slice(-8))))(0), next: () => 0 },',
       ),
@@ -445,28 +457,28 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G3',
     needs: fault('clone'),
     edits: [
-      edit('link/handshake.ts', "return isLater(hello, mine) ? refuse('name-taken', detail) :", 'return'),
-      edit('link/links.ts', 'if (!isEstablished && !isLater(hello, before)) return null', 'return null'),
+      edit('dynamo/link/handshake.ts', "return isLater(hello, mine) ? refuse('name-taken', detail) :", 'return'),
+      edit('dynamo/link/links.ts', 'if (!isEstablished && !isLater(hello, before)) return null', 'return null'),
     ],
   },
   {
     name: 'anti-entropy-off',
     guarantee: 'G5',
-    edits: [edit('node/repair-scheduler.ts', 'if (mayRun) await this.#roundWithAll()', '')],
+    edits: [edit('server/node/repair-scheduler.ts', 'if (mayRun) await this.#roundWithAll()', '')],
   },
   {
     // This bug shows only in seeds without anti-entropy, where read repair is the only repair.
     name: 'read-repair-off',
     guarantee: 'G5',
     needs: ({ repairOptions }) => !repairOptions.antiEntropy,
-    edits: [edit('node/data-plane.ts', 'readRepair: options.repairOptions.readRepair,', 'readRepair: false,')],
+    edits: [edit('server/node/data-plane.ts', 'readRepair: options.repairOptions.readRepair,', 'readRepair: false,')],
   },
   {
     name: 'expiry-by-local-receive-time',
     guarantee: 'G5, G15',
     edits: [
       edit(
-        'replica/replica.ts',
+        'dynamo/replica/replica.ts',
         '    const clock = this.#storage.clockOf(name.partition)\n    const arriving = this.#withoutOldTokens(keyState)\n    const merged =\n      cache?.merge(name.partition, before, arriving) ??',
         "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const clock = this.#storage.clockOf(name.partition)\n    const arriving = this.#withoutOldTokens(keyState)\n    const merged =\n      cache?.merge(name.partition, before, arriving) ??",
       ),
@@ -478,7 +490,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('all-clocks-step'),
     edits: [
       edit(
-        'coordinator/new-version.ts',
+        'dynamo/coordinator/new-version.ts',
         'isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)',
         'arrivedAt',
       ),
@@ -487,13 +499,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'losing-write-not-reissued',
     guarantee: 'G16',
-    edits: [edit('coordinator/new-version.ts', 'if (!isLww ||', 'if (true ||')],
+    edits: [edit('dynamo/coordinator/new-version.ts', 'if (!isLww ||', 'if (true ||')],
   },
   {
     name: 'future-timestamp-always-refused',
     guarantee: 'G16',
     needs: fault('all-clocks-step'),
-    edits: [edit('replica/write-limits.ts', ', time, timestampAfter(stored))', ', time)')],
+    edits: [edit('dynamo/replica/write-limits.ts', ', time, timestampAfter(stored))', ', time)')],
   },
   {
     name: 'expiry-not-recorded',
@@ -501,7 +513,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('all-clocks-step'),
     edits: [
       edit(
-        'coordinator/expiry-recorder.ts',
+        'dynamo/coordinator/expiry-recorder.ts',
         'if (expired.length === 0) return read',
         'if (expired.length >= 0) return read',
       ),
@@ -512,7 +524,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1',
     edits: [
       edit(
-        'storage/storage.ts',
+        'dynamo/storage/storage.ts',
         'hint: (hint) => this.#logged((sink) => encodeHintEntry(sink, hint)),',
         "hint: () => this.#logged((sink) => encodeCatalogEntry(sink, 'x', null)),",
       ),
@@ -524,7 +536,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G5',
     edits: [
       edit(
-        'node/hint-writes.ts',
+        'server/node/hint-writes.ts',
         "keyState, intent: 'handoff', durable, mergedAway } as const",
         "keyState, intent: 'handoff', durable } as const",
       ),
@@ -534,21 +546,27 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'eviction-uncovers-an-older-value',
     guarantee: 'G18',
     needs: fault('missed-eviction'),
-    edits: [edit('replica/eviction/marks.ts', 'return this.#marks.get(partition)?.timestamp ?? 0', 'return 0')],
+    edits: [edit('dynamo/replica/eviction/marks.ts', 'return this.#marks.get(partition)?.timestamp ?? 0', 'return 0')],
   },
   {
     name: 'stale-lease-writes',
     guarantee: 'G18',
     needs: fault('missed-eviction'),
     edits: [
-      edit('coordinator/lease-writing.ts', "if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }", ''),
+      edit(
+        'dynamo/coordinator/lease-writing.ts',
+        "if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }",
+        '',
+      ),
     ],
   },
   {
     name: 'evicted-writes-not-synced',
     guarantee: 'G1, G18',
     needs: fault('missed-eviction'),
-    edits: [edit('repair/anti-entropy.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +=')],
+    edits: [
+      edit('dynamo/repair/anti-entropy.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +='),
+    ],
   },
   {
     name: 'bulk-fill-overwrites-writes',
@@ -556,7 +574,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('wipe'),
     edits: [
       edit(
-        'replica/replica.ts',
+        'dynamo/replica/replica.ts',
         'if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => clock.has(dot))) return false',
         '',
       ),
@@ -568,7 +586,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('failed-sync'),
     edits: [
       edit(
-        'storage/segments.ts',
+        'dynamo/storage/segments.ts',
         '    return this.#file.append(chunks)\n',
         '    return this.#file.append(chunks).catch((error) => (error.code === "EIO" ? this.#file.sync() : Promise.reject(error)))\n',
       ),
@@ -578,16 +596,20 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'directory-not-synced-after-rename',
     guarantee: 'G1',
     edits: [
-      edit('storage/checkpoint.ts', '  await work.disk.syncDirectory()\n', ''),
-      edit('storage/manifest.ts', '  await disk.syncDirectory()\n', ''),
+      edit('dynamo/storage/checkpoint.ts', '  await work.disk.syncDirectory()\n', ''),
+      edit('dynamo/storage/manifest.ts', '  await disk.syncDirectory()\n', ''),
     ],
   },
   {
     name: 'directory-not-synced-for-a-new-segment',
     guarantee: 'G1',
     edits: [
-      edit('storage/segments.ts', '    await disk.syncDirectory()\n    await writeManifest', '    await writeManifest'),
-      edit('storage/manifest.ts', '  await disk.syncDirectory()\n', ''),
+      edit(
+        'dynamo/storage/segments.ts',
+        '    await disk.syncDirectory()\n    await writeManifest',
+        '    await writeManifest',
+      ),
+      edit('dynamo/storage/manifest.ts', '  await disk.syncDirectory()\n', ''),
     ],
   },
   {
@@ -605,16 +627,16 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'deletion-acknowledged-early',
     guarantee: 'G17',
     needs: fault('bucket-deletion'),
-    edits: [edit('cluster/bucket-peers.ts', 'next.length > 0;', 'next.length < 0;')],
+    edits: [edit('dynamo/cluster/bucket-peers.ts', 'next.length > 0;', 'next.length < 0;')],
   },
   {
     name: 'hints-outlive-their-bucket',
     guarantee: 'G17',
     needs: fault('bucket-deletion'),
     edits: [
-      edit('repair/bucket-sweeper.ts', 'this.#isDeleted(hint.bucket) &&', 'false &&'),
+      edit('dynamo/repair/bucket-sweeper.ts', 'this.#isDeleted(hint.bucket) &&', 'false &&'),
       edit(
-        'node/hint-writes.ts',
+        'server/node/hint-writes.ts',
         '  if (isDeleted) return Promise.resolve(true)\n',
         `  if (isDeleted) {
     const current = bucketNameOf(bucket) + '\\0gen:' + buckets.generationOf(bucketNameOf(bucket))
@@ -629,7 +651,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('bucket-deletion'),
     edits: [
       edit(
-        'coordinator/bucket-finalization.ts',
+        'dynamo/coordinator/bucket-finalization.ts',
         "const isForeign = typeof context === 'object' &&",
         'const isForeign = false &&',
       ),
@@ -639,13 +661,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'writes-follow-a-deletion',
     guarantee: 'G17',
     needs: fault('bucket-deletion'),
-    edits: [edit('coordinator/bucket-finalization.ts', "return this.method === 'get' ||", 'return true ||')],
+    edits: [edit('dynamo/coordinator/bucket-finalization.ts', "return this.method === 'get' ||", 'return true ||')],
   },
   {
     name: 'deleted-records-stay',
     guarantee: 'G17',
     needs: fault('bucket-deletion'),
-    edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
+    edits: [edit('dynamo/repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
   },
   ...BUCKET_MUTANTS,
   ...OPERATOR_MUTANTS,
@@ -664,13 +686,13 @@ export const MUTANTS: readonly Mutant[] = [
     needs: heldUpWrite,
     edits: [
       edit(
-        'data-types/increments.ts',
+        'extensions/data-types/increments.ts',
         "effect: 'not-idempotent',",
         "effect: options.idempotencyKey === undefined ? 'not-idempotent' : 'idempotent',",
       ),
       // Without this edit, the second primary would refuse the increment as delayed by a pause.
       edit(
-        'data-types/increments.ts',
+        'extensions/data-types/increments.ts',
         'askedAt >= PAUSE_MS_MIN',
         "askedAt >= PAUSE_MS_MIN && answer.type !== 'failed'",
       ),
@@ -680,7 +702,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'held-up-write-ignores-window',
     guarantee: 'G20',
     needs: heldUpWrite,
-    edits: [edit('coordinator/held-up.ts', 'if (later >= lengthMax ||', 'if (later >= lengthMax) return false\nif (')],
+    edits: [
+      edit('dynamo/coordinator/held-up.ts', 'if (later >= lengthMax ||', 'if (later >= lengthMax) return false\nif ('),
+    ],
   },
   {
     name: 'counter-bases-are-summed',

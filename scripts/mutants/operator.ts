@@ -2,61 +2,74 @@
 
 import { edit, type Mutant } from './mutant.ts'
 
-const NO_SYNC_WITH_REMOVED = edit('repair/rebuild-tracker.ts', ', ...this.#deps.awaitedRemoved()]', ']')
+const NO_SYNC_WITH_REMOVED = edit('dynamo/repair/rebuild-tracker.ts', ', ...this.#deps.awaitedRemoved()]', ']')
 
 const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'old-copy-is-not-marked',
     guarantee: 'G4',
-    edits: [edit('cluster/disk-history.ts', 'if (storage.catalog(OLD_COPY_PREFIX + clusterName))', 'if (false)')],
+    edits: [
+      edit('dynamo/cluster/disk-history.ts', 'if (storage.catalog(OLD_COPY_PREFIX + clusterName))', 'if (false)'),
+    ],
   },
   {
     name: 'verdict-is-not-stored',
     guarantee: 'G4',
-    edits: [edit('cluster/disk-watermarks.ts', 'deps.storage.catalogNames(CATALOG_PREFIX)', '[]')],
+    edits: [edit('dynamo/cluster/disk-watermarks.ts', 'deps.storage.catalogNames(CATALOG_PREFIX)', '[]')],
   },
   {
     name: 'verdict-is-not-told',
     guarantee: 'G4',
-    edits: [edit('cluster/verdict-gossip.ts', 'if (verdicts.length === 0) return', 'return')],
+    edits: [edit('dynamo/cluster/verdict-gossip.ts', 'if (verdicts.length === 0) return', 'return')],
   },
   {
     name: 'clock-orders-runs',
     guarantee: 'G4',
     edits: [
-      edit('cluster/disk-watermarks.ts', 'claim.endedRuns === undefined && watermark.number === UNNUMBERED && ', ''),
+      edit(
+        'dynamo/cluster/disk-watermarks.ts',
+        'claim.endedRuns === undefined && watermark.number === UNNUMBERED && ',
+        '',
+      ),
     ],
   },
   {
     name: 'waiting-removal-is-unguarded',
     guarantee: 'G24',
-    edits: [edit('node/change-guard.ts', "setOff.filter(({ type }) => type === 'remove')", '[]'), NO_SYNC_WITH_REMOVED],
+    edits: [
+      edit('server/node/change-guard.ts', "setOff.filter(({ type }) => type === 'remove')", '[]'),
+      NO_SYNC_WITH_REMOVED,
+    ],
   },
   { name: 'late-removal-skips-its-member', guarantee: 'G24', edits: [NO_SYNC_WITH_REMOVED] },
   {
     name: 'removed-host-blocks-removal',
     guarantee: 'G5',
-    edits: [edit('node/removal-obstacles.ts', 'transitions.removed.has(name) || isJoining(name)', 'isJoining(name)')],
+    edits: [
+      edit('server/node/removal-obstacles.ts', 'transitions.removed.has(name) || isJoining(name)', 'isJoining(name)'),
+    ],
   },
   {
     name: 'dead-joining-host-blocks-removal',
     guarantee: 'G5',
-    edits: [edit('node/removal-obstacles.ts', ' || isJoining(name))', ')')],
+    edits: [edit('server/node/removal-obstacles.ts', ' || isJoining(name))', ')')],
   },
   {
     name: 'cut-off-node-creates-bucket',
     guarantee: 'G24',
-    edits: [edit('cluster/bucket-registry.ts', '} else if (revision === 0) {', '} else if (false) {')],
+    edits: [edit('dynamo/cluster/bucket-registry.ts', '} else if (revision === 0) {', '} else if (false) {')],
   },
   {
     name: 'lowered-w-is-strict-at-once',
     guarantee: 'G24',
-    edits: [edit('coordinator/answers.ts', 'plan.earlierW === undefined', 'true')],
+    edits: [edit('dynamo/coordinator/answers.ts', 'plan.earlierW === undefined', 'true')],
   },
   {
     name: 'creation-without-promises',
     guarantee: 'G24',
-    edits: [edit('cluster/bucket-registry.ts', 'this.#deps.membersBelow(SAME_GENERATION_LEVEL).length > 0', 'true')],
+    edits: [
+      edit('dynamo/cluster/bucket-registry.ts', 'this.#deps.membersBelow(SAME_GENERATION_LEVEL).length > 0', 'true'),
+    ],
   },
 ]
 

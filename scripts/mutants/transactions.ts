@@ -2,11 +2,11 @@
 
 import { type Edit, edit, fault, type Mutant } from './mutant.ts'
 
-const TRANSACTION = 'atomic/transaction.ts'
-const LOCKS = 'atomic/locks.ts'
+const TRANSACTION = 'extensions/atomic/transaction.ts'
+const LOCKS = 'extensions/atomic/locks.ts'
 const LOCK = 'core/atomic/lock.ts'
 const PROPOSAL = 'core/atomic/proposal.ts'
-const SWEEPER = 'atomic/sweeper.ts'
+const SWEEPER = 'extensions/atomic/sweeper.ts'
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('anchor-locked-in-parallel', [
@@ -22,7 +22,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('attempt-id-reused', [edit(TRANSACTION, 'attempt: Buffer.from(', 'attempt: this.id ??= Buffer.from(')]),
   mutant('read-key-not-held', [
     edit(
-      'atomic/transaction-body.ts',
+      'extensions/atomic/transaction-body.ts',
       '    mayWrite,\n',
       '    mayWrite,\n    isOnlyRead: (key) => !program && ops.every((one) => one.key !== key || isReading(one)),\n',
     ),
@@ -106,7 +106,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   ]),
   mutant('absent-key-read-ignores-lock', [
     edit(
-      'atomic/atomic-coordinator.ts',
+      'extensions/atomic/atomic-coordinator.ts',
       'if (lock !== null) return false',
       'if (lock !== null && value !== null) return false',
     ),
@@ -140,14 +140,16 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ({ followers, pools }) => !followers && !pools,
   ),
   mutant('decision-dropped-for-next-lock', [edit(LOCK, 'decisions: kept, status', 'decisions, status')]),
-  mutant('read-not-repeated', [edit('atomic/optimistic-read.ts', 'keys.length === 1 ||', 'keys.length >= 1 ||')]),
+  mutant('read-not-repeated', [
+    edit('extensions/atomic/optimistic-read.ts', 'keys.length === 1 ||', 'keys.length >= 1 ||'),
+  ]),
   mutant('unlocked-read-ignores-lock', [
-    edit('atomic/optimistic-read.ts', ' || hidesValue(seen.register?.lock ?? null))', ')'),
+    edit('extensions/atomic/optimistic-read.ts', ' || hidesValue(seen.register?.lock ?? null))', ')'),
   ]),
   // These two are safe, so only the checks of progress catch them.
   mutant(
     'turn-without-time',
-    [edit('atomic/lock-queue.ts', '(turns + TURNS_NEEDED) * this.#turnMs', '0')],
+    [edit('extensions/atomic/lock-queue.ts', '(turns + TURNS_NEEDED) * this.#turnMs', '0')],
     ({ seed }) => seed % 2 === 0,
   ),
   mutant(
@@ -155,7 +157,9 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     [edit(LOCKS, 'if (waitersNow().includes(waiter)) waiter.refuse()', '')],
     ({ seed }) => seed % 2 === 1,
   ),
-  mutant('listing-ignores-lock', [edit('replica/list.ts', 'isLockedVersion) ? null :', 'isLockedVersion) ? false :')]),
+  mutant('listing-ignores-lock', [
+    edit('dynamo/replica/list.ts', 'isLockedVersion) ? null :', 'isLockedVersion) ? false :'),
+  ]),
 ]
 
 function mutant(name: string, edits: readonly Edit[], needs: Mutant['needs'] = () => true): Mutant {

@@ -7,34 +7,38 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     name: 'feed-item-from-one-replica',
     guarantee: 'G23',
     edits: [
-      edit('watch/feed-page.ts', 'r: this.#readQuorum, sloppy: false', 'r: 1, sloppy: false'),
-      edit('watch/feed-page.ts', "guarantee === 'strict' && (context ||", 'guarantee !== undefined && (context ||'),
+      edit('extensions/watch/feed-page.ts', 'r: this.#readQuorum, sloppy: false', 'r: 1, sloppy: false'),
+      edit(
+        'extensions/watch/feed-page.ts',
+        "guarantee === 'strict' && (context ||",
+        'guarantee !== undefined && (context ||',
+      ),
     ],
   },
   {
     name: 'purge-ignores-floor',
     guarantee: 'G23',
-    edits: [edit('repair/tombstone-gc.ts', 'floor: held?.floor,', '')],
+    edits: [edit('dynamo/repair/tombstone-gc.ts', 'floor: held?.floor,', '')],
   },
   {
     name: 'cursor-below-floor-accepted',
     guarantee: 'G23',
-    edits: [edit('watch/feed-page.ts', 'this.isExpired ||= reply.isExpired', '')],
+    edits: [edit('extensions/watch/feed-page.ts', 'this.isExpired ||= reply.isExpired', '')],
   },
   {
     name: 'sync-omits-floors',
     guarantee: 'G23',
     needs: ({ nodes }) => nodes === 3,
-    edits: [edit('repair/sync-service.ts', '...(floors && { floors }),', '')],
+    edits: [edit('dynamo/repair/sync-service.ts', '...(floors && { floors }),', '')],
   },
   {
     name: 'only-first-nudge-sent',
     guarantee: 'G23',
-    edits: [edit('watch/interests.ts', '    this.#unsent.delete(member)\n', '')],
+    edits: [edit('extensions/watch/interests.ts', '    this.#unsent.delete(member)\n', '')],
   },
   {
     name: 'index-lacks-earlier-keys',
     guarantee: 'G22',
-    edits: [edit('replica/key-indexes.ts', 'memtable.usageOf(bucket).keys === 0 ? []', 'index.n > 0 ? []')],
+    edits: [edit('dynamo/replica/key-indexes.ts', 'memtable.usageOf(bucket).keys === 0 ? []', 'index.n > 0 ? []')],
   },
 ]

@@ -4,9 +4,9 @@
 
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type * as LocksModule from '../../src/atomic/locks.ts'
+import type * as LocksModule from '../../src/extensions/atomic/locks.ts'
 import type { Locking } from '../../src/core/atomic/lock.ts'
-import type { CommandReply } from '../../src/protocol/atomic-messages.ts'
+import type { CommandReply } from '../../src/support/protocol/atomic-messages.ts'
 
 const lockedBucket = new URL(import.meta.url).searchParams.get('bucket')
 const locksFile = join(dirname(process.argv[1] ?? ''), 'atomic/locks.ts')

@@ -9,7 +9,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { until } from '../harness/waiting.ts'
 
 /**
- * The calls that write the WAL. It is opened with O_DSYNC, so they also sync it (`src/io/file-disk.ts`). Sockets use
+ * The calls that write the WAL. It is opened with O_DSYNC, so they also sync it (`src/server/io/file-disk.ts`). Sockets use
  * other calls and are not affected.
  */
 export const WRITES = 'pwrite64,pwritev,pwritev2'

@@ -2,7 +2,7 @@
 // convergence times, violations and skipped parts.
 
 import Table from 'cli-table3'
-import { counted } from '../../src/command/text.ts'
+import { counted } from '../../src/tools/command/text.ts'
 import type { Convergence, Verdict } from './verdict.ts'
 
 export interface Row {

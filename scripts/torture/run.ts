@@ -2,7 +2,7 @@
 // exit status is 0 only if no guarantee was violated.
 
 import { randomInt } from 'node:crypto'
-import { counted } from '../../src/command/text.ts'
+import { counted } from '../../src/tools/command/text.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { type Row, sloppyRate, tableOf } from './report.ts'

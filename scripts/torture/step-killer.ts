@@ -4,8 +4,8 @@
 
 import { appendFileSync, readFileSync } from 'node:fs'
 import { MemberTable } from '../../src/core/membership/member-table.ts'
-import { HintStore } from '../../src/storage/hint-store.ts'
-import { Storage } from '../../src/storage/storage.ts'
+import { HintStore } from '../../src/dynamo/storage/hint-store.ts'
+import { Storage } from '../../src/dynamo/storage/storage.ts'
 import { factStep, tableStep } from './step-names.ts'
 
 const { searchParams } = new URL(import.meta.url)

@@ -8,7 +8,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { HOST } from '../../src/cli/child-node.ts'
+import { HOST } from '../../src/tools/cli/child-node.ts'
 import { MAIN } from '../harness/node-process.ts'
 import { freeBasePort } from '../harness/ports.ts'
 

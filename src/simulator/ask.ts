@@ -2,7 +2,7 @@
 // the caller needs what a real one gets from its connection: a reset, or a timeout of its own.
 
 import { QuorateError } from '../errors.ts'
-import type { QuorateNode } from '../node/node.ts'
+import type { QuorateNode } from '../server/node/node.ts'
 import type { FrontEnd } from './front-end.ts'
 import type { Host } from './simulated-cluster.ts'
 import type { World } from './world.ts'

@@ -15,7 +15,7 @@ import type {
   PutOutcome,
   Receipt,
   TouchOutcome,
-} from '../coordinator/operations.ts'
+} from '../dynamo/coordinator/operations.ts'
 import { claimOf } from './values.ts'
 
 /** The prefix of replay commands. */

@@ -1,7 +1,7 @@
 // The end of a run: all faults are cleared, the cluster gets a limited time to converge, and then each key is read
 // through several nodes. Clients have stopped by then, so these reads see the final state.
 
-import type { GetOutcome } from '../coordinator/operations.ts'
+import type { GetOutcome } from '../dynamo/coordinator/operations.ts'
 import { checkAdmissionIdle, checkBounds } from './checkers/bounds.ts'
 import { findDivergence, findUncoveredPast } from './checkers/convergence.ts'
 import { checkCorruptionReported } from './checkers/corruption.ts'

@@ -2,20 +2,20 @@
 // and so through validation, admission control and the intake. Checkers reason about dots, so this file seals the
 // contexts and leases of requests and opens those of results, which gives a result the form of a coordinator's outcome.
 
-import { type Call, type Coordinator, coordinatorOf, type Method, type OutcomeOf } from '../coordinator/calls.ts'
-import type { Failure, GetOutcome, PutOptions } from '../coordinator/operations.ts'
+import { type Call, type Coordinator, coordinatorOf, type Method, type OutcomeOf } from '../dynamo/coordinator/calls.ts'
+import type { Failure, GetOutcome, PutOptions } from '../dynamo/coordinator/operations.ts'
 import { EMPTY_CONTEXT, openContext, sealContext } from '../core/causality/context-token.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import { openLease, sealLease } from '../core/causality/lease-token.ts'
 import type { Touch, Version } from '../core/causality/version.ts'
-import type { ChangesOptions, ChangesOutcome } from '../node/api.ts'
-import type { QuorateNode } from '../node/node.ts'
-import type { Clock } from '../ports/clock.ts'
-import { ANONYMOUS } from '../service/access-control.ts'
-import { Admission, type Pools } from '../service/admission.ts'
-import { KvService, type ServiceDeps } from '../service/kv-service.ts'
-import type { ResultOf } from '../service/methods.ts'
-import type { WatchedState, Rejected } from '../service/requests.ts'
+import type { ChangesOptions, ChangesOutcome } from '../server/node/api.ts'
+import type { QuorateNode } from '../server/node/node.ts'
+import type { Clock } from '../support/ports/clock.ts'
+import { ANONYMOUS } from '../server/service/access-control.ts'
+import { Admission, type Pools } from '../server/service/admission.ts'
+import { KvService, type ServiceDeps } from '../server/service/kv-service.ts'
+import type { ResultOf } from '../server/service/methods.ts'
+import type { WatchedState, Rejected } from '../server/service/requests.ts'
 
 /** The length of a turn of the event loop, for operations that admission control holds back. */
 const TURN_MS = 0.05

@@ -4,7 +4,7 @@
 // It runs in a cluster without other faults, because during a network partition a client's retry beyond the window may
 // legitimately count twice.
 
-import type { Operations, GetOutcome, KeyOptions, RetryOptions } from '../coordinator/operations.ts'
+import type { Operations, GetOutcome, KeyOptions, RetryOptions } from '../dynamo/coordinator/operations.ts'
 import { RESULTS_MAX } from '../core/atomic/result-window.ts'
 import { TOKEN_TOMBSTONES_MAX } from '../core/causality/attempts.ts'
 import { UPDATES_REMEMBERED } from '../core/data-types/collection.ts'

@@ -4,7 +4,7 @@
 import type { Ring } from '../core/ring/ring.ts'
 import { decodeRecord, type KeyRecord, knows } from '../core/causality/record.ts'
 import type { Dot } from '../core/causality/dot.ts'
-import type { Storage } from '../storage/storage.ts'
+import type { Storage } from '../dynamo/storage/storage.ts'
 import type { KeyHistory } from './history.ts'
 import type { Host, SimulatedCluster } from './simulated-cluster.ts'
 

@@ -3,7 +3,7 @@
 // frames may also be dropped, duplicated or reordered (see `wire.ts`).
 
 import { QuorateError } from '../errors.ts'
-import type { Connection, Listener, Transport } from '../ports/transport.ts'
+import type { Connection, Listener, Transport } from '../support/ports/transport.ts'
 import { IoHash } from './io-hash.ts'
 import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'

@@ -10,7 +10,7 @@ import type {
   NotFound,
   PutOptions,
   Stored,
-} from '../coordinator/operations.ts'
+} from '../dynamo/coordinator/operations.ts'
 import type { Ring } from '../core/ring/ring.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 

@@ -1,8 +1,8 @@
 // Runs the real recovery on a copy of a disk. It uses its own virtual time and random stream, so it does not affect the
 // seed's history.
 
-import { Storage } from '../storage/storage.ts'
-import { SILENT_LOGGER } from '../telemetry/log.ts'
+import { Storage } from '../dynamo/storage/storage.ts'
+import { SILENT_LOGGER } from '../support/telemetry/log.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { SIMULATED_LIMITS } from './simulated-cluster.ts'
 import { type DiskImage, NO_DISK_FAULTS, SimulatedDisk } from './simulated-disk.ts'

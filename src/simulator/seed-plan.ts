@@ -10,9 +10,9 @@ import {
   type RepairOptions,
   type NodeLimits,
   type NodeTimings,
-} from '../node/options.ts'
-import type { Pools } from '../service/admission.ts'
-import type { ValueLimits } from '../storage/value-store.ts'
+} from '../server/node/options.ts'
+import type { Pools } from '../server/service/admission.ts'
+import type { ValueLimits } from '../dynamo/storage/value-store.ts'
 import { SeededRandom } from './seeded-random.ts'
 
 /**

@@ -2,7 +2,7 @@
 // only on its parent's path and its label, not on how much the parent has been used, so adding a draw in one place
 // changes no other stream.
 
-import type { Random } from '../ports/random.ts'
+import type { Random } from '../support/ports/random.ts'
 
 export class SeededRandom implements Random {
   readonly #path: string

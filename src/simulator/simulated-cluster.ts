@@ -2,10 +2,10 @@
 // Faults and workloads are applied from outside, and only `untilServing` advances time.
 
 import { reportIfBug } from '../errors.ts'
-import { QuorateNode } from '../node/node.ts'
+import { QuorateNode } from '../server/node/node.ts'
 import { nodeNameOf, processName } from '../core/ring/hosts.ts'
-import type { Pools } from '../service/admission.ts'
-import type { Storage } from '../storage/storage.ts'
+import type { Pools } from '../server/service/admission.ts'
+import type { Storage } from '../dynamo/storage/storage.ts'
 import {
   DEFAULT_REPAIR_OPTIONS,
   DEFAULT_LIMITS,
@@ -14,8 +14,8 @@ import {
   type NodeLimits,
   type NodeTimings,
   type NodeOptions,
-} from '../node/options.ts'
-import { SILENT_LOGGER, type Logger } from '../telemetry/log.ts'
+} from '../server/node/options.ts'
+import { SILENT_LOGGER, type Logger } from '../support/telemetry/log.ts'
 import { SimulatedPrograms } from './atomic/programs.ts'
 import { FrontEnd } from './front-end.ts'
 import { SimulatedNetwork } from './network.ts'

@@ -2,7 +2,7 @@
 // entries and operations; `simulated-file.ts` models file contents. Synced data survives every crash, unless an
 // injected and counted fault destroys it.
 
-import type { Disk, DiskFile, OpenMode } from '../ports/disk.ts'
+import type { Disk, DiskFile, OpenMode } from '../support/ports/disk.ts'
 import { IoHash } from './io-hash.ts'
 import type { SeededRandom } from './seeded-random.ts'
 import { type PendingSync, SimulatedFile, systemError } from './simulated-file.ts'

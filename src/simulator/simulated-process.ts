@@ -1,7 +1,7 @@
 // One simulated process, with its clock and timers. After `kill`, none of its callbacks runs again and its promises
 // stay pending forever, as after kill -9.
 
-import type { Clock, Timer } from '../ports/clock.ts'
+import type { Clock, Timer } from '../support/ports/clock.ts'
 import type { VirtualTime } from './virtual-clock.ts'
 
 /** 2026-01-01T00:00:00Z: where simulated wall clocks begin. */

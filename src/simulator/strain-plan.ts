@@ -1,7 +1,7 @@
 // The part of a seed's plan that makes resources scarce. Each condition is in about a fifth of the seeds of every
 // workload: disks that fill, a member that is slow but alive, few machines for the members, and tight admission control.
 
-import type { Pools } from '../service/admission.ts'
+import type { Pools } from '../server/service/admission.ts'
 import type { FaultKind, SeedPlan } from './seed-plan.ts'
 import { SeededRandom } from './seeded-random.ts'
 

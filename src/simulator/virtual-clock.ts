@@ -3,7 +3,7 @@
 
 import { setFlagsFromString } from 'node:v8'
 import { invariant, onBug } from '../errors.ts'
-import type { Timer } from '../ports/clock.ts'
+import type { Timer } from '../support/ports/clock.ts'
 
 interface Event extends Timer {
   readonly at: number

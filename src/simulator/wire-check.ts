@@ -2,9 +2,9 @@
 // answers a malformed one by closing the link, which a run with network faults would not notice.
 
 import { brokenInvariant, messageOf } from '../errors.ts'
-import { FrameReader } from '../link/framing.ts'
-import type { Connection, Transport } from '../ports/transport.ts'
-import { decodeFrame } from '../protocol/codec.ts'
+import { FrameReader } from '../dynamo/link/framing.ts'
+import type { Connection, Transport } from '../support/ports/transport.ts'
+import { decodeFrame } from '../support/protocol/codec.ts'
 import { FRAME_BYTES_MAX } from './wire.ts'
 
 /** Decodes everything that is written to the transport's connections, before any fault can change it. */

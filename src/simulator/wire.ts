@@ -1,9 +1,9 @@
 // One end of a simulated connection: the bytes in flight, in order, and the faults applied to them. `network.ts` owns
 // reachability and fault rates. The receiver sees whole frames or, if the connection breaks, a prefix.
 
-import { CHECK_BYTES, LENGTH_BYTES, PART } from '../protocol/messages.ts'
-import { frameTypeOf } from '../protocol/codec.ts'
-import type { Connection } from '../ports/transport.ts'
+import { CHECK_BYTES, LENGTH_BYTES, PART } from '../support/protocol/messages.ts'
+import { frameTypeOf } from '../support/protocol/codec.ts'
+import type { Connection } from '../support/ports/transport.ts'
 import type { IoHash } from './io-hash.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'

@@ -4,9 +4,9 @@
 import { crc32 } from 'node:zlib'
 import { decodeKeyState } from '../core/causality/key-state.ts'
 import { partitionOf } from '../core/ring/partition.ts'
-import type { BatchedRead } from '../protocol/batch-messages.ts'
-import { decodeFrame } from '../protocol/codec.ts'
-import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART, type Reply, type Request } from '../protocol/messages.ts'
+import type { BatchedRead } from '../support/protocol/batch-messages.ts'
+import { decodeFrame } from '../support/protocol/codec.ts'
+import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART, type Reply, type Request } from '../support/protocol/messages.ts'
 import { describeVersion } from './describe.ts'
 
 export interface Message {

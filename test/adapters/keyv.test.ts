@@ -7,9 +7,9 @@ import Keyv6 from 'keyv6'
 import * as vitest from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { until } from '../../scripts/harness/waiting.ts'
-import { KeyvQuorate } from '../../src/adapters/keyv.ts'
-import { type Client, connect } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { KeyvQuorate } from '../../src/clients/adapters/keyv.ts'
+import { type Client, connect } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 const { afterAll, beforeAll, describe, expect, it, vi } = vitest
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })

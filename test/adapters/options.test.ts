@@ -1,11 +1,11 @@
 // Every entry point names an option that it does not know, and lists those that it does.
 
 import { expect, it } from 'vitest'
-import { KeyvQuorate } from '../../src/adapters/keyv.ts'
-import { QuorateStore } from '../../src/adapters/session.ts'
-import quorateDriver from '../../src/adapters/unstorage.ts'
-import { createClient } from '../../src/client/index.ts'
-import { startCluster } from '../../src/testing/index.ts'
+import { KeyvQuorate } from '../../src/clients/adapters/keyv.ts'
+import { QuorateStore } from '../../src/clients/adapters/session.ts'
+import quorateDriver from '../../src/clients/adapters/unstorage.ts'
+import { createClient } from '../../src/clients/client/index.ts'
+import { startCluster } from '../../src/tools/testing/index.ts'
 
 // No test here sends a request.
 const url = 'http://127.0.0.1:7480'

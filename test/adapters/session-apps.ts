@@ -9,7 +9,7 @@ import fastifySession from '@fastify/session'
 import express from 'express'
 import expressSession from 'express-session'
 import fastify from 'fastify'
-import type { QuorateStore } from '../../src/adapters/session.ts'
+import type { QuorateStore } from '../../src/clients/adapters/session.ts'
 
 export type Step =
   | readonly ['set', string, unknown]

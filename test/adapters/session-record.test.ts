@@ -2,7 +2,13 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { EMPTY_RECORD, mergeRecords, remainingMs, REMOVALS_MAX, revise } from '../../src/adapters/session-record.ts'
+import {
+  EMPTY_RECORD,
+  mergeRecords,
+  remainingMs,
+  REMOVALS_MAX,
+  revise,
+} from '../../src/clients/adapters/session-record.ts'
 
 const cookie = (expiresAtMs: number, originalMaxAge: number): object => ({
   expires: new Date(expiresAtMs).toISOString(),

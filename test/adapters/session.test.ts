@@ -5,9 +5,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { until } from '../../scripts/harness/waiting.ts'
-import { QuorateStore, type QuorateStoreOptions } from '../../src/adapters/session.ts'
-import { type Client, connect, type Entry } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { QuorateStore, type QuorateStoreOptions } from '../../src/clients/adapters/session.ts'
+import { type Client, connect, type Entry } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { type App, type AppOptions, Browser, FRAMEWORKS, Gate } from './session-apps.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })

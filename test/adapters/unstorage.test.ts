@@ -3,8 +3,8 @@
 import { createStorage, type Storage } from 'unstorage'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { until } from '../../scripts/harness/waiting.ts'
-import quorateDriver, { type QuorateDriverOptions } from '../../src/adapters/unstorage.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import quorateDriver, { type QuorateDriverOptions } from '../../src/clients/adapters/unstorage.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
 

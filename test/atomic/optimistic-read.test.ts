@@ -1,9 +1,9 @@
 // When two passes prove that keys without a register stayed missing.
 
 import { expect, test } from 'vitest'
-import { KeyGroups } from '../../src/atomic/key-groups.ts'
-import { type OptimisticReadDeps, readOptimistically } from '../../src/atomic/optimistic-read.ts'
-import type { KeyPlan } from '../../src/coordinator/plan.ts'
+import { KeyGroups } from '../../src/extensions/atomic/key-groups.ts'
+import { type OptimisticReadDeps, readOptimistically } from '../../src/extensions/atomic/optimistic-read.ts'
+import type { KeyPlan } from '../../src/dynamo/coordinator/plan.ts'
 
 /** Reads two missing keys, whose acceptors report these sweep stamps in each pass. */
 async function isProven(stampsIn: (pass: number) => Record<string, number>, digestIn = (_pass: number) => 'same') {

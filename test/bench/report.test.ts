@@ -8,7 +8,7 @@ import { excerptsOf, withBlock } from '../../scripts/bench/requests/publish.ts'
 import { type Row, selected, STAGES } from '../../scripts/bench/requests/rows.ts'
 import { loadedStore } from '../../scripts/bench/requests/store.ts'
 import { rowsTable } from '../../scripts/bench/requests/tables.ts'
-import { MEASURED_ROWS } from '../../src/capacity/measured.ts'
+import { MEASURED_ROWS } from '../../src/tools/capacity/measured.ts'
 
 const rowsNamed = (name: string): Row[] => STAGES.flatMap((stage) => selected(stage, [name]))
 const TURN: Turn = { cpuMicroseconds: 100, perSecond: 1000, p50Ms: 1, p99Ms: 10, clientBytes: 0, peerBytes: 0 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { KeySketch, NAMES_MAX } from '../../src/cache/key-sketch.ts'
+import { KeySketch, NAMES_MAX } from '../../src/extensions/cache/key-sketch.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 
 function sketchAt(startMs: number): { sketch: KeySketch; time: { now: number } } {

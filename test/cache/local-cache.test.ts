@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { LocalCache } from '../../src/cache/local-cache.ts'
-import type { Found } from '../../src/coordinator/operations.ts'
+import { LocalCache } from '../../src/extensions/cache/local-cache.ts'
+import type { Found } from '../../src/dynamo/coordinator/operations.ts'
 import { EMPTY_CONTEXT } from '../../src/core/causality/context-token.ts'
 
 const VALIDITY = { bucket: 'b', settingsVersion: 1, ageMsMax: 1000 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { demandIn } from '../../src/capacity/demand.ts'
+import { demandIn } from '../../src/tools/capacity/demand.ts'
 import { QUESTION } from './example.ts'
 
 const { useCase } = QUESTION

@@ -1,7 +1,7 @@
 // A capacity query that can be checked by hand: it has round numbers and uses one resource at a time.
 
-import type { Cost, CostModel } from '../../src/capacity/measured.ts'
-import type { CapacityQuery } from '../../src/capacity/plan.ts'
+import type { Cost, CostModel } from '../../src/tools/capacity/measured.ts'
+import type { CapacityQuery } from '../../src/tools/capacity/plan.ts'
 
 export const GIB: number = 2 ** 30
 const FREE: Cost = { each: 0, perByte: 0 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { type NodeLoss, lossOfOne } from '../../src/capacity/loss.ts'
-import type { CostModel } from '../../src/capacity/measured.ts'
-import { planFor, type CapacityQuery } from '../../src/capacity/plan.ts'
+import { type NodeLoss, lossOfOne } from '../../src/tools/capacity/loss.ts'
+import type { CostModel } from '../../src/tools/capacity/measured.ts'
+import { planFor, type CapacityQuery } from '../../src/tools/capacity/plan.ts'
 import { COST_MODEL, QUESTION } from './example.ts'
 
 /** Three nodes hold ten million items of 900 bytes each. */

@@ -1,10 +1,10 @@
 // Checks that the planner's limits match those that a node enforces.
 
 import { describe, expect, it } from 'vitest'
-import { HINT_BYTES_MAX, limitsOf, processBudget } from '../../src/capacity/machine.ts'
-import { READ_ALL_RATE } from '../../src/capacity/traffic.ts'
-import { DEFAULT_REPAIR_OPTIONS, DEFAULT_LIMITS } from '../../src/node/options.ts'
-import { MemoryBudget } from '../../src/storage/memory-budget.ts'
+import { HINT_BYTES_MAX, limitsOf, processBudget } from '../../src/tools/capacity/machine.ts'
+import { READ_ALL_RATE } from '../../src/tools/capacity/traffic.ts'
+import { DEFAULT_REPAIR_OPTIONS, DEFAULT_LIMITS } from '../../src/server/node/options.ts'
+import { MemoryBudget } from '../../src/dynamo/storage/memory-budget.ts'
 import { COST_MODEL, GIB, QUESTION } from './example.ts'
 
 const machineOf = (memoryBytes: number) => ({ ...QUESTION.machine, memoryBytes })

@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { type Cost, MEASURED, MEASURED_ROWS, MEASURED_TRAFFIC, requestCost } from '../../src/capacity/measured.ts'
+import { type Cost, MEASURED, MEASURED_ROWS, MEASURED_TRAFFIC, requestCost } from '../../src/tools/capacity/measured.ts'
 import { runCli } from '../cli/fake-node.ts'
 
 const page = (name: string): string => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')

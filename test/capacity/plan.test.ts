@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { MEASURED } from '../../src/capacity/measured.ts'
-import { type CapacityPlan, planFor, type CapacityQuery, type Resource } from '../../src/capacity/plan.ts'
+import { MEASURED } from '../../src/tools/capacity/measured.ts'
+import { type CapacityPlan, planFor, type CapacityQuery, type Resource } from '../../src/tools/capacity/plan.ts'
 import { COST_MODEL, GIB, QUESTION } from './example.ts'
 
 function planOf(query: CapacityQuery): CapacityPlan {

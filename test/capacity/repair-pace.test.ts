@@ -1,10 +1,10 @@
 // Checks that the planner's `REPAIR_RATES` match the real repair throttle.
 
 import { expect, it } from 'vitest'
-import { REPAIR_RATES } from '../../src/capacity/loss.ts'
-import { DEFAULT_LIMITS } from '../../src/node/options.ts'
-import { REQUEST_MS } from '../../src/repair/anti-entropy.ts'
-import { REPAIR_SHARE_MIN } from '../../src/repair/throttle.ts'
+import { REPAIR_RATES } from '../../src/tools/capacity/loss.ts'
+import { DEFAULT_LIMITS } from '../../src/server/node/options.ts'
+import { REQUEST_MS } from '../../src/dynamo/repair/anti-entropy.ts'
+import { REPAIR_SHARE_MIN } from '../../src/dynamo/repair/throttle.ts'
 import { syncingPrimaries } from '../repair/syncing-primaries.ts'
 import { A, keyIn, version, write } from '../replica/memory-primary.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { copiesFor, copiesLeft, ringMembersOf, keepsQuorums, type Safety } from '../../src/capacity/safety.ts'
+import { copiesFor, copiesLeft, ringMembersOf, keepsQuorums, type Safety } from '../../src/tools/capacity/safety.ts'
 import { placementOf } from '../../src/core/ring/placement.ts'
 
 const safe = (loseNodes: number, loseZones: number, more: Partial<Safety> = {}): Safety => ({

@@ -45,7 +45,7 @@ describe('banned globals', () => {
     "export { readFileSync } from 'node:fs'",
     "import { performance } from 'node:perf_hooks'",
   ])('%s', (text) => {
-    expect(check('src/replica/merge.ts', text)).toHaveLength(1)
+    expect(check('src/dynamo/replica/merge.ts', text)).toHaveLength(1)
   })
 
   test.each([
@@ -64,12 +64,13 @@ describe('banned globals', () => {
     "import { createHash } from 'node:crypto'",
     "import { createHistogram } from 'node:perf_hooks'",
   ])('free: %s', (text) => {
-    expect(check('src/replica/merge.ts', text)).toEqual([])
+    expect(check('src/dynamo/replica/merge.ts', text)).toEqual([])
   })
 
   test('the io, http and cli modules may use them', () => {
     const text = "import { open } from 'node:fs/promises'\nsetTimeout(() => Math.random() + Date.now(), 1)"
-    for (const moduleName of ['io', 'http', 'cli']) expect(check(`src/${moduleName}/x.ts`, text)).toEqual([])
+    for (const moduleName of ['server/io', 'server/http', 'tools/cli'])
+      expect(check(`src/${moduleName}/x.ts`, text)).toEqual([])
   })
 
   test('the simulator may use timers and files, but not real time or randomness', () => {
@@ -82,7 +83,7 @@ describe('banned globals', () => {
   })
 
   test('a violation names its file and line', () => {
-    const [found] = bannedViolations([parseSource('src/node/x.ts', '// é\n\n  const at = Date.now() // why\n')])
-    expect(found).toMatchObject({ path: 'src/node/x.ts', line: 3, excerpt: 'const at = Date.now() // why' })
+    const [found] = bannedViolations([parseSource('src/server/node/x.ts', '// é\n\n  const at = Date.now() // why\n')])
+    expect(found).toMatchObject({ path: 'src/server/node/x.ts', line: 3, excerpt: 'const at = Date.now() // why' })
   })
 })

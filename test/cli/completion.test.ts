@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { MAIN } from '../../scripts/harness/node-process.ts'
-import { COMMANDS } from '../../src/cli/catalogue.ts'
+import { COMMANDS } from '../../src/tools/cli/catalogue.ts'
 import { runCli, saying } from './fake-node.ts'
 
 const TAB = '\t'

@@ -4,11 +4,11 @@
 import { spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { expect, it } from 'vitest'
-import { garbageFlags } from '../../src/cli/engine-flags.ts'
-import { serverFlags } from '../../src/cli/runtime.ts'
+import { garbageFlags } from '../../src/tools/cli/engine-flags.ts'
+import { serverFlags } from '../../src/tools/cli/runtime.ts'
 
 const MIB = 1 << 20
-const ENGINE_FLAGS = resolve(import.meta.dirname, '../../src/cli/engine-flags.ts')
+const ENGINE_FLAGS = resolve(import.meta.dirname, '../../src/tools/cli/engine-flags.ts')
 
 /** Allocates 400 MiB in buffers of 512 KiB, of which the latest `kept` stay alive. */
 function majorCollections(setUp: string, kept: number): number {

@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
 import { expect } from 'vitest'
-import { run } from '../../src/cli/program.ts'
+import { run } from '../../src/tools/cli/program.ts'
 
 export interface Seen {
   readonly method: string

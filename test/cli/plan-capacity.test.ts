@@ -1,8 +1,8 @@
 // `quorate plan-capacity`: its report, its JSON, its explanations and its exit statuses.
 
 import { describe, expect, it } from 'vitest'
-import type { Span } from '../../src/capacity/loss.ts'
-import type { CapacityPlan } from '../../src/capacity/plan.ts'
+import type { Span } from '../../src/tools/capacity/loss.ts'
+import type { CapacityPlan } from '../../src/tools/capacity/plan.ts'
 import { runCli } from './fake-node.ts'
 
 const CARTS = '--items 3M --value-size 8KB --writes 2000 --reads 10000 --growth 5%'.split(' ')

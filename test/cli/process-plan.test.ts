@@ -1,8 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { expect, test, vi } from 'vitest'
-import { planHost, processCount } from '../../src/cli/processes/plan.ts'
-import { resolveConfig } from '../../src/config/resolve.ts'
+import { planHost, processCount } from '../../src/tools/cli/processes/plan.ts'
+import { resolveConfig } from '../../src/support/config/resolve.ts'
 import { scratchDirectory } from './started-node.ts'
 
 function settingsOf(flags: Record<string, string>) {

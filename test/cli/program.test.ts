@@ -4,7 +4,7 @@ import { writeFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { COMMANDS } from '../../src/cli/catalogue.ts'
+import { COMMANDS } from '../../src/tools/cli/catalogue.ts'
 import { fakeNode, problem, runCli, type FakeNode, type Reply } from './fake-node.ts'
 
 let node: FakeNode | null = null

@@ -3,9 +3,9 @@
 import { PassThrough } from 'node:stream'
 import fc from 'fast-check'
 import { afterEach, expect, test } from 'vitest'
-import { startProgress } from '../../src/cli/progress.ts'
-import { encodeHeader } from '../../src/client/http.ts'
-import { escapeText, quoteIfNeeded } from '../../src/command/text.ts'
+import { startProgress } from '../../src/tools/cli/progress.ts'
+import { encodeHeader } from '../../src/clients/client/http.ts'
+import { escapeText, quoteIfNeeded } from '../../src/tools/command/text.ts'
 import { fakeNode, httpServer, problem, runCli, saying, type FakeNode, type Reply, type Seen } from './fake-node.ts'
 
 const TEXT = 'A\u001b[31m\u001b]0;t\u0007\r\u009b\u007f\u202e\u2066\u2028\nforged'

@@ -3,8 +3,8 @@
 import { once } from 'node:events'
 import { pack } from 'msgpackr'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type Bucket, createClient, type Transaction, UnavailableError } from '../../src/client/index.ts'
-import { clock } from '../../src/client/time.ts'
+import { type Bucket, createClient, type Transaction, UnavailableError } from '../../src/clients/client/index.ts'
+import { clock } from '../../src/clients/client/time.ts'
 import { type Answer, problem, type StubNode, stubNode } from './stub-node.ts'
 import { transport } from './transports.ts'
 

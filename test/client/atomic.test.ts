@@ -10,11 +10,11 @@ import { createStorage } from 'unstorage'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { MAIN, WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
-import { KeyvQuorate } from '../../src/adapters/keyv.ts'
-import { QuorateStore } from '../../src/adapters/session.ts'
-import quorateDriver from '../../src/adapters/unstorage.ts'
-import { type Bucket, type Client, connect, createClient, LockLostError } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { KeyvQuorate } from '../../src/clients/adapters/keyv.ts'
+import { QuorateStore } from '../../src/clients/adapters/session.ts'
+import quorateDriver from '../../src/clients/adapters/unstorage.ts'
+import { type Bucket, type Client, connect, createClient, LockLostError } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { runCli, saying } from '../cli/fake-node.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 })
@@ -156,7 +156,7 @@ describe('locks', () => {
 
   test('a holder that is paused past its TTL loses the lock to a greater token, and cannot release it', async () => {
     const program = `
-      const { connect } = await import(${JSON.stringify(new URL('../../src/client/index.ts', import.meta.url))})
+      const { connect } = await import(${JSON.stringify(new URL('../../src/clients/client/index.ts', import.meta.url))})
       const db = await connect(process.env.QUORATE_URL, { timeout: '120s' })
       const lock = await db.bucket('atomic').lock('paused', { ttl: '2s' })
       const lost = new Promise((resolve) => lock.signal.addEventListener('abort', resolve))

@@ -4,11 +4,11 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { checkOut, featureLevelOf, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
 import { Cluster } from '../../scripts/harness/cluster.ts'
-import { KeyvQuorate } from '../../src/adapters/keyv.ts'
-import { type BucketChanges, type Client, connect } from '../../src/client/index.ts'
-import { OMITTED_SETTINGS, SETTING_NAMES, SETTINGS_BY_PRESET } from '../../src/client/settings.ts'
+import { KeyvQuorate } from '../../src/clients/adapters/keyv.ts'
+import { type BucketChanges, type Client, connect } from '../../src/clients/client/index.ts'
+import { OMITTED_SETTINGS, SETTING_NAMES, SETTINGS_BY_PRESET } from '../../src/clients/client/settings.ts'
 import { DEFAULT_BUCKET, externalSettings, PRESETS } from '../../src/core/membership/bucket-settings.ts'
-import { startCluster } from '../../src/testing/index.ts'
+import { startCluster } from '../../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 })
 

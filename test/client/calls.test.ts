@@ -10,9 +10,9 @@ import {
   createClient,
   DecodeError,
   InvalidRequestError,
-} from '../../src/client/index.ts'
+} from '../../src/clients/client/index.ts'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 const timeout = '60s'
 let cluster: TestCluster

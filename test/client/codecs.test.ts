@@ -6,9 +6,16 @@ import { deserialize, serialize } from 'node:v8'
 import { brotliCompressSync, deflateRawSync, gunzipSync, gzipSync } from 'node:zlib'
 import { pack, unpack } from 'msgpackr'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { KeyvQuorate } from '../../src/adapters/keyv.ts'
-import { type Bucket, type Client, type Codec, type CodecName, connect, QuorateError } from '../../src/client/index.ts'
-import { startCluster } from '../../src/testing/index.ts'
+import { KeyvQuorate } from '../../src/clients/adapters/keyv.ts'
+import {
+  type Bucket,
+  type Client,
+  type Codec,
+  type CodecName,
+  connect,
+  QuorateError,
+} from '../../src/clients/client/index.ts'
+import { startCluster } from '../../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 })
 

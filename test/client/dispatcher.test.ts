@@ -9,15 +9,15 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Agent, type Dispatcher, interceptors, MockAgent, Pool, ProxyAgent, RetryAgent } from 'undici'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type Client, type ClientOptions, connect, createClient } from '../../src/client/index.ts'
-import { clock } from '../../src/client/time.ts'
+import { type Client, type ClientOptions, connect, createClient } from '../../src/clients/client/index.ts'
+import { clock } from '../../src/clients/client/time.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { forwardProxy } from '../forward-proxy.ts'
 import { closedPort, listen } from '../servers.ts'
 import { servedNode } from '../transfer/served-node.ts'
 import { problem, stubNode, success } from './stub-node.ts'
 
-const CLIENT = join(import.meta.dirname, '../../src/client')
+const CLIENT = join(import.meta.dirname, '../../src/clients/client')
 const maxHeaderSize = 64 << 10
 const AT_ONCE = { minTimeout: 1, maxTimeout: 1 }
 

@@ -2,12 +2,12 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { inClientTerms } from '../../src/client/advice.ts'
-import { CLIENT_ERROR_CODES, NODE_ERROR_CODES } from '../../src/client/error-codes.ts'
-import { QuorateError } from '../../src/client/index.ts'
-import { failureOf } from '../../src/client/operations.ts'
-import { problemOfBucketDeletion, problemOfFailure } from '../../src/http/failures.ts'
-import { PROBLEMS } from '../../src/http/problems.ts'
+import { inClientTerms } from '../../src/clients/client/advice.ts'
+import { CLIENT_ERROR_CODES, NODE_ERROR_CODES } from '../../src/clients/client/error-codes.ts'
+import { QuorateError } from '../../src/clients/client/index.ts'
+import { failureOf } from '../../src/clients/client/operations.ts'
+import { problemOfBucketDeletion, problemOfFailure } from '../../src/server/http/failures.ts'
+import { PROBLEMS } from '../../src/server/http/problems.ts'
 import { serve } from './served-node.ts'
 
 const HTTP_TERMS = /\b(GET|PUT|POST|DELETE)\b|\/v1\/|quorate-|If-(None-)?Match|idempotency-key|Bearer|\{"|=true/i

@@ -2,8 +2,8 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { type Client, type ClientOptions, connect, UnavailableError } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { type Client, type ClientOptions, connect, UnavailableError } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { transport } from './transports.ts'
 
 const WORKERS = 32

@@ -2,7 +2,7 @@
 
 import { Readable } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type Client, createClient, CursorExpiredError, UnavailableError } from '../../src/client/index.ts'
+import { type Client, createClient, CursorExpiredError, UnavailableError } from '../../src/clients/client/index.ts'
 import { type Answer, problem, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 

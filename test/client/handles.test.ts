@@ -1,7 +1,13 @@
 // The handles that know their mode: how they open a bucket, and which of their calls a node carries out.
 
 import { describe, expect, test, vi } from 'vitest'
-import { AuthError, type Bucket, type Client, ConflictError, InvalidRequestError } from '../../src/client/index.ts'
+import {
+  AuthError,
+  type Bucket,
+  type Client,
+  ConflictError,
+  InvalidRequestError,
+} from '../../src/clients/client/index.ts'
 import { startCluster } from '../http/in-memory-node.ts'
 import { OFFERED } from '../types/offered.ts'
 import { serve } from './served-node.ts'

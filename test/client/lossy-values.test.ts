@@ -1,7 +1,7 @@
 // The warning about a value that its codec stores as something else.
 
 import { expect, test, vi } from 'vitest'
-import type { CodecName } from '../../src/client/index.ts'
+import type { CodecName } from '../../src/clients/client/index.ts'
 import { serve } from './served-node.ts'
 
 async function start() {

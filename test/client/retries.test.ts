@@ -11,8 +11,8 @@ import {
   StorageFullError,
   TimeoutError,
   UnavailableError,
-} from '../../src/client/index.ts'
-import { clock } from '../../src/client/time.ts'
+} from '../../src/clients/client/index.ts'
+import { clock } from '../../src/clients/client/time.ts'
 import { problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 

@@ -11,10 +11,10 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { ChildNode, loopbackFlags } from '../../src/cli/child-node.ts'
-import { type Bucket, type Client, type ClientOptions, connect } from '../../src/client/index.ts'
-import { Sender } from '../../src/client/sender.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { ChildNode, loopbackFlags } from '../../src/tools/cli/child-node.ts'
+import { type Bucket, type Client, type ClientOptions, connect } from '../../src/clients/client/index.ts'
+import { Sender } from '../../src/clients/client/sender.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000 })
 const patiently = { timeout: 60_000 }
@@ -194,7 +194,7 @@ test.each([
       await db.bucket('exits').setMany({ a: '${how}', b: 2 })
       console.log(await db.bucket('exits').get('a'), process.getActiveResourcesInfo().includes('Timeout'))
     })`
-  const entry = join(import.meta.dirname, '../../src/client/index.ts')
+  const entry = join(import.meta.dirname, '../../src/clients/client/index.ts')
   // The limit is below the 65 s after which a node closes idle connections, which would also end the program.
   const run = promisify(execFile)(process.execPath, [flag, '-e', script, entry, cluster.urls[0]], { timeout: 55_000 })
   expect((await run).stdout).toBe(`${how} false\n`)

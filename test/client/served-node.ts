@@ -1,14 +1,14 @@
 // Real nodes in the test's own process, each behind its HTTP server, and clients whose requests are recorded.
 
 import { onTestFinished } from 'vitest'
-import { hashToken } from '../../src/cli/auth-file.ts'
-import { type Client, type ClientOptions, createClient } from '../../src/client/index.ts'
-import { createHttpServer } from '../../src/http/server.ts'
-import { SystemClock } from '../../src/io/system-clock.ts'
-import { AccessControl } from '../../src/service/access-control.ts'
-import { AuditLog } from '../../src/service/audit-log.ts'
-import type { NewBucketPolicy } from '../../src/service/new-buckets.ts'
-import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { hashToken } from '../../src/tools/cli/auth-file.ts'
+import { type Client, type ClientOptions, createClient } from '../../src/clients/client/index.ts'
+import { createHttpServer } from '../../src/server/http/server.ts'
+import { SystemClock } from '../../src/server/io/system-clock.ts'
+import { AccessControl } from '../../src/server/service/access-control.ts'
+import { AuditLog } from '../../src/server/service/audit-log.ts'
+import type { NewBucketPolicy } from '../../src/server/service/new-buckets.ts'
+import { SILENT_LOGGER } from '../../src/support/telemetry/log.ts'
 import { startNode, type TestNode } from '../http/in-memory-node.ts'
 import { recordingProxy } from '../recording-proxy.ts'
 

@@ -1,8 +1,8 @@
 // The client avoids a slow node, and returns to it once it has recovered.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type ClientOptions, connect } from '../../src/client/index.ts'
-import { Pace } from '../../src/client/pace.ts'
+import { type ClientOptions, connect } from '../../src/clients/client/index.ts'
+import { Pace } from '../../src/clients/client/pace.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 

@@ -5,7 +5,7 @@ import { createServer as createHttpServer, type Server } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { connect, UnavailableError } from '../../src/client/index.ts'
+import { connect, UnavailableError } from '../../src/clients/client/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { transport } from './transports.ts'
 

@@ -6,7 +6,7 @@ import { createServer as createSecureServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-import { type ClientOptions, createClient } from '../../src/client/index.ts'
+import { type ClientOptions, createClient } from '../../src/clients/client/index.ts'
 import { issue, type KeyPair, newAuthority } from '../certificates.ts'
 
 const patiently = { timeout: 20_000 }

@@ -1,7 +1,7 @@
 // A transaction's `idempotencyKey`, and `keepTtl` on its writes.
 
 import { describe, expect, test, vi } from 'vitest'
-import type { Transaction } from '../../src/client/index.ts'
+import type { Transaction } from '../../src/clients/client/index.ts'
 import { serve } from './served-node.ts'
 
 const HOUR_MS = 3_600_000

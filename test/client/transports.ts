@@ -2,7 +2,7 @@
 
 import { Agent } from 'undici'
 import { afterAll, beforeAll, describe } from 'vitest'
-import type { ClientOptions } from '../../src/client/index.ts'
+import type { ClientOptions } from '../../src/clients/client/index.ts'
 
 let dispatcher: Agent | undefined
 

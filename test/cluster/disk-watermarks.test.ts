@@ -2,7 +2,7 @@
 // `old-copies.test.ts` cover directories with one.
 
 import { expect, test } from 'vitest'
-import { type DiskClaim, DiskWatermarks } from '../../src/cluster/disk-watermarks.ts'
+import { type DiskClaim, DiskWatermarks } from '../../src/dynamo/cluster/disk-watermarks.ts'
 
 /** A later run has a greater name, unless a clock was wrong. */
 const older = (run: string, recovered: number): DiskClaim => ({

@@ -1,7 +1,13 @@
 import { deflateRawSync } from 'node:zlib'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { decodeGossip, encodeGossip, NEWS_BYTES_MAX, packNews, unpackNews } from '../../src/cluster/gossip-bytes.ts'
+import {
+  decodeGossip,
+  encodeGossip,
+  NEWS_BYTES_MAX,
+  packNews,
+  unpackNews,
+} from '../../src/dynamo/cluster/gossip-bytes.ts'
 import { MalformedBytes } from '../../src/core/bytes.ts'
 import { MemberTable } from '../../src/core/membership/member-table.ts'
 

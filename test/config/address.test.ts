@@ -1,7 +1,7 @@
 // The spellings of network addresses.
 
 import { expect, it } from 'vitest'
-import { formatAddress, parseAddress } from '../../src/config/address.ts'
+import { formatAddress, parseAddress } from '../../src/support/config/address.ts'
 
 it.each([
   ['node-1', null, 'node-1', null],

@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { parseValue } from '../../src/config/parse-value.ts'
-import { SETTINGS } from '../../src/config/settings.ts'
+import { parseValue } from '../../src/support/config/parse-value.ts'
+import { SETTINGS } from '../../src/support/config/settings.ts'
 import { runCli } from '../cli/fake-node.ts'
 
 const page = readFileSync(new URL('../../docs/reference/configuration.md', import.meta.url), 'utf8')

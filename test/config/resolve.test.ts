@@ -2,11 +2,11 @@
 
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
-import { describeConfig } from '../../src/config/describe.ts'
-import { MASK } from '../../src/config/messages.ts'
-import { resolveConfig, type Configuration } from '../../src/config/resolve.ts'
-import { SETTINGS } from '../../src/config/settings.ts'
-import type { ConfigInput } from '../../src/config/sources.ts'
+import { describeConfig } from '../../src/support/config/describe.ts'
+import { MASK } from '../../src/support/config/messages.ts'
+import { resolveConfig, type Configuration } from '../../src/support/config/resolve.ts'
+import { SETTINGS } from '../../src/support/config/settings.ts'
+import type { ConfigInput } from '../../src/support/config/sources.ts'
 
 interface Given {
   readonly flags?: ConfigInput['flags']

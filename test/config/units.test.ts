@@ -1,7 +1,7 @@
 // The spellings of sizes, durations and booleans.
 
 import { describe, expect, it } from 'vitest'
-import { parseBoolean, parseDuration, parseSize } from '../../src/config/units.ts'
+import { parseBoolean, parseDuration, parseSize } from '../../src/support/config/units.ts'
 
 describe('parseSize', () => {
   it.each([

@@ -6,8 +6,8 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { until } from '../../scripts/harness/waiting.ts'
-import type { DevRepairStatus } from '../../src/schemas/status.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import type { DevRepairStatus } from '../../src/support/schemas/status.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import {
   assertNoIncidents,
   HAS_CHROMIUM,

@@ -2,15 +2,15 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { mayRead, mayWrite } from '../../src/console/api/scopes.ts'
-import type { Member, Vitals } from '../../src/console/api/types.ts'
-import { fromEditable, indented, textOf, toEditable } from '../../src/console/data/bytes.ts'
-import { brokenRedisRule } from '../../src/console/data/redis-types.ts'
-import { type Facts, findingsAbout, findingsOf } from '../../src/console/overview/health.ts'
-import { extended } from '../../src/console/overview/rates.ts'
-import { EVENTS_MAX, merged } from '../../src/console/state/events.ts'
+import { mayRead, mayWrite } from '../../src/clients/console/api/scopes.ts'
+import type { Member, Vitals } from '../../src/clients/console/api/types.ts'
+import { fromEditable, indented, textOf, toEditable } from '../../src/clients/console/data/bytes.ts'
+import { brokenRedisRule } from '../../src/clients/console/data/redis-types.ts'
+import { type Facts, findingsAbout, findingsOf } from '../../src/clients/console/overview/health.ts'
+import { extended } from '../../src/clients/console/overview/rates.ts'
+import { EVENTS_MAX, merged } from '../../src/clients/console/state/events.ts'
 import { COLLECTION_TYPES, collectionTypeOf } from '../../src/core/atomic/collections.ts'
-import { Scopes } from '../../src/service/scopes.ts'
+import { Scopes } from '../../src/server/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
 const IDLE = { reads: 0, writes: 0, batches: 0, redis: 0, failed: 0, shed: 0, latency: [0, 0, 0] }

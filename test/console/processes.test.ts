@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { until } from '../../scripts/harness/waiting.ts'
-import type { ClusterStatus } from '../../src/schemas/status.ts'
+import type { ClusterStatus } from '../../src/support/schemas/status.ts'
 import { scratchDirectory, StartedNode } from '../cli/started-node.ts'
 import { HAS_CHROMIUM, inChromium, openTab, shows, TEST_MS, WAIT_MS } from './browser.ts'
 

@@ -1,8 +1,8 @@
 // The contract of the Clock port, run against both the real and the simulated implementation.
 
 import { describe, expect, test } from 'vitest'
-import { sleep } from '../../src/ports/clock.ts'
-import type { Clock } from '../../src/ports/clock.ts'
+import { sleep } from '../../src/support/ports/clock.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
 
 /** Node rounds the start and the delay of a timer to whole milliseconds. */
 const ROUNDING_MS = 2

@@ -2,7 +2,7 @@
 // loss.
 
 import { describe, expect, test } from 'vitest'
-import type { Disk } from '../../src/ports/disk.ts'
+import type { Disk } from '../../src/support/ports/disk.ts'
 
 export interface DiskSubject {
   readonly disk: Disk

@@ -1,7 +1,7 @@
 // The contract of the Random port.
 
 import { describe, expect, test } from 'vitest'
-import type { Random } from '../../src/ports/random.ts'
+import type { Random } from '../../src/support/ports/random.ts'
 
 export function randomContract(name: string, subject: () => Random): void {
   describe(`random: ${name}`, () => {

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import type { Connection, Listener, Transport } from '../../src/ports/transport.ts'
+import type { Connection, Listener, Transport } from '../../src/support/ports/transport.ts'
 
 export interface TransportSubject {
   readonly server: Transport

@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest'
 import { beginWrite, tallyWrite, type WriteEvent, writeVerdict } from '../../src/core/quorum/write-tally.ts'
-import { lost } from '../../src/coordinator/answers.ts'
-import type { Receipt } from '../../src/coordinator/operations.ts'
-import type { KeyPlan } from '../../src/coordinator/plan.ts'
-import type { RefusalReason } from '../../src/protocol/messages.ts'
+import { lost } from '../../src/dynamo/coordinator/answers.ts'
+import type { Receipt } from '../../src/dynamo/coordinator/operations.ts'
+import type { KeyPlan } from '../../src/dynamo/coordinator/plan.ts'
+import type { RefusalReason } from '../../src/support/protocol/messages.ts'
 
 const PARAMS = { primaries: ['a', 'b', 'c'], fallbacks: ['d'], required: 2, sloppy: true, durable: false }
 

@@ -1,10 +1,10 @@
 // A request waits while its bucket is being finalized, and is retried only if it was certainly not applied.
 
 import { expect, test } from 'vitest'
-import type { Failure } from '../../src/coordinator/operations.ts'
-import { onceFinalized } from '../../src/coordinator/bucket-finalization.ts'
-import { coordinatorOf } from '../../src/coordinator/calls.ts'
-import type { Clock } from '../../src/ports/clock.ts'
+import type { Failure } from '../../src/dynamo/coordinator/operations.ts'
+import { onceFinalized } from '../../src/dynamo/coordinator/bucket-finalization.ts'
+import { coordinatorOf } from '../../src/dynamo/coordinator/calls.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
 
 function refusal(outcome: 'not-applied' | 'unknown', answer: string = 'refused:stale-settings'): Failure {
   const receipt = {

@@ -2,15 +2,15 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { list, type ListingDeps } from '../../src/coordinator/listing.ts'
-import type { ListOptions, ListOutcome } from '../../src/coordinator/operations.ts'
-import type { Loss } from '../../src/coordinator/replica-answers.ts'
-import type { Replicas } from '../../src/coordinator/replicas.ts'
+import { list, type ListingDeps } from '../../src/dynamo/coordinator/listing.ts'
+import type { ListOptions, ListOutcome } from '../../src/dynamo/coordinator/operations.ts'
+import type { Loss } from '../../src/dynamo/coordinator/replica-answers.ts'
+import type { Replicas } from '../../src/dynamo/coordinator/replicas.ts'
 import { hexOf } from '../../src/core/hash64.ts'
 import { keyHash, partitionOfHash } from '../../src/core/ring/key-hash.ts'
 import { partitionId, partitionOf } from '../../src/core/ring/partition.ts'
-import type { Clock } from '../../src/ports/clock.ts'
-import type { ListReply, ListRequest, ScanReply, ScanRequest } from '../../src/protocol/listing-messages.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
+import type { ListReply, ListRequest, ScanReply, ScanRequest } from '../../src/support/protocol/listing-messages.ts'
 import { memoryPrimaries, STILL_CLOCK, TURNING_CLOCK } from '../replica/memory-primary.ts'
 
 const KEYS = ['k1', 'k2', 'k3', 'k4', 'k5']

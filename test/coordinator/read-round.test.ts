@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import { FanOut } from '../../src/coordinator/fan-out.ts'
-import { ReadRound, type ReadRoundResult } from '../../src/coordinator/read-round.ts'
-import type { ReadAnswer } from '../../src/coordinator/replica-answers.ts'
-import type { Replicas } from '../../src/coordinator/replicas.ts'
+import { FanOut } from '../../src/dynamo/coordinator/fan-out.ts'
+import { ReadRound, type ReadRoundResult } from '../../src/dynamo/coordinator/read-round.ts'
+import type { ReadAnswer } from '../../src/dynamo/coordinator/replica-answers.ts'
+import type { Replicas } from '../../src/dynamo/coordinator/replicas.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 

@@ -8,7 +8,7 @@ import { type BucketTable, decodeBucketTable, encodeBucketTable } from '../../sr
 import { mergeBucketTables } from '../../src/core/membership/bucket-merge.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { keyHash } from '../../src/core/ring/key-hash.ts'
-import { createSealer } from '../../src/node/sealer.ts'
+import { createSealer } from '../../src/server/node/sealer.ts'
 
 const GENERATIONS = [0, 1, 10, GENERATION_MAX]
 

@@ -4,8 +4,8 @@ import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect } from 'vitest'
 import { parseAllDocuments } from 'yaml'
-import { resolveConfig } from '../../src/config/resolve.ts'
-import type { Settings } from '../../src/config/settings.ts'
+import { resolveConfig } from '../../src/support/config/resolve.ts'
+import type { Settings } from '../../src/support/config/settings.ts'
 
 export const CHART: string = fileURLToPath(new URL('../../scripts/deploy/helm/quorate', import.meta.url))
 export const helm = (...args: string[]): SpawnSyncReturns<string> => spawnSync('helm', args, { encoding: 'utf8' })

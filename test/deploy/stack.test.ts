@@ -9,8 +9,8 @@ import type { AddressInfo } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { resolveConfig } from '../../src/config/resolve.ts'
-import type { Settings } from '../../src/config/settings.ts'
+import { resolveConfig } from '../../src/support/config/resolve.ts'
+import type { Settings } from '../../src/support/config/settings.ts'
 
 const DEPLOY = fileURLToPath(new URL('../../scripts/deploy/', import.meta.url))
 

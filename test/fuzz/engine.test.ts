@@ -11,8 +11,8 @@ import { fuzzInThreads } from '../../scripts/fuzz/worker.ts'
 import { ByteReader, MalformedBytes } from '../../src/core/bytes.ts'
 import { decodeKeyState, encodeKeyState } from '../../src/core/causality/key-state.ts'
 import { invariant } from '../../src/errors.ts'
-import { FrameReader, writeLength } from '../../src/link/framing.ts'
-import { LENGTH_BYTES, PART } from '../../src/protocol/messages.ts'
+import { FrameReader, writeLength } from '../../src/dynamo/link/framing.ts'
+import { LENGTH_BYTES, PART } from '../../src/support/protocol/messages.ts'
 
 const list = fc.array(fc.nat(300), { maxLength: 26, size: 'max' }).map((numbers) => (builder: InputBuilder) => {
   builder.varint(numbers.length)

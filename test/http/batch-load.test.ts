@@ -3,9 +3,9 @@
 import type { Socket } from 'node:net'
 import { connect } from 'node:net'
 import { afterEach, expect, test, vi } from 'vitest'
-import { BATCH_VALUE_BYTES_MAX } from '../../src/http/batch/limits.ts'
-import type { HttpLimits } from '../../src/http/limits.ts'
-import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
+import { BATCH_VALUE_BYTES_MAX } from '../../src/server/http/batch/limits.ts'
+import type { HttpLimits } from '../../src/server/http/limits.ts'
+import { createHttpServer, type HttpServer } from '../../src/server/http/server.ts'
 import { exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 

@@ -3,7 +3,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { ConflictMode } from '../../src/core/causality/merge-policy.ts'
 import { UPDATES_REMEMBERED } from '../../src/core/data-types/collection.ts'
-import { buildHttpApp } from '../../src/http/app.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
 import { RECEIPT, startNode, StoppedClock } from './in-memory-node.ts'
 
 const headers = { 'idempotency-key': 'k'.repeat(64) }

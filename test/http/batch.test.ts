@@ -5,9 +5,9 @@ import { Packr } from 'msgpackr'
 import { Compile } from 'typebox/compile'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { AccessControl } from '../../src/service/access-control.ts'
-import { AuditLog } from '../../src/service/audit-log.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { AccessControl } from '../../src/server/service/access-control.ts'
+import { AuditLog } from '../../src/server/service/audit-log.ts'
 import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 
 type Fields = Record<string, unknown>

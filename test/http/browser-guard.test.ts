@@ -1,9 +1,9 @@
 // A web page cannot use a visitor's browser to change a node (CSRF) or to reach it under a rebound DNS name.
 
 import { afterEach, describe, expect, type MockInstance, test, vi } from 'vitest'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { resolveListenAddresses } from '../../src/http/listeners.ts'
-import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { resolveListenAddresses } from '../../src/server/http/listeners.ts'
+import { createHttpServer, type HttpServer } from '../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 

@@ -3,8 +3,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { percentileOf, windowOf } from '../../scripts/harness/statistics.ts'
-import { watchEventLoop } from '../../src/http/event-loop-watch.ts'
-import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
+import { watchEventLoop } from '../../src/server/http/event-loop-watch.ts'
+import type { LatencyHistogram } from '../../src/support/telemetry/latency.ts'
 
 test('blocking the event loop is recorded as a delay of that length, less one interval', async () => {
   const watch = watchEventLoop()

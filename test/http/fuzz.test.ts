@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import fc from 'fast-check'
 import type { FastifyInstance } from 'fastify'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { PROBLEMS } from '../../src/http/problems.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { PROBLEMS } from '../../src/server/http/problems.ts'
 import { headerName, method, oddText, path, query } from '../../scripts/fuzz/http/requests.ts'
 import { startNode } from './in-memory-node.ts'
 

@@ -1,15 +1,20 @@
 // Real nodes without a disk, in the test's own process, for the tests of the front ends.
 
 import { onTestFinished, vi } from 'vitest'
-import { type Call, singlesOf } from '../../src/coordinator/calls.ts'
-import type { Receipt } from '../../src/coordinator/operations.ts'
+import { type Call, singlesOf } from '../../src/dynamo/coordinator/calls.ts'
+import type { Receipt } from '../../src/dynamo/coordinator/operations.ts'
 import { answer } from '../../src/core/receiver.ts'
-import { OsRandom } from '../../src/io/os-random.ts'
-import { SocketTransport } from '../../src/io/socket-transport.ts'
-import { SystemClock } from '../../src/io/system-clock.ts'
-import { QuorateNode } from '../../src/node/node.ts'
-import { DEFAULT_LIMITS, DEFAULT_REPAIR_OPTIONS, DEFAULT_TIMINGS, type NodeOptions } from '../../src/node/options.ts'
-import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { OsRandom } from '../../src/server/io/os-random.ts'
+import { SocketTransport } from '../../src/server/io/socket-transport.ts'
+import { SystemClock } from '../../src/server/io/system-clock.ts'
+import { QuorateNode } from '../../src/server/node/node.ts'
+import {
+  DEFAULT_LIMITS,
+  DEFAULT_REPAIR_OPTIONS,
+  DEFAULT_TIMINGS,
+  type NodeOptions,
+} from '../../src/server/node/options.ts'
+import { SILENT_LOGGER } from '../../src/support/telemetry/log.ts'
 
 export interface TestNode extends QuorateNode {
   /** The options of all operations that a front end has handed to the coordinator, newest first. */

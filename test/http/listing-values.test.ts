@@ -2,8 +2,8 @@
 
 import type { FastifyInstance } from 'fastify'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { PAGE_BYTES_MAX } from '../../src/http/limits.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { PAGE_BYTES_MAX } from '../../src/server/http/limits.ts'
 import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 
 interface Page {

@@ -3,8 +3,8 @@
 import { afterAll, beforeEach, expect, test, vi } from 'vitest'
 import type { InjectOptions } from 'fastify'
 import { Value } from 'typebox/value'
-import { SETTINGS } from '../../src/config/settings.ts'
-import { buildHttpApp } from '../../src/http/app.ts'
+import { SETTINGS } from '../../src/support/config/settings.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
 import { startCluster } from './in-memory-node.ts'
 
 const [node, , down] = await startCluster({}, afterAll)

@@ -1,7 +1,7 @@
 // A refusal names the field, the cause, the valid values and what was given.
 
 import { afterAll, expect, test } from 'vitest'
-import { buildHttpApp } from '../../src/http/app.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
 import { startNode } from './in-memory-node.ts'
 
 const app = await buildHttpApp({ node: await startNode({}, afterAll), logger: null })

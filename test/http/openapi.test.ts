@@ -5,9 +5,9 @@ import { Compile } from 'typebox/compile'
 import { Value } from 'typebox/value'
 import { afterAll, describe, expect, test } from 'vitest'
 import { CONFLICT_MODES } from '../../src/core/causality/merge-policy.ts'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { HEADER_NAMES } from '../../src/http/options.ts'
-import { PROBLEMS } from '../../src/http/problems.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { HEADER_NAMES } from '../../src/server/http/options.ts'
+import { PROBLEMS } from '../../src/server/http/problems.ts'
 import { startCluster } from './in-memory-node.ts'
 
 interface Operation {

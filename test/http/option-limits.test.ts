@@ -3,9 +3,9 @@
 
 import { Value } from 'typebox/value'
 import { afterAll, describe, expect, test } from 'vitest'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { HTTP_LIMITS } from '../../src/http/limits.ts'
-import { type Option, OPTIONS } from '../../src/http/options.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { HTTP_LIMITS } from '../../src/server/http/limits.ts'
+import { type Option, OPTIONS } from '../../src/server/http/options.ts'
 import { startNode } from './in-memory-node.ts'
 
 interface Schema extends Partial<Record<'minimum' | 'maximum' | 'maxLength', number>> {

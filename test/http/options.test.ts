@@ -2,10 +2,10 @@
 
 import type { FastifyInstance, InjectOptions } from 'fastify'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { DURATION_UNITS, parseDuration } from '../../src/config/units.ts'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { parseDurationMs } from '../../src/http/option-values.ts'
-import { createHttpServer } from '../../src/http/server.ts'
+import { DURATION_UNITS, parseDuration } from '../../src/support/config/units.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { parseDurationMs } from '../../src/server/http/option-values.ts'
+import { createHttpServer } from '../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole } from './exchange.ts'
 import { startNode } from './in-memory-node.ts'
 

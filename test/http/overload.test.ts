@@ -2,11 +2,11 @@
 
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
-import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
-import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
-import { STARTS_INITIAL, STARTS_MAX } from '../../src/service/turn-budget.ts'
-import { QUEUE_INTERVAL_MS } from '../../src/service/wait-queue.ts'
+import { createHttpServer, type HttpServer } from '../../src/server/http/server.ts'
+import { Admission, MODEST_CALLERS } from '../../src/server/service/admission.ts'
+import { READ_WAIT_MS_MAX } from '../../src/server/service/read-queue.ts'
+import { STARTS_INITIAL, STARTS_MAX } from '../../src/server/service/turn-budget.ts'
+import { QUEUE_INTERVAL_MS } from '../../src/server/service/wait-queue.ts'
 import { startNode, StoppedClock, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 

@@ -3,7 +3,7 @@
 import { gzipSync } from 'node:zlib'
 import type { FastifyInstance } from 'fastify'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { buildHttpApp } from '../../src/http/app.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
 import { startNode, StoppedClock, type TestNode } from './in-memory-node.ts'
 
 const URL = '/v1/kv/b/k'

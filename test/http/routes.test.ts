@@ -5,8 +5,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { FastifyInstance, InjectOptions } from 'fastify'
-import { buildHttpApp } from '../../src/http/app.ts'
-import { createHttpServer } from '../../src/http/server.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
+import { createHttpServer } from '../../src/server/http/server.ts'
 import { startCluster, startNode, type TestNode } from './in-memory-node.ts'
 
 let node: TestNode

@@ -2,7 +2,7 @@
 
 import type { FastifyInstance, LightMyRequestResponse } from 'fastify'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { buildHttpApp } from '../../src/http/app.ts'
+import { buildHttpApp } from '../../src/server/http/app.ts'
 import { startNode } from './in-memory-node.ts'
 
 const node = await startNode({}, afterAll)

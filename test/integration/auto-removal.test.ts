@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { CHANGED_WITHIN_MS, Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { kvPath } from '../../scripts/harness/http-client.ts'
-import type { ClusterStatus, Overview, RingStatus } from '../../src/schemas/status.ts'
+import type { ClusterStatus, Overview, RingStatus } from '../../src/support/schemas/status.ts'
 
 const ARGS = ['--partitions', '32', '--remove-after', '5s', '--hosts-min', '5', ...SLOW_FAILURE_DETECTION]
 const MODES = ['siblings', 'lww', 'atomic']

@@ -3,7 +3,7 @@
 import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 const MIB = 2 ** 20
 const LONG = { timeout: 180_000 }

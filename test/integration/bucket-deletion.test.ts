@@ -3,7 +3,7 @@
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 const KEYS = 1000
 const VALUE_BYTES = 4000

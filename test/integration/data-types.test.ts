@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { type Client, connect } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { type Client, connect } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { runCli } from '../cli/fake-node.ts'
 
 const LONG = { timeout: 180_000 }

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { MAIN, WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { runCli, saying } from '../cli/fake-node.ts'
 
 vi.setConfig({ testTimeout: 240_000 })

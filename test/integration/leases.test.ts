@@ -3,8 +3,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { type Bucket, type ClientOptions, connect } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { type Bucket, type ClientOptions, connect } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 const SOON = { timeout: 60_000 }

@@ -8,8 +8,14 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { MAIN, WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
-import { type BucketChanges, type Client, connect, createClient, UnavailableError } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import {
+  type BucketChanges,
+  type Client,
+  connect,
+  createClient,
+  UnavailableError,
+} from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'

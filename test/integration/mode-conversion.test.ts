@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'

@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { KeyvQuorate } from '../../src/adapters/keyv.ts'
-import { type Client, connect, type Method } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { KeyvQuorate } from '../../src/clients/adapters/keyv.ts'
+import { type Client, connect, type Method } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })

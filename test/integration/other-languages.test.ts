@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { connect } from '../../src/client/index.ts'
-import { startCluster } from '../../src/testing/index.ts'
+import { connect } from '../../src/clients/client/index.ts'
+import { startCluster } from '../../src/tools/testing/index.ts'
 import { probe } from '../resp/tools.ts'
 
 const PAGE = readFileSync(`${import.meta.dirname}/../../docs/guides/other-languages.md`, 'utf8')

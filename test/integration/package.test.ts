@@ -26,7 +26,7 @@ import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freeBasePort } from '../../scripts/harness/ports.ts'
 import { until } from '../../scripts/harness/waiting.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { linksOf } from '../docs/markdown.ts'
 import { IS_RELEASE } from '../suites.ts'
 import {
@@ -225,9 +225,9 @@ describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
       (error: Error & { stderr: string }) => error.stderr,
     )
     const resolved = execFileSync(process.execPath, [installed('scripts/deploy/resolve-stack.js')], { input: trace })
-    const lines = readFileSync(join(ROOT, 'src/cli/program.ts'), 'utf8').split('\n')
+    const lines = readFileSync(join(ROOT, 'src/tools/cli/program.ts'), 'utf8').split('\n')
     expect(String(resolved)).toContain(
-      `(src/cli/program.ts:${lines.findIndex((line) => line.includes('writeOut')) + 1}:`,
+      `(src/tools/cli/program.ts:${lines.findIndex((line) => line.includes('writeOut')) + 1}:`,
     )
   })
 
@@ -336,8 +336,8 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     writeFileSync(join(project, 'loaded.mjs'), LOADED_FILES)
     const entryPoints = ['client', 'session', 'keyv', 'unstorage'].map((name) => `quorate/${name}`)
     const files = await run(project, process.execPath, 'loaded.mjs', ...entryPoints)
-    const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+/g))]
-    expect(folders.sort()).toEqual(['adapters', 'client', 'message-pack.js'])
+    const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+(\/[^/\n]+)?/g))]
+    expect(folders.sort()).toEqual(['clients/adapters', 'clients/client', 'support/message-pack.js'])
     expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|@prometheus-io|typebox)\//)
   })
 
@@ -368,6 +368,32 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
   it('leave the command’s file and the manifest resolvable', async () => {
     const script = "require.resolve('quorate/dist/main.js') && require('quorate/package.json').name"
     expect(await run(project, process.execPath, '-p', script)).toBe('quorate\n')
+  })
+
+  it.for([
+    ['client', 'client/index'],
+    ['session', 'adapters/session'],
+    ['keyv', 'adapters/keyv'],
+    ['unstorage', 'adapters/unstorage'],
+    ['testing', 'testing/index'],
+  ])('give quorate/%s also as quorate/dist/%s', async ([name, path]) => {
+    const esModule = `
+      import assert from 'node:assert'
+      import * as byName from 'quorate/${name}'
+      import * as byPath from 'quorate/dist/${path}.js'
+      assert.deepStrictEqual({ ...byPath }, { ...byName })`
+    const commonJs = `
+      const assert = require('node:assert')
+      assert.strictEqual(require('quorate/dist/${path}.cjs'), require('quorate/${name}'))`
+    expect(await run(project, process.execPath, '--input-type=module', '-e', esModule)).toBe('')
+    expect(await run(project, process.execPath, '--no-experimental-require-module', '-e', commonJs)).toBe('')
+    const typed = (extension: string): string => `
+      import type * as byName from 'quorate/${name}'
+      import type * as byPath from 'quorate/dist/${path}.${extension}'
+      export const same = (exports: typeof byPath): typeof byName => exports`
+    expect(
+      await compile({ 'path.mts': typed('js'), 'path.cts': typed('cjs') }, { module: 'node16', noEmit: true }),
+    ).toBe('')
   })
 
   it('pass publint', async () => {

@@ -1,9 +1,9 @@
 // Preloaded into a node by `broken-invariant.test.ts`. A request for one of these keys runs into a bug.
 
 import { invariant } from '../../src/errors.ts'
-import { Background } from '../../src/node/background.ts'
-import { KvService } from '../../src/service/kv-service.ts'
-import type { KeyRequest } from '../../src/service/requests.ts'
+import { Background } from '../../src/server/node/background.ts'
+import { KvService } from '../../src/server/service/kv-service.ts'
+import type { KeyRequest } from '../../src/server/service/requests.ts'
 
 let breaksLoops = false
 const fail = (): void => invariant(false, 'planted')

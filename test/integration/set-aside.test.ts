@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { runCommand } from '../../scripts/harness/command.ts'
-import { connect } from '../../src/client/index.ts'
+import { connect } from '../../src/clients/client/index.ts'
 
 const BUCKET = '../"größe"'
 const PATH = `/v1/kv/${encodeURIComponent(BUCKET)}/k`

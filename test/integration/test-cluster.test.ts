@@ -6,7 +6,7 @@ import { existsSync, rmSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { until } from '../../scripts/harness/waiting.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 const TIMEOUT_MS = 180_000
 
@@ -86,7 +86,7 @@ it('reports a failed start with the output of the node', { timeout: TIMEOUT_MS }
 
 it('ends its nodes when the process that started them is killed', { timeout: TIMEOUT_MS }, async () => {
   const script = `
-    const { startCluster } = await import(${JSON.stringify(import.meta.resolve('../../src/testing/index.ts'))})
+    const { startCluster } = await import(${JSON.stringify(import.meta.resolve('../../src/tools/testing/index.ts'))})
     const { urls, directory } = await startCluster({ nodes: 1 })
     console.log(JSON.stringify({ url: urls[0], directory }))`
   const parent = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['ignore', 'pipe', 'ignore'] })

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { SpanStatusCode } from '@opentelemetry/api'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import type { RecordedSpan } from './tracing-sdk.ts'
 
 const CALLER = '00f067aa0ba902b7'

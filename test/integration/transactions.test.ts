@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { pack, unpack } from 'msgpackr'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { AuthError, type Bucket, type Client, connect, type Transaction } from '../../src/client/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { AuthError, type Bucket, type Client, connect, type Transaction } from '../../src/clients/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { runCli, saying } from '../cli/fake-node.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })

@@ -5,7 +5,7 @@ import { releases } from '../../scripts/release/releases.ts'
 import { upgrade } from '../../scripts/torture/scenarios/upgrade.ts'
 import { GATED } from '../../scripts/torture/upgrade/features.ts'
 import { MODES } from '../../scripts/torture/upgrade/modes.ts'
-import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
+import { FEATURE_LEVEL } from '../../src/dynamo/cluster/feature-levels.ts'
 import { IS_RELEASE } from '../suites.ts'
 import { testScenario } from './short-scenario.ts'
 

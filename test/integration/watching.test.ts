@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { startCluster } from '../../src/testing/index.ts'
+import { startCluster } from '../../src/tools/testing/index.ts'
 
 test(
   'a stream that a shutdown ends goes on through another node, and misses nothing',

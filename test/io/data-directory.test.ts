@@ -16,8 +16,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { FileDisk, spaceOf } from '../../src/io/file-disk.ts'
-import { checkpointName, MANIFEST, MARKER, QUARANTINE, segmentName, TEMPORARY } from '../../src/storage/file-header.ts'
+import { FileDisk, spaceOf } from '../../src/server/io/file-disk.ts'
+import {
+  checkpointName,
+  MANIFEST,
+  MARKER,
+  QUARANTINE,
+  segmentName,
+  TEMPORARY,
+} from '../../src/dynamo/storage/file-header.ts'
 import { openStorage } from '../storage/fixture.ts'
 
 const NOBODY = 65_534
@@ -87,7 +94,7 @@ describe('permissions', () => {
 
 /** Opens `path` in a process of `USER`, and returns the error message or the permission report. */
 async function openAsUser(path: string): Promise<string> {
-  const module = new URL('../../src/io/file-disk.ts', import.meta.url).href
+  const module = new URL('../../src/server/io/file-disk.ts', import.meta.url).href
   const script = `import { FileDisk } from ${JSON.stringify(module)}
     if (process.getuid() === 0) { process.setgid(${NOBODY}); process.setuid(${NOBODY}) }
     console.log(await FileDisk.open(process.argv[1]).then((disk) => JSON.stringify(disk.permissions), (error) => error.message))`

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
-import { descriptorBudget } from '../../src/io/descriptor-budget.ts'
+import { descriptorBudget } from '../../src/server/io/descriptor-budget.ts'
 
 test.each([128, 256, 1024, 4096, 10_240, 65_536])('connections leave a reserve under a limit of %i', (limit) => {
   const { clientConnectionsMax, peerConnectionsMax, openValueFilesMax } = descriptorBudget(
@@ -31,7 +31,7 @@ test('without a limit the defaults apply, and under a tiny one some connections 
 test('with no descriptor free, memory is still measured and the disk waits for one', async () => {
   const data = mkdtempSync(join(tmpdir(), 'quorate-descriptors-'))
   onTestFinished(() => rmSync(data, { recursive: true }))
-  const io = new URL('../../src/io/', import.meta.url).href
+  const io = new URL('../../src/server/io/', import.meta.url).href
   const script = `import { closeSync, openSync } from 'node:fs'
     import { FileDisk } from '${io}file-disk.ts'
     import { memoryUsage } from '${io}../telemetry/process-memory.ts'

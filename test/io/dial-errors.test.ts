@@ -3,8 +3,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, test } from 'vitest'
-import { SocketTransport } from '../../src/io/socket-transport.ts'
-import { connectProblem } from '../../src/link/join-problems.ts'
+import { SocketTransport } from '../../src/server/io/socket-transport.ts'
+import { connectProblem } from '../../src/dynamo/link/join-problems.ts'
 
 test.each([
   ['HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n', 'answers HTTP like a client port'],

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { lockDirectory } from '../../src/io/directory-lock.ts'
+import { lockDirectory } from '../../src/server/io/directory-lock.ts'
 
 let path = ''
 const children: ChildProcess[] = []
@@ -21,7 +21,7 @@ afterEach(async () => {
 
 /** Spawns a process that tries to lock the directory. `word` is its output: `locked`, or the error code. */
 async function holder(): Promise<{ child: ChildProcess; word: string }> {
-  const module = new URL('../../src/io/directory-lock.ts', import.meta.url).href
+  const module = new URL('../../src/server/io/directory-lock.ts', import.meta.url).href
   const script = `import { lockDirectory } from ${JSON.stringify(module)}
     lockDirectory(${JSON.stringify(path)}).then(() => { console.log('locked'); setInterval(() => {}, 1000) }, (e) => { console.log(e.code); process.exit() })`
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['ignore', 'pipe', 'inherit'] })

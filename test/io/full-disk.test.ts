@@ -3,7 +3,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { FileDisk } from '../../src/io/file-disk.ts'
+import { FileDisk } from '../../src/server/io/file-disk.ts'
 import { bytes, codeOf, text } from '../contracts/disk.contract.ts'
 import { smallFileSystem } from './small-file-system.ts'
 

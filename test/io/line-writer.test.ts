@@ -5,7 +5,7 @@ import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { LineWriter, QUEUED_BYTES_MAX } from '../../src/io/line-writer.ts'
+import { LineWriter, QUEUED_BYTES_MAX } from '../../src/server/io/line-writer.ts'
 
 let folder = ''
 let reader = 0

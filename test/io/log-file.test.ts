@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { FileDisk } from '../../src/io/file-disk.ts'
+import { FileDisk } from '../../src/server/io/file-disk.ts'
 import { bytes } from '../contracts/disk.contract.ts'
 
 test('an open segment ends in zeros from its second append on, and closing removes them', async () => {

@@ -1,6 +1,6 @@
 import { networkInterfaces } from 'node:os'
 import { expect, test } from 'vitest'
-import { ownAddress } from '../../src/io/own-address.ts'
+import { ownAddress } from '../../src/server/io/own-address.ts'
 
 const [outer] = Object.values(networkInterfaces())
   .flatMap((addresses) => addresses ?? [])

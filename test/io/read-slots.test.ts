@@ -5,7 +5,7 @@ import { closeSync, mkdtempSync, openSync, read, rmSync, writeSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FileDisk } from '../../src/io/file-disk.ts'
+import { FileDisk } from '../../src/server/io/file-disk.ts'
 import { bytes } from '../contracts/disk.contract.ts'
 
 vi.mock('node:fs', async (original) => ({ ...(await original<object>()), read: vi.fn() }))

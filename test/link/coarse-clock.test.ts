@@ -1,7 +1,7 @@
 // Deadlines on the coarse clock are never early and at most one tick late, and cancelled ones cost no timers.
 
 import { expect, test, vi } from 'vitest'
-import { CoarseClock } from '../../src/link/coarse-clock.ts'
+import { CoarseClock } from '../../src/dynamo/link/coarse-clock.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'

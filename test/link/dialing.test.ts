@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { Dialing, type DialOutcome } from '../../src/link/dialing.ts'
-import { DEFAULT_LINK_SETTINGS } from '../../src/link/settings.ts'
+import { Dialing, type DialOutcome } from '../../src/dynamo/link/dialing.ts'
+import { DEFAULT_LINK_SETTINGS } from '../../src/dynamo/link/settings.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'

@@ -1,8 +1,8 @@
 // A `Peers` without links, whose requests are answered by a function of the test.
 
 import { QuorateError } from '../../src/errors.ts'
-import type { Answer, Peers } from '../../src/link/peers.ts'
-import type { Reply, Request } from '../../src/protocol/messages.ts'
+import type { Answer, Peers } from '../../src/dynamo/link/peers.ts'
+import type { Reply, Request } from '../../src/support/protocol/messages.ts'
 
 export type FakeAnswer = Answer<Reply> | Promise<Answer<Reply>>
 

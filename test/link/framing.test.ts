@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { FrameReader, joinFrames, writeLength } from '../../src/link/framing.ts'
-import { CHECK_BYTES, LENGTH_BYTES, PART } from '../../src/protocol/messages.ts'
+import { FrameReader, joinFrames, writeLength } from '../../src/dynamo/link/framing.ts'
+import { CHECK_BYTES, LENGTH_BYTES, PART } from '../../src/support/protocol/messages.ts'
 
 function readAll(reader: FrameReader): string[] {
   const bodies: string[] = []

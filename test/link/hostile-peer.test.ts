@@ -1,10 +1,10 @@
 // Misbehaving clients on the peer port: whatever they send, they are disconnected and the node keeps serving.
 
 import { describe, expect, test } from 'vitest'
-import type { Connection } from '../../src/ports/transport.ts'
-import { FrameReader, joinFrames } from '../../src/link/framing.ts'
-import { decodeFrame, encodeFrame } from '../../src/protocol/codec.ts'
-import { type Frame, type HelloFrame, PROTOCOL_VERSION } from '../../src/protocol/messages.ts'
+import type { Connection } from '../../src/support/ports/transport.ts'
+import { FrameReader, joinFrames } from '../../src/dynamo/link/framing.ts'
+import { decodeFrame, encodeFrame } from '../../src/support/protocol/codec.ts'
+import { type Frame, type HelloFrame, PROTOCOL_VERSION } from '../../src/support/protocol/messages.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { stored, World, write } from './two-nodes.ts'
 import type { NodeOptions, TestNode } from './two-nodes.ts'

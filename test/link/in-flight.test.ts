@@ -2,9 +2,9 @@
 
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { LinkCounters } from '../../src/link/counters.ts'
-import { InFlight } from '../../src/link/in-flight.ts'
-import type { ReplyFrame } from '../../src/protocol/messages.ts'
+import { LinkCounters } from '../../src/dynamo/link/counters.ts'
+import { InFlight } from '../../src/dynamo/link/in-flight.ts'
+import type { ReplyFrame } from '../../src/support/protocol/messages.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import type { Reply, Request } from '../../src/protocol/messages.ts'
+import type { Reply, Request } from '../../src/support/protocol/messages.ts'
 import { type Line, remember } from '../lines.ts'
 import { stored, World, write } from './two-nodes.ts'
 

@@ -2,11 +2,11 @@
 
 import { Split, whole } from '../../src/core/bytes.ts'
 import { expect, test } from 'vitest'
-import { FrameReader, HEAD_BYTES } from '../../src/link/framing.ts'
-import { Outbox } from '../../src/link/outbox.ts'
-import type { Connection } from '../../src/ports/transport.ts'
-import { decodeFrame, encodeFrame } from '../../src/protocol/codec.ts'
-import type { Frame } from '../../src/protocol/messages.ts'
+import { FrameReader, HEAD_BYTES } from '../../src/dynamo/link/framing.ts'
+import { Outbox } from '../../src/dynamo/link/outbox.ts'
+import type { Connection } from '../../src/support/ports/transport.ts'
+import { decodeFrame, encodeFrame } from '../../src/support/protocol/codec.ts'
+import type { Frame } from '../../src/support/protocol/messages.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { stored, write } from './two-nodes.ts'
 

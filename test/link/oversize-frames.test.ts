@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { OVERSIZE_FRAMES_LEVEL } from '../../src/link/settings.ts'
+import { OVERSIZE_FRAMES_LEVEL } from '../../src/dynamo/link/settings.ts'
 import { type TestNode, World, write } from './two-nodes.ts'
 
 const settings = { frameBytesMax: 200_000, pendingBytesMax: 250_000, oversizeFrameBytesMax: 1_000_000 }

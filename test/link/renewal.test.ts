@@ -1,7 +1,7 @@
 // Links are replaced before they reach the limit on TLS records. A simulated connection counts each write as a record.
 
 import { expect, test } from 'vitest'
-import { RENEWAL_LEVEL } from '../../src/link/settings.ts'
+import { RENEWAL_LEVEL } from '../../src/dynamo/link/settings.ts'
 import { type NodeOptions, stored, type TestNode, World, write } from './two-nodes.ts'
 
 const RECORDS_MAX = 1000

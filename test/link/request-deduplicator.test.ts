@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { RequestDeduplicator } from '../../src/link/request-deduplicator.ts'
+import { RequestDeduplicator } from '../../src/dynamo/link/request-deduplicator.ts'
 
 test('each id is new exactly once, under any reordering, repetition and gaps', () => {
   const ids = fc

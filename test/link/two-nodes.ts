@@ -1,15 +1,15 @@
 // The fixture of the link tests: nodes that consist only of their links, on a simulated network.
 
-import { PeerLinks } from '../../src/link/links.ts'
-import type { PeerAdmission, LinkSettings } from '../../src/link/settings.ts'
-import type { RequestHandler } from '../../src/link/peers.ts'
-import type { WriteRequest } from '../../src/protocol/key-messages.ts'
-import { type HelloFrame, PROTOCOL_VERSION, type Reply } from '../../src/protocol/messages.ts'
+import { PeerLinks } from '../../src/dynamo/link/links.ts'
+import type { PeerAdmission, LinkSettings } from '../../src/dynamo/link/settings.ts'
+import type { RequestHandler } from '../../src/dynamo/link/peers.ts'
+import type { WriteRequest } from '../../src/support/protocol/key-messages.ts'
+import { type HelloFrame, PROTOCOL_VERSION, type Reply } from '../../src/support/protocol/messages.ts'
 import { SimulatedNetwork } from '../../src/simulator/network.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
-import { type Logger, SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { type Logger, SILENT_LOGGER } from '../../src/support/telemetry/log.ts'
 
 export interface NodeOptions {
   readonly handler?: RequestHandler

@@ -11,8 +11,8 @@ import { NO_FILE, ReferencedContent } from '../../src/core/causality/value-ref.t
 import { MemberTable } from '../../src/core/membership/member-table.ts'
 import { Transitions } from '../../src/core/membership/transitions.ts'
 import { partitionId } from '../../src/core/ring/partition.ts'
-import { packPartitions } from '../../src/repair/sync-digests.ts'
-import { SyncService } from '../../src/repair/sync-service.ts'
+import { packPartitions } from '../../src/dynamo/repair/sync-digests.ts'
+import { SyncService } from '../../src/dynamo/repair/sync-service.ts'
 import { KEY, Scenario } from '../scenarios/cluster/scenario.ts'
 
 const NO_SUCH_PARTITIONS = [partitionId(0, 0), partitionId(8, 3), 2 ** 32 - 1]

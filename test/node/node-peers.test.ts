@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { invariant } from '../../src/errors.ts'
-import type { QuorateNode } from '../../src/node/node.ts'
+import type { QuorateNode } from '../../src/server/node/node.ts'
 import { type Host, SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 
 async function formed(): Promise<{ cluster: SimulatedCluster; a: Host; b: Host; c: Host }> {

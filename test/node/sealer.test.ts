@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { SEAL_CHARS } from '../../src/core/causality/context-token.ts'
-import { createSealer } from '../../src/node/sealer.ts'
+import { createSealer } from '../../src/server/node/sealer.ts'
 
 const sealers = [
   ['without a secret', createSealer(() => 'cluster', [])],

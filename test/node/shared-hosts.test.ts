@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { nodeNameOf, processName } from '../../src/core/ring/hosts.ts'
 import { partitionId } from '../../src/core/ring/partition.ts'
 import { Ring } from '../../src/core/ring/ring.ts'
-import { hostsOf, sharedHosts, watchSharedHosts } from '../../src/node/shared-hosts.ts'
+import { hostsOf, sharedHosts, watchSharedHosts } from '../../src/server/node/shared-hosts.ts'
 
 const Q = 64
 const PARTITIONS = Array.from({ length: Q }, (_, partition) => partitionId(partition, 3))

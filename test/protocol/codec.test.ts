@@ -3,9 +3,9 @@ import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { assertBounded, DEPTH_MAX } from '../../src/protocol/bounds.ts'
-import { decodeFrame, encodeFrame, frameTypeOf } from '../../src/protocol/codec.ts'
-import type { Frame } from '../../src/protocol/messages.ts'
+import { assertBounded, DEPTH_MAX } from '../../src/support/protocol/bounds.ts'
+import { decodeFrame, encodeFrame, frameTypeOf } from '../../src/support/protocol/codec.ts'
+import type { Frame } from '../../src/support/protocol/messages.ts'
 import { frame } from './arbitrary-frames.ts'
 
 const packr = new Packr({ useRecords: false })

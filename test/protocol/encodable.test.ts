@@ -6,9 +6,9 @@ import { expect, test } from 'vitest'
 import { GET } from '../../src/core/atomic/steps.ts'
 import { Split, whole } from '../../src/core/bytes.ts'
 import { QuorateError } from '../../src/errors.ts'
-import { decodeFrame, encodeFrame, packFrame } from '../../src/protocol/codec.ts'
-import type { ListRequest } from '../../src/protocol/listing-messages.ts'
-import type { Frame } from '../../src/protocol/messages.ts'
+import { decodeFrame, encodeFrame, packFrame } from '../../src/support/protocol/codec.ts'
+import type { ListRequest } from '../../src/support/protocol/listing-messages.ts'
+import type { Frame } from '../../src/support/protocol/messages.ts'
 import { frame } from './arbitrary-frames.ts'
 
 /**

@@ -2,10 +2,15 @@
 
 import { expect, test } from 'vitest'
 import { GET, type Step } from '../../src/core/atomic/steps.ts'
-import type { AcceptRequest, CommandReply, CommandRequest, PrepareReply } from '../../src/protocol/atomic-messages.ts'
-import { ELEMENTS_MAX } from '../../src/protocol/bounds.ts'
-import { decodeFrame, encodeFrame, frameTypeOf, packFrame } from '../../src/protocol/codec.ts'
-import type { Frame, Reply, Request } from '../../src/protocol/messages.ts'
+import type {
+  AcceptRequest,
+  CommandReply,
+  CommandRequest,
+  PrepareReply,
+} from '../../src/support/protocol/atomic-messages.ts'
+import { ELEMENTS_MAX } from '../../src/support/protocol/bounds.ts'
+import { decodeFrame, encodeFrame, frameTypeOf, packFrame } from '../../src/support/protocol/codec.ts'
+import type { Frame, Reply, Request } from '../../src/support/protocol/messages.ts'
 import { seededBytes } from '../seeded-bytes.ts'
 
 const large = seededBytes(70_000)

@@ -2,8 +2,8 @@
 // were encoded by release 0.3.0.
 
 import { expect, test } from 'vitest'
-import { decodeFrame, encodeFrame } from '../../src/protocol/codec.ts'
-import type { Frame, Reply, Request } from '../../src/protocol/messages.ts'
+import { decodeFrame, encodeFrame } from '../../src/support/protocol/codec.ts'
+import type { Frame, Reply, Request } from '../../src/support/protocol/messages.ts'
 
 const name = { bucket: 'b', key: 'k', partition: 3 }
 const config = { membersDigest: 'm', settingsVersion: 4 }

@@ -5,7 +5,7 @@ import { Cluster } from '../../scripts/harness/cluster.ts'
 import { jsonBody } from '../../scripts/harness/http-client.ts'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releaseOf } from '../../scripts/release/releases.ts'
-import { connect } from '../../src/client/index.ts'
+import { connect } from '../../src/clients/client/index.ts'
 
 const WITHIN = { timeout: 180_000 }
 

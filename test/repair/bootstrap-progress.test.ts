@@ -1,7 +1,7 @@
 // The rate of a bootstrap, and the time that it has left.
 
 import { expect, it } from 'vitest'
-import { BootstrapProgress } from '../../src/repair/bootstrap-progress.ts'
+import { BootstrapProgress } from '../../src/dynamo/repair/bootstrap-progress.ts'
 
 /** Receives keys of 100 bytes for some seconds. A partition is complete after `keysPerPartition`. */
 function bootstrap(keysPerPartition: number) {

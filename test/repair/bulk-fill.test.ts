@@ -7,9 +7,9 @@ import { decodeRecord, EMPTY_RECORD, encodeRecord } from '../../src/core/causali
 import { ReferencedContent } from '../../src/core/causality/value-ref.ts'
 import type { KeyName } from '../../src/core/ring/partition.ts'
 import { QuorateError } from '../../src/errors.ts'
-import type { SyncReply } from '../../src/protocol/messages.ts'
-import { unpackRecords } from '../../src/repair/packed-records.ts'
-import { SyncService } from '../../src/repair/sync-service.ts'
+import type { SyncReply } from '../../src/support/protocol/messages.ts'
+import { unpackRecords } from '../../src/dynamo/repair/packed-records.ts'
+import { SyncService } from '../../src/dynamo/repair/sync-service.ts'
 import { A, B, keyIn, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
 import { type SyncingPrimary, syncingPrimaries } from './syncing-primaries.ts'
 

@@ -1,7 +1,7 @@
 // Hints are delivered at the rate that the target grants, and a refused hint does not block the others.
 
 import { expect, test } from 'vitest'
-import { HintDelivery } from '../../src/repair/hint-delivery.ts'
+import { HintDelivery } from '../../src/dynamo/repair/hint-delivery.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { A, keyIn, memoryPrimaries, version, write } from '../replica/memory-primary.ts'
 

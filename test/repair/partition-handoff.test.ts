@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest'
 import type { ClusterView } from '../../src/core/membership/cluster-view.ts'
-import { PartitionHandoff } from '../../src/repair/partition-handoff.ts'
-import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
+import { PartitionHandoff } from '../../src/dynamo/repair/partition-handoff.ts'
+import { ReportedClocks } from '../../src/dynamo/repair/reported-clocks.ts'
 import { A, keyIn, memoryPrimaries, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
 
 test('partitions that return before their drop begins stay available and are kept', async () => {

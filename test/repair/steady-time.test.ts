@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SteadyTime } from '../../src/repair/steady-time.ts'
+import { SteadyTime } from '../../src/dynamo/repair/steady-time.ts'
 
 function steadyTime() {
   const clock = { at: 0, offsetMs: 1_000_000 }

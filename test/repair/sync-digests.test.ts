@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import { ByteWriter, MalformedBytes } from '../../src/core/bytes.ts'
-import { differing, packPartitions, unpackEntries, unpackPartitions } from '../../src/repair/sync-digests.ts'
+import { differing, packPartitions, unpackEntries, unpackPartitions } from '../../src/dynamo/repair/sync-digests.ts'
 
 it('rejects partition ids beyond the safe integers, which the reply could not encode', () => {
   const entries = new ByteWriter()

@@ -1,12 +1,12 @@
 // Fixture: in-memory primary replicas that run anti-entropy with each other through direct calls, without a network.
 
-import type { ReplyOf, Request } from '../../src/protocol/messages.ts'
+import type { ReplyOf, Request } from '../../src/support/protocol/messages.ts'
 import { QuorateError } from '../../src/errors.ts'
-import type { Clock } from '../../src/ports/clock.ts'
-import { AntiEntropy } from '../../src/repair/anti-entropy.ts'
-import { SyncService } from '../../src/repair/sync-service.ts'
-import { RebuildTracker } from '../../src/repair/rebuild-tracker.ts'
-import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
+import { AntiEntropy } from '../../src/dynamo/repair/anti-entropy.ts'
+import { SyncService } from '../../src/dynamo/repair/sync-service.ts'
+import { RebuildTracker } from '../../src/dynamo/repair/rebuild-tracker.ts'
+import { ReportedClocks } from '../../src/dynamo/repair/reported-clocks.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { type MemoryPrimary, memoryPrimaries, TURNING_CLOCK } from '../replica/memory-primary.ts'
 

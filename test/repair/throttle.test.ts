@@ -1,7 +1,7 @@
 // Repair uses the time that clients leave, and keeps a minimum under any load.
 import { expect, it } from 'vitest'
-import type { Clock } from '../../src/ports/clock.ts'
-import { REPAIR_SHARE_MIN, RepairThrottle, TimeSlicer } from '../../src/repair/throttle.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
+import { REPAIR_SHARE_MIN, RepairThrottle, TimeSlicer } from '../../src/dynamo/repair/throttle.ts'
 
 interface Load {
   readonly requestsPerSecond: number

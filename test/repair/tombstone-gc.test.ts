@@ -5,10 +5,10 @@ import { IDEMPOTENCY_WINDOW_MS } from '../../src/core/causality/attempts.ts'
 import { lastActorOf } from '../../src/core/causality/actor.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { decodeRecord } from '../../src/core/causality/record.ts'
-import type { Clock } from '../../src/ports/clock.ts'
-import { TombstoneGc } from '../../src/repair/tombstone-gc.ts'
-import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
-import { PurgeFloors } from '../../src/replica/purge-floors.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
+import { TombstoneGc } from '../../src/dynamo/repair/tombstone-gc.ts'
+import { ReportedClocks } from '../../src/dynamo/repair/reported-clocks.ts'
+import { PurgeFloors } from '../../src/dynamo/replica/purge-floors.ts'
 import {
   A,
   B,

@@ -1,7 +1,7 @@
 // A replica that takes over a partition has no Merkle tree for it yet. Building that tree must not block the event
 // loop.
 import { expect, it, vi } from 'vitest'
-import { PartitionIndexes } from '../../src/replica/partition-index.ts'
+import { PartitionIndexes } from '../../src/dynamo/replica/partition-index.ts'
 import { A, keyIn, version, write } from '../replica/memory-primary.ts'
 import { syncingPrimaries } from './syncing-primaries.ts'
 

@@ -1,8 +1,8 @@
 // An acceptor's votes while its table of promises is folded into the floor.
 
 import { expect, test } from 'vitest'
-import { Acceptor } from '../../src/atomic/acceptor.ts'
-import { Ballots } from '../../src/atomic/ballots.ts'
+import { Acceptor } from '../../src/extensions/atomic/acceptor.ts'
+import { Ballots } from '../../src/extensions/atomic/ballots.ts'
 import { Promises } from '../../src/core/atomic/promises.ts'
 import { A, memoryPrimaries } from './memory-primary.ts'
 

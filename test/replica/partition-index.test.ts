@@ -2,9 +2,9 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { EMPTY_RECORD, encodeRecord, type KeyRecord } from '../../src/core/causality/record.ts'
-import { PartitionIndexes } from '../../src/replica/partition-index.ts'
+import { PartitionIndexes } from '../../src/dynamo/replica/partition-index.ts'
 import { keyHash } from '../../src/core/ring/key-hash.ts'
-import { PackedMemtable } from '../../src/storage/packed-memtable.ts'
+import { PackedMemtable } from '../../src/dynamo/storage/packed-memtable.ts'
 
 const PARTITION = 3
 

@@ -3,7 +3,7 @@ import { NO_WRITES } from '../../src/core/atomic/lock.ts'
 import { encodeRegister } from '../../src/core/atomic/register.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { mergeIntoRecord } from '../../src/core/causality/record.ts'
-import { pruneRecord } from '../../src/replica/pruning.ts'
+import { pruneRecord } from '../../src/dynamo/replica/pruning.ts'
 
 const dot = { actor: '0000000000000001', counter: 1 }
 const clock = DotSet.of(dot)

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { HASH, SET, SORTED_SET } from '../../src/core/atomic/collections.ts'
 import { withValue } from '../../src/core/causality/value-ref.ts'
-import { onlyRemoves } from '../../src/replica/removals.ts'
+import { onlyRemoves } from '../../src/dynamo/replica/removals.ts'
 import { A, version, write } from './memory-primary.ts'
 
 test.each([

@@ -8,8 +8,8 @@ import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { NOT_FINALIZED } from '../../src/core/membership/cluster-view.ts'
 import { epochBoundsIn } from '../../src/core/membership/actor-epochs.ts'
 import type { KeyName } from '../../src/core/ring/partition.ts'
-import { ReplicaService } from '../../src/replica/replica-service.ts'
-import type { WriteResult } from '../../src/replica/replica.ts'
+import { ReplicaService } from '../../src/dynamo/replica/replica-service.ts'
+import type { WriteResult } from '../../src/dynamo/replica/replica.ts'
 import { A, keyIn, memoryPrimaries, version, write } from './memory-primary.ts'
 
 const keyState = write(version({ actor: A, counter: 1 }, 'value'))

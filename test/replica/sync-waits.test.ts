@@ -2,7 +2,7 @@
 
 import { expect, test, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { SyncWaits } from '../../src/replica/sync-waits.ts'
+import { SyncWaits } from '../../src/dynamo/replica/sync-waits.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 

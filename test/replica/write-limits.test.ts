@@ -8,8 +8,8 @@ import { hybridFromMs } from '../../src/core/causality/hybrid-clock.ts'
 import { type KeyRecord, mergeIntoRecord } from '../../src/core/causality/record.ts'
 import type { Version } from '../../src/core/causality/version.ts'
 import { type KeyState, writeKeyState } from '../../src/core/causality/key-state.ts'
-import type { RefusalReason } from '../../src/protocol/messages.ts'
-import { reasonToRefuse } from '../../src/replica/write-limits.ts'
+import type { RefusalReason } from '../../src/support/protocol/messages.ts'
+import { reasonToRefuse } from '../../src/dynamo/replica/write-limits.ts'
 import { A, B, NOW_MS, version } from './memory-primary.ts'
 
 const LIMITS = { siblingsMax: 10, siblingBytesMax: 1 << 20, clockBoundMs: 500 }

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { BINARY_KEY_BYTES_MAX, keyOfName, nameOfKey, prefixesOfNames } from '../../src/resp/binary-keys.ts'
-import { checkKey } from '../../src/service/checks.ts'
+import { BINARY_KEY_BYTES_MAX, keyOfName, nameOfKey, prefixesOfNames } from '../../src/server/resp/binary-keys.ts'
+import { checkKey } from '../../src/server/service/checks.ts'
 
 const ESCAPE = '\uFDD0quorate:redis-binary:'
 const bytes = fc.uint8Array().map((array) => Buffer.from(array))

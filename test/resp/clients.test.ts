@@ -5,7 +5,7 @@ import type { SessionData } from 'express-session'
 import { Redis } from 'ioredis6'
 import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import type { TestCluster } from '../../src/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { startRespCluster } from './cluster.ts'
 import { findPython, NO_REDIS_PY, probe, run } from './tools.ts'
 

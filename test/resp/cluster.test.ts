@@ -1,7 +1,7 @@
 // The Redis port of three real nodes: its buckets, refusals, races between nodes, and the loss of nodes.
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import type { TestCluster } from '../../src/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { CLOSED, encode, RawClient, scanAll, type Wire } from './raw-client.ts'
 

@@ -1,7 +1,7 @@
 // Starts real nodes that serve the Redis protocol on their spare ports.
 
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
-import { type ClusterOptions, startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { type ClusterOptions, startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 
 export function startRespCluster(
   nodes: number,

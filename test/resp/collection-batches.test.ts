@@ -1,17 +1,17 @@
 // The commands of one commit on a large collection, with a store that the test controls.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import type { Job, ProposalBatchDeps } from '../../src/atomic/batch.ts'
-import { type CellStore, SerialBatch } from '../../src/atomic/serial-batch.ts'
+import type { Job, ProposalBatchDeps } from '../../src/extensions/atomic/batch.ts'
+import { type CellStore, SerialBatch } from '../../src/extensions/atomic/serial-batch.ts'
 import { decodeCollection, encodeHash, HASH } from '../../src/core/atomic/collections.ts'
 import { Collection } from '../../src/core/atomic/decoded-collection.ts'
 import type { Content } from '../../src/core/causality/version.ts'
-import type { CommandReply } from '../../src/protocol/atomic-messages.ts'
-import { cellOf } from '../../src/resp/key-operation.ts'
-import type { Words } from '../../src/resp/parser.ts'
-import { decodeReply, programStep } from '../../src/resp/program-codec.ts'
-import { RedisPrograms } from '../../src/resp/programs.ts'
-import { type Reply, ReplyError } from '../../src/resp/reply.ts'
+import type { CommandReply } from '../../src/support/protocol/atomic-messages.ts'
+import { cellOf } from '../../src/server/resp/key-operation.ts'
+import type { Words } from '../../src/server/resp/parser.ts'
+import { decodeReply, programStep } from '../../src/server/resp/program-codec.ts'
+import { RedisPrograms } from '../../src/server/resp/programs.ts'
+import { type Reply, ReplyError } from '../../src/server/resp/reply.ts'
 
 const FIELDS = 5000
 const VALUE_BYTES_MAX = 200_000

@@ -7,7 +7,7 @@ import { Cluster, SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.t
 import { MAIN } from '../../scripts/harness/node-process.ts'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releaseOf } from '../../scripts/release/releases.ts'
-import type { TestCluster } from '../../src/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { runCli } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { configure, startRespCluster } from './cluster.ts'

@@ -1,8 +1,8 @@
 // Which scripts are known to use only their declared keys.
 
 import { expect, it } from 'vitest'
-import { COMMANDS } from '../../src/resp/commands/table.ts'
-import { isCertain } from '../../src/resp/lua/declared-keys.ts'
+import { COMMANDS } from '../../src/server/resp/commands/table.ts'
+import { isCertain } from '../../src/server/resp/lua/declared-keys.ts'
 
 it.each([
   'return 1',

@@ -4,11 +4,11 @@ import fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { SORTED_SET } from '../../src/core/atomic/collections.ts'
 import type { Cell } from '../../src/core/atomic/steps.ts'
-import type { KeyCommand } from '../../src/resp/commands/command.ts'
-import { COMMANDS } from '../../src/resp/commands/table.ts'
-import { Draft } from '../../src/resp/draft.ts'
-import type { Words } from '../../src/resp/parser.ts'
-import { attempt, type Reply, ValueTooLarge } from '../../src/resp/reply.ts'
+import type { KeyCommand } from '../../src/server/resp/commands/command.ts'
+import { COMMANDS } from '../../src/server/resp/commands/table.ts'
+import { Draft } from '../../src/server/resp/draft.ts'
+import type { Words } from '../../src/server/resp/parser.ts'
+import { attempt, type Reply, ValueTooLarge } from '../../src/server/resp/reply.ts'
 
 const ABSENT: Cell = { revision: 0, value: null }
 const draftOf = (cell: Cell, valueBytesMax: number = 1 << 20): Draft => new Draft(cell, 0, valueBytesMax, Math.random)

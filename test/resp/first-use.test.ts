@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import type { TestCluster } from '../../src/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { runCli } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { configure, startRespCluster } from './cluster.ts'

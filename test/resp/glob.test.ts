@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { Glob } from '../../src/resp/glob.ts'
+import { Glob } from '../../src/server/resp/glob.ts'
 
 const matches = (pattern: string, text: string): boolean => new Glob(Buffer.from(pattern)).matches(text)
 

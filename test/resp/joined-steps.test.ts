@@ -1,10 +1,10 @@
 // Which reads of a collection run as programs when they share a command with a change.
 
 import { expect, it } from 'vitest'
-import type { KeyCommand, Shared } from '../../src/resp/commands/command.ts'
-import { COMMANDS } from '../../src/resp/commands/table.ts'
-import { joinSteps } from '../../src/resp/joined-steps.ts'
-import type { Words } from '../../src/resp/parser.ts'
+import type { KeyCommand, Shared } from '../../src/server/resp/commands/command.ts'
+import { COMMANDS } from '../../src/server/resp/commands/table.ts'
+import { joinSteps } from '../../src/server/resp/joined-steps.ts'
+import type { Words } from '../../src/server/resp/parser.ts'
 
 function opsOf(lines: readonly string[], olderMembers: readonly string[] = []): string[] {
   const shared = { node: { membersBelow: () => olderMembers }, limits: { valueBytesMax: 1 << 20 } } as unknown as Shared

@@ -2,7 +2,7 @@
 // see its bytes change when the key is overwritten with a value of the same size.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { TestCluster } from '../../src/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { seededBytes } from '../seeded-bytes.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, type Wire } from './raw-client.ts'

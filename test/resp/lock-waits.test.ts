@@ -3,8 +3,8 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { GET } from '../../src/core/atomic/steps.ts'
 import type { Receiver } from '../../src/core/receiver.ts'
-import { LOCK_WAIT_MS } from '../../src/resp/limits.ts'
-import { LockWaits } from '../../src/resp/lock-waits.ts'
+import { LOCK_WAIT_MS } from '../../src/server/resp/limits.ts'
+import { LockWaits } from '../../src/server/resp/lock-waits.ts'
 
 let now = 0
 beforeEach(() => void vi.spyOn(performance, 'now').mockImplementation(() => now))

@@ -1,8 +1,8 @@
 // The parser's commands, errors and memory.
 
 import { expect, it } from 'vitest'
-import { LINE_BYTES_MAX } from '../../src/resp/limits.ts'
-import { ForeignProtocol, Parser } from '../../src/resp/parser.ts'
+import { LINE_BYTES_MAX } from '../../src/server/resp/limits.ts'
+import { ForeignProtocol, Parser } from '../../src/server/resp/parser.ts'
 
 const MIB = 1024 * 1024
 

@@ -2,10 +2,10 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { KeyCommand, Shared } from '../../src/resp/commands/command.ts'
-import { COMMANDS } from '../../src/resp/commands/table.ts'
-import { Parser, type Words } from '../../src/resp/parser.ts'
-import { plainOf, planOf } from '../../src/resp/plain-commands.ts'
+import type { KeyCommand, Shared } from '../../src/server/resp/commands/command.ts'
+import { COMMANDS } from '../../src/server/resp/commands/table.ts'
+import { Parser, type Words } from '../../src/server/resp/parser.ts'
+import { plainOf, planOf } from '../../src/server/resp/plain-commands.ts'
 
 const VALUE_BYTES_MAX = 8
 const shared = { limits: { valueBytesMax: VALUE_BYTES_MAX }, node: { nowMs: () => 1e12 } } as Shared

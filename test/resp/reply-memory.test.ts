@@ -3,11 +3,11 @@
 import { expect, it, vi } from 'vitest'
 import { SET } from '../../src/core/atomic/collections.ts'
 import { GET } from '../../src/core/atomic/steps.ts'
-import type { Execution, Shared } from '../../src/resp/commands/command.ts'
-import { jobOf } from '../../src/resp/execution.ts'
-import { DONE } from '../../src/resp/key-operation.ts'
-import { UNFINISHED_BYTES_MAX, WAITING_BYTES_MAX } from '../../src/resp/limits.ts'
-import { PartialReply } from '../../src/resp/partial-reply.ts'
+import type { Execution, Shared } from '../../src/server/resp/commands/command.ts'
+import { jobOf } from '../../src/server/resp/execution.ts'
+import { DONE } from '../../src/server/resp/key-operation.ts'
+import { UNFINISHED_BYTES_MAX, WAITING_BYTES_MAX } from '../../src/server/resp/limits.ts'
+import { PartialReply } from '../../src/server/resp/partial-reply.ts'
 
 const MIB = 1 << 20
 

@@ -3,8 +3,8 @@
 import { Writable } from 'node:stream'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { encodeReply } from '../../src/resp/reply.ts'
-import { type Outgoing, sizeOf, writeReplies } from '../../src/resp/reply-writer.ts'
+import { encodeReply } from '../../src/server/resp/reply.ts'
+import { type Outgoing, sizeOf, writeReplies } from '../../src/server/resp/reply-writer.ts'
 import { seededBytes } from '../seeded-bytes.ts'
 
 const LARGE = seededBytes(1 << 16)

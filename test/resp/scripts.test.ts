@@ -2,10 +2,10 @@
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { windowOf } from '../../scripts/harness/statistics.ts'
-import { SCRIPTS_MAX } from '../../src/resp/limits.ts'
-import { ScriptCache } from '../../src/resp/script-cache.ts'
-import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
-import type { TestCluster } from '../../src/testing/index.ts'
+import { SCRIPTS_MAX } from '../../src/server/resp/limits.ts'
+import { ScriptCache } from '../../src/server/resp/script-cache.ts'
+import type { LatencyHistogram } from '../../src/support/telemetry/latency.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
 

@@ -1,10 +1,10 @@
 // Which messages a subscriber of the Sentinel port gets for a switch.
 
 import { expect, test } from 'vitest'
-import type { ClientState } from '../../src/resp/commands/command.ts'
-import { changeSubscriptions, MasterNames, switchMessages } from '../../src/resp/commands/sentinel-events.ts'
-import { MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, SWITCH_MESSAGES_MAX } from '../../src/resp/limits.ts'
-import type { Words } from '../../src/resp/parser.ts'
+import type { ClientState } from '../../src/server/resp/commands/command.ts'
+import { changeSubscriptions, MasterNames, switchMessages } from '../../src/server/resp/commands/sentinel-events.ts'
+import { MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, SWITCH_MESSAGES_MAX } from '../../src/server/resp/limits.ts'
+import type { Words } from '../../src/server/resp/parser.ts'
 
 const SWITCH = {
   from: { host: 'fd00::1', respPort: 1, sentinelPort: 8 },

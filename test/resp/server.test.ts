@@ -3,9 +3,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { encodeHash } from '../../src/core/atomic/collections.ts'
 import { QuorateError } from '../../src/errors.ts'
-import { NODE_EVENT_LOOP } from '../../src/http/overload.ts'
-import type { LocalCommand } from '../../src/resp/commands/command.ts'
-import { COMMANDS } from '../../src/resp/commands/table.ts'
+import { NODE_EVENT_LOOP } from '../../src/server/http/overload.ts'
+import type { LocalCommand } from '../../src/server/resp/commands/command.ts'
+import { COMMANDS } from '../../src/server/resp/commands/table.ts'
 import {
   ARGUMENT_OVERHEAD_BYTES,
   ARGUMENTS_MAX,
@@ -15,15 +15,15 @@ import {
   TURN_BYTES_MAX,
   WINDOW_BYTES,
   WINDOW_OPERATIONS,
-} from '../../src/resp/limits.ts'
-import { OTHER_NAMES_MAX } from '../../src/resp/refusals.ts'
-import { createRespServer } from '../../src/resp/server.ts'
-import { slices } from '../../src/resp/time-slices.ts'
-import { AccessControl } from '../../src/service/access-control.ts'
-import { Admission, MODEST_CALLERS } from '../../src/service/admission.ts'
-import { READ_WAIT_MS_MAX } from '../../src/service/read-queue.ts'
-import { STARTS_MAX } from '../../src/service/turn-budget.ts'
-import { RedisCounters } from '../../src/telemetry/traffic.ts'
+} from '../../src/server/resp/limits.ts'
+import { OTHER_NAMES_MAX } from '../../src/server/resp/refusals.ts'
+import { createRespServer } from '../../src/server/resp/server.ts'
+import { slices } from '../../src/server/resp/time-slices.ts'
+import { AccessControl } from '../../src/server/service/access-control.ts'
+import { Admission, MODEST_CALLERS } from '../../src/server/service/admission.ts'
+import { READ_WAIT_MS_MAX } from '../../src/server/service/read-queue.ts'
+import { STARTS_MAX } from '../../src/server/service/turn-budget.ts'
+import { RedisCounters } from '../../src/support/telemetry/traffic.ts'
 import { startNode } from '../http/in-memory-node.ts'
 import { recordingLogger } from '../recording-logger.ts'
 import { CLOSED, encode, RawClient } from './raw-client.ts'

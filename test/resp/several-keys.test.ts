@@ -1,7 +1,7 @@
 // MULTI, WATCH, scripts and commands on several keys, through three real nodes.
 
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import type { TestCluster } from '../../src/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { CLOSED, RawClient, type Wire, type Word } from './raw-client.ts'
 

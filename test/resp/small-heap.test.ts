@@ -1,7 +1,7 @@
 // The commands with the most work and the largest replies, on a real node with a heap of 256 MiB.
 
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import type { TestCluster } from '../../src/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, type Word } from './raw-client.ts'
 

@@ -1,15 +1,15 @@
 // How costly work is spread over the turns of the event loop, with a clock that only the work advances.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import type { KeyCommand } from '../../src/resp/commands/command.ts'
-import { COMMANDS } from '../../src/resp/commands/table.ts'
-import { CostlyWork } from '../../src/resp/costly-work.ts'
-import { LARGE_VALUE_BYTES_MIN, LISTED_KEYS_MAX, LONG_SLICE_MS, SLICE_MS } from '../../src/resp/limits.ts'
-import { PagePool } from '../../src/resp/page-pool.ts'
-import { type Owner, ProgramQueue } from '../../src/resp/program-queue.ts'
-import { RedisPrograms } from '../../src/resp/programs.ts'
-import type { Words } from '../../src/resp/parser.ts'
-import { slices } from '../../src/resp/time-slices.ts'
+import type { KeyCommand } from '../../src/server/resp/commands/command.ts'
+import { COMMANDS } from '../../src/server/resp/commands/table.ts'
+import { CostlyWork } from '../../src/server/resp/costly-work.ts'
+import { LARGE_VALUE_BYTES_MIN, LISTED_KEYS_MAX, LONG_SLICE_MS, SLICE_MS } from '../../src/server/resp/limits.ts'
+import { PagePool } from '../../src/server/resp/page-pool.ts'
+import { type Owner, ProgramQueue } from '../../src/server/resp/program-queue.ts'
+import { RedisPrograms } from '../../src/server/resp/programs.ts'
+import type { Words } from '../../src/server/resp/parser.ts'
+import { slices } from '../../src/server/resp/time-slices.ts'
 
 const LUA = { isUsable: () => true, load: async () => {}, discard: () => {} }
 

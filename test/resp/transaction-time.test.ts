@@ -2,13 +2,13 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Collection } from '../../src/core/atomic/decoded-collection.ts'
-import type { Execution, Run } from '../../src/resp/commands/command.ts'
-import type { Words } from '../../src/resp/parser.ts'
-import { RedisPrograms } from '../../src/resp/programs.ts'
-import { ValueTooLarge } from '../../src/resp/reply.ts'
-import { runTransaction } from '../../src/resp/several-keys.ts'
-import { OPERATION_TIMEOUT_MS } from '../../src/service/limits.ts'
-import type { TransactRequest } from '../../src/service/requests.ts'
+import type { Execution, Run } from '../../src/server/resp/commands/command.ts'
+import type { Words } from '../../src/server/resp/parser.ts'
+import { RedisPrograms } from '../../src/server/resp/programs.ts'
+import { ValueTooLarge } from '../../src/server/resp/reply.ts'
+import { runTransaction } from '../../src/server/resp/several-keys.ts'
+import { OPERATION_TIMEOUT_MS } from '../../src/server/service/limits.ts'
+import type { TransactRequest } from '../../src/server/service/requests.ts'
 
 const OVERLOADED = { type: 'rejected', reason: 'overloaded', detail: 'busy' }
 

@@ -1,12 +1,12 @@
 // Scopes, the audit log, and the rule that no operation of the service reaches the coordinator unauthorized.
 
 import { expect, test, vi } from 'vitest'
-import { AccessControl, ANONYMOUS } from '../../src/service/access-control.ts'
-import { AUDIT_WINDOW_MS, AuditLog, REFUSED_LINES_MAX } from '../../src/service/audit-log.ts'
-import { KvService } from '../../src/service/kv-service.ts'
-import { METHODS } from '../../src/service/methods.ts'
-import { SERVICE_LIMITS } from '../../src/service/limits.ts'
-import { isScope, Scopes } from '../../src/service/scopes.ts'
+import { AccessControl, ANONYMOUS } from '../../src/server/service/access-control.ts'
+import { AUDIT_WINDOW_MS, AuditLog, REFUSED_LINES_MAX } from '../../src/server/service/audit-log.ts'
+import { KvService } from '../../src/server/service/kv-service.ts'
+import { METHODS } from '../../src/server/service/methods.ts'
+import { SERVICE_LIMITS } from '../../src/server/service/limits.ts'
+import { isScope, Scopes } from '../../src/server/service/scopes.ts'
 import { startNode } from '../http/in-memory-node.ts'
 import { recordingLogger } from '../recording-logger.ts'
 

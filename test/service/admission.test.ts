@@ -9,10 +9,10 @@ import {
   OVERLOADED,
   SHARED_POOL,
   type Work,
-} from '../../src/service/admission.ts'
-import { READ_WAIT_MS_MAX, type QueuedReader, REFUSAL_SHARE } from '../../src/service/read-queue.ts'
-import type { Caller } from '../../src/service/requests.ts'
-import { STARTS_INITIAL, STARTS_MAX, STARTS_MIN, TURN_TARGET_MS } from '../../src/service/turn-budget.ts'
+} from '../../src/server/service/admission.ts'
+import { READ_WAIT_MS_MAX, type QueuedReader, REFUSAL_SHARE } from '../../src/server/service/read-queue.ts'
+import type { Caller } from '../../src/server/service/requests.ts'
+import { STARTS_INITIAL, STARTS_MAX, STARTS_MIN, TURN_TARGET_MS } from '../../src/server/service/turn-budget.ts'
 
 const MIB = 2 ** 20
 const NOTHING_SHED = { cpu: 0, replicas: 0, limit: 0, gone: 0 }

@@ -2,11 +2,11 @@
 
 import { expect, test, vi } from 'vitest'
 import { NO_META } from '../../src/core/causality/version.ts'
-import { AccessControl, ANONYMOUS } from '../../src/service/access-control.ts'
-import { Admission } from '../../src/service/admission.ts'
-import { KvService } from '../../src/service/kv-service.ts'
-import { SERVICE_LIMITS } from '../../src/service/limits.ts'
-import type { PutResult, StoredResult } from '../../src/service/requests.ts'
+import { AccessControl, ANONYMOUS } from '../../src/server/service/access-control.ts'
+import { Admission } from '../../src/server/service/admission.ts'
+import { KvService } from '../../src/server/service/kv-service.ts'
+import { SERVICE_LIMITS } from '../../src/server/service/limits.ts'
+import type { PutResult, StoredResult } from '../../src/server/service/requests.ts'
 import { startNode, type TestNode } from '../http/in-memory-node.ts'
 
 const content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.from('v') }

@@ -3,8 +3,8 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Content } from '../../src/core/causality/version.ts'
-import { KvService } from '../../src/service/kv-service.ts'
-import type { ListRequest, PutRequest, RejectReason } from '../../src/service/requests.ts'
+import { KvService } from '../../src/server/service/kv-service.ts'
+import type { ListRequest, PutRequest, RejectReason } from '../../src/server/service/requests.ts'
 import { RECEIPT, startNode, type TestNode } from '../http/in-memory-node.ts'
 
 const A_TOKEN: unknown = expect.any(String)

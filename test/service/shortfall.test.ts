@@ -1,9 +1,9 @@
 // The wording of a missed quorum, over HTTP and on the Redis port.
 
 import { expect, test } from 'vitest'
-import { emptyReceipt } from '../../src/coordinator/plan.ts'
-import { problemOfFailure } from '../../src/http/failures.ts'
-import { errorOf } from '../../src/resp/failures.ts'
+import { emptyReceipt } from '../../src/dynamo/coordinator/plan.ts'
+import { problemOfFailure } from '../../src/server/http/failures.ts'
+import { errorOf } from '../../src/server/resp/failures.ts'
 
 function failureOf(acknowledged: number, ...answers: string[]) {
   const replicas = answers.map((answer, at) => ({ node: `node-${at}`, answer }))

@@ -2,14 +2,14 @@
 
 import { describe, expect, test, vi } from 'vitest'
 import { invariant, onBug, QuorateError, race, reportIfBug } from '../../src/errors.ts'
-import { REPLIES } from '../../src/protocol/message-table.ts'
-import { TombstoneGc } from '../../src/repair/tombstone-gc.ts'
+import { REPLIES } from '../../src/support/protocol/message-table.ts'
+import { TombstoneGc } from '../../src/dynamo/repair/tombstone-gc.ts'
 import { Judge, WORKLOADS } from '../../src/simulator/crash-points/sweep.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 import { SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
-import { Storage } from '../../src/storage/storage.ts'
-import { ValueSpiller } from '../../src/storage/value-spiller.ts'
+import { Storage } from '../../src/dynamo/storage/storage.ts'
+import { ValueSpiller } from '../../src/dynamo/storage/value-spiller.ts'
 
 const breakSilently = (): Promise<void> => Promise.try(() => invariant(false, 'planted')).catch(() => {})
 

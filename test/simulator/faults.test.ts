@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
-import { DEFAULT_REPAIR_OPTIONS } from '../../src/node/options.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../src/server/node/options.ts'
 import { DiskFaultKinds } from '../../src/simulator/faults/disk-faults.ts'
 import { FaultContext } from '../../src/simulator/faults/fault-context.ts'
 import { Report } from '../../src/simulator/report.ts'

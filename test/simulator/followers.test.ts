@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
-import { DEFAULT_REPAIR_OPTIONS } from '../../src/node/options.ts'
-import type { QuorateNode } from '../../src/node/node.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../src/server/node/options.ts'
+import type { QuorateNode } from '../../src/server/node/node.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
 import { type RunOptions, runSeed } from '../../src/simulator/run.ts'
 import { basePlanOf, type SeedPlan } from '../../src/simulator/seed-plan.ts'

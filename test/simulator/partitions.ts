@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { readArguments, refuse, wholeNumber } from '../../scripts/command-line.ts'
 import { applyMutant, MUTANT_FLAGS } from '../../scripts/mutants/mutant.ts'
 import { mutantNamed } from '../../scripts/mutants/selection.ts'
-import { useCompileCache } from '../../src/cli/runtime.ts'
+import { useCompileCache } from '../../src/tools/cli/runtime.ts'
 import type { Schedule } from './schedules.ts'
 
 const USAGE = `npm run test:partitions [-- [--seed N] [--runs N] [--path PATH] [--mutant NAME]]

@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import type { Level } from '../../src/core/membership/bucket-settings.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
-import { DEFAULT_REPAIR_OPTIONS, type RepairOptions } from '../../src/node/options.ts'
+import { DEFAULT_REPAIR_OPTIONS, type RepairOptions } from '../../src/server/node/options.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
 import { runSeed, type SeedResult, type Stage } from '../../src/simulator/run.ts'
 import type { SeedPlan } from '../../src/simulator/seed-plan.ts'

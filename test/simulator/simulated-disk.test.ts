@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { Disk } from '../../src/ports/disk.ts'
+import type { Disk } from '../../src/support/ports/disk.ts'
 import { NO_DISK_FAULTS, SimulatedDisk } from '../../src/simulator/simulated-disk.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'

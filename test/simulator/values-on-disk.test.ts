@@ -3,13 +3,13 @@
 import { describe, expect, test } from 'vitest'
 import { refOf, type ValueRef } from '../../src/core/causality/value-ref.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
-import { DEFAULT_REPAIR_OPTIONS } from '../../src/node/options.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../src/server/node/options.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
 import { recordAt } from '../../src/simulator/holdings.ts'
 import { runSeed, type SeedResult, type Stage } from '../../src/simulator/run.ts'
 import { basePlanOf, type SeedPlan } from '../../src/simulator/seed-plan.ts'
 import type { Host } from '../../src/simulator/simulated-cluster.ts'
-import { valuesName } from '../../src/storage/file-header.ts'
+import { valuesName } from '../../src/dynamo/storage/file-header.ts'
 
 const BUCKET = { name: 'b', settings: { ...DEFAULT_BUCKET, values: 'disk' }, keys: ['k0', 'k1', 'k2'] } as const
 const PLAN: SeedPlan = {

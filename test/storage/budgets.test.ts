@@ -1,10 +1,10 @@
 // When the memory and disk budgets count as full, and that they do not flap.
 
 import { describe, expect, test } from 'vitest'
-import type { Clock } from '../../src/ports/clock.ts'
-import { DiskBudget, reserveOf } from '../../src/storage/disk-budget.ts'
-import { MemoryBudget } from '../../src/storage/memory-budget.ts'
-import { MeteredDisk } from '../../src/storage/metered-disk.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
+import { DiskBudget, reserveOf } from '../../src/dynamo/storage/disk-budget.ts'
+import { MemoryBudget } from '../../src/dynamo/storage/memory-budget.ts'
+import { MeteredDisk } from '../../src/dynamo/storage/metered-disk.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { CrashDisk } from './crash-disk.ts'
 

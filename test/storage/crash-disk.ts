@@ -1,7 +1,7 @@
 // An in-memory Disk that answers immediately, counts its operations, and can crash before any of them. After a
 // simulated power loss, a random part of the unsynced data survives.
 
-import type { Disk, DiskFile, OpenMode, Space } from '../../src/ports/disk.ts'
+import type { Disk, DiskFile, OpenMode, Space } from '../../src/support/ports/disk.ts'
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedFile, systemError } from '../../src/simulator/simulated-file.ts'
 

@@ -4,8 +4,8 @@
 
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
-import { HEADER_BYTES } from '../../src/storage/file-header.ts'
-import type { Storage } from '../../src/storage/storage.ts'
+import { HEADER_BYTES } from '../../src/dynamo/storage/file-header.ts'
+import type { Storage } from '../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, openStorage } from './fixture.ts'
 

@@ -7,8 +7,8 @@ import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { NO_DISK_FAULTS, SimulatedDisk } from '../../src/simulator/simulated-disk.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
-import { Storage } from '../../src/storage/storage.ts'
-import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { Storage } from '../../src/dynamo/storage/storage.ts'
+import { SILENT_LOGGER } from '../../src/support/telemetry/log.ts'
 import { ACTOR } from './fixture.ts'
 
 const PARTITIONS = [0, 17, 4000]

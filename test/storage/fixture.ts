@@ -1,14 +1,14 @@
 // Opens storages for tests, and renders their contents as text for comparison.
 
 import { whole } from '../../src/core/bytes.ts'
-import type { Clock } from '../../src/ports/clock.ts'
-import type { Disk } from '../../src/ports/disk.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
+import type { Disk } from '../../src/support/ports/disk.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { type KeyState, writeKeyState } from '../../src/core/causality/key-state.ts'
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SeededRandom as Seeded } from '../../src/simulator/seeded-random.ts'
-import { Storage, type StorageOptions } from '../../src/storage/storage.ts'
-import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { Storage, type StorageOptions } from '../../src/dynamo/storage/storage.ts'
+import { SILENT_LOGGER } from '../../src/support/telemetry/log.ts'
 
 let now = 1_767_225_600_000
 export const CLOCK: Clock = {

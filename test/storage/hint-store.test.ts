@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import type { Hint, HintStore } from '../../src/storage/hint-store.ts'
+import type { Hint, HintStore } from '../../src/dynamo/storage/hint-store.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'
 

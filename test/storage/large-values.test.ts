@@ -6,7 +6,7 @@ import { Split, whole } from '../../src/core/bytes.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { decodeRecord, type KeyRecord, splitRecord } from '../../src/core/causality/record.ts'
 import type { Version } from '../../src/core/causality/version.ts'
-import type { Storage } from '../../src/storage/storage.ts'
+import type { Storage } from '../../src/dynamo/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage, OTHER_ACTOR } from './fixture.ts'
 

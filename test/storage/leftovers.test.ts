@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
-import type { Storage } from '../../src/storage/storage.ts'
+import type { Storage } from '../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage } from './fixture.ts'
 

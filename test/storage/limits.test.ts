@@ -3,8 +3,8 @@
 import { describe, expect, test, vi } from 'vitest'
 import { CrashDisk } from './crash-disk.ts'
 import { contentOf, openStorage } from './fixture.ts'
-import type { Storage } from '../../src/storage/storage.ts'
-import type { Clock } from '../../src/ports/clock.ts'
+import type { Storage } from '../../src/dynamo/storage/storage.ts'
+import type { Clock } from '../../src/support/ports/clock.ts'
 import { systemError } from '../../src/simulator/simulated-file.ts'
 import { type Line, remember } from '../lines.ts'
 

@@ -1,6 +1,6 @@
 // A test storage whose checkpoints cover many small ranges.
 
-import type { Storage, StorageOptions } from '../../src/storage/storage.ts'
+import type { Storage, StorageOptions } from '../../src/dynamo/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { ACTOR, openStorage } from './fixture.ts'
 

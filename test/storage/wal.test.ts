@@ -3,15 +3,15 @@
 
 import { expect, test, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { sleep } from '../../src/ports/clock.ts'
+import { sleep } from '../../src/support/ports/clock.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { NO_DISK_FAULTS, SimulatedDisk } from '../../src/simulator/simulated-disk.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
-import { encodeCatalogEntry } from '../../src/storage/entries.ts'
-import { newKeys } from '../../src/storage/file-header.ts'
-import { GroupCommit } from '../../src/storage/group-commit.ts'
-import { DEFERRED_MS_MAX, SPACE_RETRY_MS, WriteAheadLog } from '../../src/storage/wal.ts'
+import { encodeCatalogEntry } from '../../src/dynamo/storage/entries.ts'
+import { newKeys } from '../../src/dynamo/storage/file-header.ts'
+import { GroupCommit } from '../../src/dynamo/storage/group-commit.ts'
+import { DEFERRED_MS_MAX, SPACE_RETRY_MS, WriteAheadLog } from '../../src/dynamo/storage/wal.ts'
 
 async function startWal() {
   const time = new VirtualTime()

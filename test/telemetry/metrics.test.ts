@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { histogramText } from '../../src/telemetry/histogram-text.ts'
-import { createLogger } from '../../src/telemetry/logger.ts'
-import { createMetrics, type MetricsSource } from '../../src/telemetry/metrics.ts'
-import { delayRecorder, processMetrics } from '../../src/telemetry/process-metrics.ts'
+import { histogramText } from '../../src/support/telemetry/histogram-text.ts'
+import { createLogger } from '../../src/support/telemetry/logger.ts'
+import { createMetrics, type MetricsSource } from '../../src/support/telemetry/metrics.ts'
+import { delayRecorder, processMetrics } from '../../src/support/telemetry/process-metrics.ts'
 
 const REPAIR: ReturnType<MetricsSource['repairStatus']> = {
   rounds: 4,

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createHistogram } from 'node:perf_hooks'
 import { expect, test, vi } from 'vitest'
 import { recordingOf, releaseOf } from '../../scripts/release/releases.ts'
-import { runtimeMetrics } from '../../src/telemetry/runtime-metrics.ts'
+import { runtimeMetrics } from '../../src/support/telemetry/runtime-metrics.ts'
 
 test('the lag gauges cover the samples since the last scrape that had any', async () => {
   const intervals = createHistogram()

@@ -1,7 +1,7 @@
 // The rules of W3C Trace Context for its two headers.
 
 import { expect, test } from 'vitest'
-import { stateOf, traceOf } from '../../src/telemetry/trace-context.ts'
+import { stateOf, traceOf } from '../../src/support/telemetry/trace-context.ts'
 
 const IDS = '4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7'
 const PARENT = `00-${IDS}-01`

@@ -1,8 +1,8 @@
 // The totals that `/v1/overview` reports for one node.
 
 import { expect, test } from 'vitest'
-import { RouteLatency } from '../../src/telemetry/latency.ts'
-import { TrafficMeter } from '../../src/telemetry/traffic.ts'
+import { RouteLatency } from '../../src/support/telemetry/latency.ts'
+import { TrafficMeter } from '../../src/support/telemetry/traffic.ts'
 
 test('requests are summed by kind, a miss is no failure, and an untimed route adds no latency', () => {
   const meter = new TrafficMeter()

@@ -4,10 +4,10 @@
 import { gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type InputOptions, readRecords } from '../../src/transfer/input/read-records.ts'
-import { SeenKeys } from '../../src/transfer/input/seen-keys.ts'
-import { ruleOfFields, ruleOfTemplate } from '../../src/transfer/input/to-record.ts'
-import { type KeyRecord, lineOf } from '../../src/key-record.ts'
+import { type InputOptions, readRecords } from '../../src/tools/transfer/input/read-records.ts'
+import { SeenKeys } from '../../src/tools/transfer/input/seen-keys.ts'
+import { ruleOfFields, ruleOfTemplate } from '../../src/tools/transfer/input/to-record.ts'
+import { type KeyRecord, lineOf } from '../../src/support/key-record.ts'
 
 interface Read {
   /** `key=value` of each record. */

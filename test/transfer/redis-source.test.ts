@@ -4,8 +4,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { encodeReply, OK, type Reply, ReplyError } from '../../src/resp/reply.ts'
-import { causeOf } from '../../src/transfer/redis/connection-failure.ts'
+import { encodeReply, OK, type Reply, ReplyError } from '../../src/server/resp/reply.ts'
+import { causeOf } from '../../src/tools/transfer/redis/connection-failure.ts'
 import { fakeNode, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { CLOSED, RawClient } from '../resp/raw-client.ts'
 

@@ -1,9 +1,9 @@
 // A cluster of one node in the test's own process, for commands that need an address and no faults.
 
 import { onTestFinished } from 'vitest'
-import { createHttpServer } from '../../src/http/server.ts'
-import { SystemClock } from '../../src/io/system-clock.ts'
-import { DEFAULT_LIMITS } from '../../src/node/options.ts'
+import { createHttpServer } from '../../src/server/http/server.ts'
+import { SystemClock } from '../../src/server/io/system-clock.ts'
+import { DEFAULT_LIMITS } from '../../src/server/node/options.ts'
 import { startNode, type TestNode } from '../http/in-memory-node.ts'
 
 export async function servedNode(

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import { EventIds, type Position } from '../../src/watch/event-ids.ts'
+import { EventIds, type Position } from '../../src/extensions/watch/event-ids.ts'
 
 function eventIds() {
   const saved = new Map<string, Uint8Array>()

@@ -2,9 +2,9 @@
 
 import type { Content } from '../../../src/core/causality/version.ts'
 import { type BucketSettings, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
-import type { QuorateNode } from '../../../src/node/node.ts'
-import { DEFAULT_LIMITS, DEFAULT_TIMINGS } from '../../../src/node/options.ts'
-import type { CacheBucket } from '../../../src/replica/eviction/cache-bucket.ts'
+import type { QuorateNode } from '../../../src/server/node/node.ts'
+import { DEFAULT_LIMITS, DEFAULT_TIMINGS } from '../../../src/server/node/options.ts'
+import type { CacheBucket } from '../../../src/dynamo/replica/eviction/cache-bucket.ts'
 import { SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../../src/simulator/virtual-clock.ts'
 import { keyOf, type Replayed, type Trace } from './traces.ts'

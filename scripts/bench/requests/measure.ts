@@ -7,7 +7,7 @@
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { MEASURED_TRAFFIC } from '../../../src/capacity/measured.ts'
+import { MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
 import type { RunResult } from '../../harness/load/driver.ts'
 import { threadCpuSeconds } from '../../harness/proc.ts'
 import { summaryOf } from '../parts/profiles.ts'

@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { MEASURED_ROWS, MEASURED_TRAFFIC } from '../../../src/capacity/measured.ts'
+import { MEASURED_ROWS, MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
 import { MAIN } from '../../harness/node-process.ts'
 import { PROJECT_ROOT } from '../../release/checkout.ts'
 import { latencyChart } from './chart.ts'
@@ -14,7 +14,7 @@ import { footprintTable, headlineTable, roundedMedian, trafficTable, valuesOf } 
 
 const PAGES = ['docs/reference/performance.md', 'README.md']
 const CHART = 'docs/reference/latency.svg'
-const COSTS = 'src/capacity/measured.ts'
+const COSTS = 'src/tools/capacity/measured.ts'
 const EXAMPLES = 'docs/operations/capacity.md'
 
 function rewrite(file: string, change: (text: string) => string): void {

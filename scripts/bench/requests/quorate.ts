@@ -1,6 +1,7 @@
 // The Quorate nodes of one source tree as stores under test, with a bucket for each. The tree's own client, command line
 // and V8 flags are used with its nodes, so that a release is measured as it was shipped.
 
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Cluster } from '../../harness/cluster.ts'
@@ -13,7 +14,7 @@ import { startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
 import type { Scenario } from './rows.ts'
 import { loadedStore, type Store, type Traffic } from './store.ts'
-import type * as Client from '../../../src/client/index.ts'
+import type * as Client from '../../../src/clients/client/index.ts'
 
 const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
 /** An import cannot be stopped after a given time, so every run has this many records. */
@@ -78,7 +79,7 @@ export async function clientCallers(
   scenario: Scenario,
   root: string,
 ): Promise<Caller[]> {
-  const { connect } = (await import(pathToFileURL(join(root, 'src/client/index.ts')).href)) as typeof Client
+  const { connect } = (await import(clientOf(root))) as typeof Client
   const db = await connect(urls, { timeout: '30s' })
   session.onEnd(() => db.close())
   const bucket = db.bucket(name, { codec: 'bytes' })
@@ -114,4 +115,10 @@ async function trafficOf(cluster: Cluster, callers: readonly Caller[]): Promise<
     for (const { bytes } of Object.values(traffic.sent)) peerBytes += bytes
   }
   return { clientBytes: callers.reduce((sum, { bytes = Number.NaN }) => sum + bytes, 0), peerBytes }
+}
+
+/** The URL of the client's source in a checkout. Its place differs between releases. */
+function clientOf(root: string): string {
+  const file = join(root, 'src/clients/client/index.ts')
+  return pathToFileURL(existsSync(file) ? file : join(root, 'src/client/index.ts')).href
 }

@@ -1,6 +1,6 @@
 // Formats the results of the requests benchmark as Markdown. Each table is a block that the manual has under its name.
 
-import { MEASURED_TRAFFIC } from '../../../src/capacity/measured.ts'
+import { MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
 import { median, spreadOf } from '../../harness/statistics.ts'
 import { markdown, whole } from '../parts/report.ts'
 import type { Footprint } from './footprint.ts'

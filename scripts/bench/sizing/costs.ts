@@ -1,6 +1,6 @@
 // Derives a fixed cost per record and a cost per byte from totals measured with two record sizes.
 
-import type { Cost } from '../../../src/capacity/measured.ts'
+import type { Cost } from '../../../src/tools/capacity/measured.ts'
 
 /** The measured `total` cost of `records` records whose keys and values add up to `bytes`. */
 export interface Total {

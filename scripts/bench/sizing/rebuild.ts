@@ -2,9 +2,9 @@
 // with the capacity planner's estimate.
 
 import { totalmem } from 'node:os'
-import { lossOfOne, type Span } from '../../../src/capacity/loss.ts'
-import type { CostModel } from '../../../src/capacity/measured.ts'
-import { type CapacityQuery, planFor } from '../../../src/capacity/plan.ts'
+import { lossOfOne, type Span } from '../../../src/tools/capacity/loss.ts'
+import type { CostModel } from '../../../src/tools/capacity/measured.ts'
+import { type CapacityQuery, planFor } from '../../../src/tools/capacity/plan.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { BUCKET, HttpDialect, type Task } from '../../harness/load/dialects.ts'
 import { type Caller, checked, drive } from '../../harness/load/driver.ts'

@@ -1,11 +1,11 @@
 // Preloaded into each node of the tail benchmark. It notes when each kind of background work runs, and answers any
 // message on the IPC channel with the periods since the last one.
 
-import { FileDisk } from '../../../src/io/file-disk.ts'
-import { AntiEntropy } from '../../../src/repair/anti-entropy.ts'
-import { TombstoneGc } from '../../../src/repair/tombstone-gc.ts'
-import { Checkpoints } from '../../../src/storage/checkpoints.ts'
-import { Segments } from '../../../src/storage/segments.ts'
+import { FileDisk } from '../../../src/server/io/file-disk.ts'
+import { AntiEntropy } from '../../../src/dynamo/repair/anti-entropy.ts'
+import { TombstoneGc } from '../../../src/dynamo/repair/tombstone-gc.ts'
+import { Checkpoints } from '../../../src/dynamo/storage/checkpoints.ts'
+import { Segments } from '../../../src/dynamo/storage/segments.ts'
 import { machineMs, type Period, type Work } from './periods.ts'
 
 const ended: Period[] = []

@@ -3,12 +3,12 @@
 
 import fc from 'fast-check'
 import { Packr } from 'msgpackr'
-import { type Defaults, FIELD_NAMES } from '../../../src/http/batch/fields.ts'
-import { requestFormat } from '../../../src/http/batch/formats.ts'
-import { type Entry, OPERATIONS, parseBatch } from '../../../src/http/batch/operations.ts'
-import { HTTP_LIMITS } from '../../../src/http/limits.ts'
-import { Refusal } from '../../../src/http/problems.ts'
-import { ANONYMOUS } from '../../../src/service/access-control.ts'
+import { type Defaults, FIELD_NAMES } from '../../../src/server/http/batch/fields.ts'
+import { requestFormat } from '../../../src/server/http/batch/formats.ts'
+import { type Entry, OPERATIONS, parseBatch } from '../../../src/server/http/batch/operations.ts'
+import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
+import { Refusal } from '../../../src/server/http/problems.ts'
+import { ANONYMOUS } from '../../../src/server/service/access-control.ts'
 import { about, assertProperty, type Harness, harness } from '../harness.ts'
 import type { Draft } from '../input-builder.ts'
 

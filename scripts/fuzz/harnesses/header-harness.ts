@@ -3,17 +3,17 @@
 import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import fc from 'fast-check'
-import { areNames, isKeyTarget, keyPath, namesOfTarget, normalTarget } from '../../../src/http/key-target.ts'
-import { OPTIONS } from '../../../src/http/options.ts'
-import { Refusal } from '../../../src/http/problems.ts'
-import { refusalOfHead } from '../../../src/http/request-head.ts'
+import { areNames, isKeyTarget, keyPath, namesOfTarget, normalTarget } from '../../../src/server/http/key-target.ts'
+import { OPTIONS } from '../../../src/server/http/options.ts'
+import { Refusal } from '../../../src/server/http/problems.ts'
+import { refusalOfHead } from '../../../src/server/http/request-head.ts'
 import {
   prefersRepresentation,
   readLevel,
   readMeta,
   readOption,
   readPrecondition,
-} from '../../../src/http/request-headers.ts'
+} from '../../../src/server/http/request-headers.ts'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
 import type { Draft } from '../input-builder.ts'
 import { fieldText, headText } from './context-harnesses.ts'

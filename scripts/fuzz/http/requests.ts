@@ -2,7 +2,7 @@
 // conversations.
 
 import fc from 'fast-check'
-import { HEADER_NAMES } from '../../../src/http/options.ts'
+import { HEADER_NAMES } from '../../../src/server/http/options.ts'
 import { fieldText, headText } from '../harnesses/context-harnesses.ts'
 
 export interface Conversation {

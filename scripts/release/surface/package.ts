@@ -5,8 +5,8 @@ import { EventEmitter } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type * as Unstorage from '../../../src/adapters/unstorage.ts'
-import type * as Client from '../../../src/client/index.ts'
+import type * as Unstorage from '../../../src/clients/adapters/unstorage.ts'
+import type * as Client from '../../../src/clients/client/index.ts'
 import type { Facts } from './facts.ts'
 
 const load = (file: string): Promise<unknown> => import(pathToFileURL(file).href)

@@ -3,7 +3,7 @@
 // Each run of a transfer's function also increments a receipt key of its own. So the receipts that exist at the end say
 // exactly which runs took effect and how often, and the balances must follow from them.
 
-import { type Bucket, type Client, connect, QuorateError, UnavailableError } from '../../../src/client/index.ts'
+import { type Bucket, type Client, connect, QuorateError, UnavailableError } from '../../../src/clients/client/index.ts'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { type RunningLoad, startLoad } from '../../harness/load/loop.ts'

@@ -2,10 +2,10 @@
 // hello frames followed by garbage, and thousands of connections that never send a hello. Afterwards the node must
 // still serve and be connected to all its peers.
 
-import { encodeTable } from '../../../src/cluster/tables.ts'
-import { joinFrames, writeLength } from '../../../src/link/framing.ts'
-import { encodeFrame } from '../../../src/protocol/codec.ts'
-import { type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../../src/protocol/messages.ts'
+import { encodeTable } from '../../../src/dynamo/cluster/tables.ts'
+import { joinFrames, writeLength } from '../../../src/dynamo/link/framing.ts'
+import { encodeFrame } from '../../../src/support/protocol/codec.ts'
+import { type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { kvPath } from '../../harness/http-client.ts'

@@ -12,7 +12,7 @@ import { MISSING } from '../final-check.ts'
 import type { Verdict } from '../verdict.ts'
 
 /** This mutant is not in `scripts/mutants`, because the simulator uses its own disk and never runs this file. */
-const FILE = 'src/io/file-disk.ts'
+const FILE = 'src/server/io/file-disk.ts'
 const WITHOUT_FSYNC: Mutant = {
   name: 'without-fsync',
   guarantee: 'G1',

@@ -4,7 +4,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { type Bucket, type Client, type ClientOptions, createClient } from '../../../src/client/index.ts'
+import { type Bucket, type Client, type ClientOptions, createClient } from '../../../src/clients/client/index.ts'
 import type { Verdict } from '../verdict.ts'
 import type { Mode } from './modes.ts'
 

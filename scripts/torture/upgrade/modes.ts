@@ -1,7 +1,7 @@
 // How the upgrade's application uses each bucket mode. A key has one writer, which makes numbered steps, so the right
 // value after each step is known.
 
-import type { Bucket, BucketChanges } from '../../../src/client/index.ts'
+import type { Bucket, BucketChanges } from '../../../src/clients/client/index.ts'
 
 export interface Mode {
   readonly name: string

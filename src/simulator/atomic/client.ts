@@ -12,7 +12,7 @@ import type {
   PutOutcome,
   RetryOptions,
   TouchOutcome,
-} from '../../coordinator/operations.ts'
+} from '../../dynamo/coordinator/operations.ts'
 import { ask } from '../ask.ts'
 import { checkForwardedAvailability } from '../checkers/forwarded-availability.ts'
 import type { Answer, Call, Condition, Expiry } from '../checkers/linearizability.ts'

@@ -2,7 +2,7 @@
 // At most one storage is lost at a time, so a majority of every key's primary replicas keeps its state.
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
-import { DEFAULT_REPAIR_OPTIONS } from '../../node/options.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../server/node/options.ts'
 import { basePlanOf, type FaultKind, type SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
 

@@ -1,7 +1,7 @@
 // Checks G14: queues, hints, partition clocks and open descriptors stay within bounds throughout a run.
 
-import { numberOf } from '../../storage/file-header.ts'
-import { DEFAULT_VALUE_LIMITS } from '../../storage/value-store.ts'
+import { numberOf } from '../../dynamo/storage/file-header.ts'
+import { DEFAULT_VALUE_LIMITS } from '../../dynamo/storage/value-store.ts'
 import type { World } from '../world.ts'
 
 /** The bounds are about six times the highest values in hundreds of seeds, so only a leak reaches them. */

@@ -7,7 +7,7 @@
 import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { REPLICAS_MAX } from '../../core/ring/partition.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
 import { hintHolds, primaryKnows, primariesOf, recordAt, storageOf } from '../holdings.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedWrite } from '../observed.ts'

@@ -3,7 +3,7 @@
 // check is inconclusive, are also checked by running recovery on the synced disk images.
 
 import { formatDot, type Dot } from '../../core/causality/dot.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
 import { hintHolds, primaryKnows, primariesOf, storageOf, storagesSince } from '../holdings.ts'
 import type { KeyHistory } from '../history.ts'
 import type { ObservedWrite } from '../observed.ts'

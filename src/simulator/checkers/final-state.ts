@@ -5,7 +5,7 @@
 import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
-import type { GetOutcome } from '../../coordinator/operations.ts'
+import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'
 import { isDataType } from '../data-types/plan.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
 import type { KeyHistory } from '../history.ts'

@@ -3,7 +3,7 @@
 // says which writes each answer must include.
 
 import { crc32 } from 'node:zlib'
-import type { Found, NotFound } from '../../coordinator/operations.ts'
+import type { Found, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { describeOutcome } from '../describe.ts'

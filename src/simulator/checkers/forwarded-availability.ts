@@ -1,7 +1,7 @@
 // Checks G11 for atomic keys, counters, sets and maps. Their writes may be forwarded to one primary replica and queue
 // behind the key's other writes, so a fault of any primary can fail them. They must succeed while there is none.
 
-import type { Failure, KeyOptions } from '../../coordinator/operations.ts'
+import type { Failure, KeyOptions } from '../../dynamo/coordinator/operations.ts'
 import { latestRing } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { ALL_CLOCKS, CLEARING, RECONNECT_MS, spaceOf } from '../stability.ts'

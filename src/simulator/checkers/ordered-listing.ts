@@ -1,7 +1,7 @@
 // Checks G22: across its pages, an ordered listing strictly ascends or descends in UTF-8 byte order, and stays within its
 // range. It does not use the nodes' comparison function.
 
-import type { Found, NotFound } from '../../coordinator/operations.ts'
+import type { Found, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { sameDot } from '../../core/causality/dot.ts'
 import type { World } from '../world.ts'
 

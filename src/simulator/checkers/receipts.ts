@@ -5,7 +5,7 @@
 // the roles that the response reports.
 
 import { type Dot, formatDot } from '../../core/causality/dot.ts'
-import type { ExplainEntry, Receipt } from '../../coordinator/operations.ts'
+import type { ExplainEntry, Receipt } from '../../dynamo/coordinator/operations.ts'
 import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
 import { counted } from '../counted.ts'

@@ -6,11 +6,11 @@
 // - A creation ends no generation that has a strict write. Every other write of that generation is in a file.
 // - At the end no promise is open, and every bucket is writable and has the strict writes of its last generation.
 
-import type { PutOutcome } from '../../coordinator/operations.ts'
+import type { PutOutcome } from '../../dynamo/coordinator/operations.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
 import { type BucketSettings, DEFAULT_BUCKET, fixedSettingChanged } from '../../core/membership/bucket-settings.ts'
-import type { QuorateNode } from '../../node/node.ts'
+import type { QuorateNode } from '../../server/node/node.ts'
 import { ask } from '../ask.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { isMovingSince, type World } from '../world.ts'

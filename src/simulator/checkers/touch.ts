@@ -6,8 +6,8 @@
 
 import { formatDot, sameDot } from '../../core/causality/dot.ts'
 import { type Version, originOf } from '../../core/causality/version.ts'
-import type { Replica } from '../../replica/replica.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { Replica } from '../../dynamo/replica/replica.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
 import type { KeyHistory } from '../history.ts'
 import { primaryKnows, recordAt } from '../holdings.ts'
 import type { ObservedRead } from '../observed.ts'

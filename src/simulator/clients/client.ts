@@ -5,7 +5,7 @@
 import type { Content } from '../../core/causality/version.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
-import type { KeyOptions, PutOptions } from '../../coordinator/operations.ts'
+import type { KeyOptions, PutOptions } from '../../dynamo/coordinator/operations.ts'
 import { checkLeaseWrite } from '../checkers/leases.ts'
 import { type KeyHistory, WriteRecord } from '../history.ts'
 import type { Observation } from '../observation.ts'

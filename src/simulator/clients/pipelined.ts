@@ -1,8 +1,14 @@
 // Joins the GETs and PUTs that a client starts together, and that ignore contexts, into the items of one call, as the Redis
 // port does with a pipeline. Each request keeps its own outcome, so the checkers judge it like any other.
 
-import { type Call, type Coordinator, coordinatorOf, type Method, type OutcomeOf } from '../../coordinator/calls.ts'
-import type { PutOptions } from '../../coordinator/operations.ts'
+import {
+  type Call,
+  type Coordinator,
+  coordinatorOf,
+  type Method,
+  type OutcomeOf,
+} from '../../dynamo/coordinator/calls.ts'
+import type { PutOptions } from '../../dynamo/coordinator/operations.ts'
 import { tally, type World } from '../world.ts'
 
 type Outcome = OutcomeOf<Method>

@@ -3,7 +3,7 @@
 // times.
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
-import { DEFAULT_REPAIR_OPTIONS } from '../../node/options.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../server/node/options.ts'
 import { planOf } from '../full-plan.ts'
 import type { Stage } from '../run.ts'
 import type { SeedPlan } from '../seed-plan.ts'

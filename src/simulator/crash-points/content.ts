@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import { encodeKeyState } from '../../core/causality/key-state.ts'
 import { decodeRecord, splitRecord } from '../../core/causality/record.ts'
 import { NO_FILE, refOf, valueLengthOf, withValue } from '../../core/causality/value-ref.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
 
 /** The only bucket whose values move to disk. The records of the others may be arbitrary bytes. */
 export const VALUE_BUCKET = 'values'

@@ -2,10 +2,10 @@
 // operation. A script opens, changes, syncs and closes the storage, and may crash it too. It performs the same disk
 // operations on every run, up to the crash point.
 
-import type { Disk } from '../../ports/disk.ts'
-import { SILENT_LOGGER } from '../../telemetry/log.ts'
-import { Storage } from '../../storage/storage.ts'
-import type { ValueLimits } from '../../storage/value-store.ts'
+import type { Disk } from '../../support/ports/disk.ts'
+import { SILENT_LOGGER } from '../../support/telemetry/log.ts'
+import { Storage } from '../../dynamo/storage/storage.ts'
+import type { ValueLimits } from '../../dynamo/storage/value-store.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { SimulatedDisk } from '../simulated-disk.ts'
 import { SimulatedProcess } from '../simulated-process.ts'

@@ -2,7 +2,7 @@
 // existed, and no older than the last acknowledged one. Recovery must report no corruption and leave no stray files,
 // every reference must lead to its value, and the storage must keep working.
 
-import type { Storage } from '../../storage/storage.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
 import { describeError } from '../describe.ts'
 import { crashEffectOf, variantsAt } from './crash-effect.ts'
 import { contentOf, differenceOf } from './content.ts'

@@ -1,7 +1,14 @@
 // A client of the workload of counters, sets and maps. It sends operations through random nodes, retries those that have
 // an idempotency key through others, and records each in the key's ledger.
 
-import type { Operations, Failure, GetOutcome, KeyOptions, PutOptions, Receipt } from '../../coordinator/operations.ts'
+import type {
+  Operations,
+  Failure,
+  GetOutcome,
+  KeyOptions,
+  PutOptions,
+  Receipt,
+} from '../../dynamo/coordinator/operations.ts'
 import { ask } from '../ask.ts'
 import { expirySlackMs } from '../checkers/expiry.ts'
 import { checkForwardedAvailability } from '../checkers/forwarded-availability.ts'

@@ -3,7 +3,7 @@
 // disagree about the bucket and refuse each other's requests.
 
 import { reportIfBug } from '../../errors.ts'
-import type { BucketOutcome } from '../../node/api.ts'
+import type { BucketOutcome } from '../../server/node/api.ts'
 import type { FaultContext } from './fault-context.ts'
 
 export class BucketFaultKinds {

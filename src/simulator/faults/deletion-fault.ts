@@ -3,7 +3,7 @@
 // hints are outstanding and writes are in flight. Other faults overlap as they come.
 
 import type { CausalContext } from '../../core/causality/context-token.ts'
-import type { DeleteBucketOutcome } from '../../node/api.ts'
+import type { DeleteBucketOutcome } from '../../server/node/api.ts'
 import { ask, type Request } from '../ask.ts'
 import { DeletionLedger, isRecycled, RECYCLED } from '../checkers/bucket-deletion.ts'
 import type { SeededRandom } from '../seeded-random.ts'

@@ -3,9 +3,15 @@
 // connection.
 
 import { crc32 } from 'node:zlib'
-import { encodeFrame } from '../../protocol/codec.ts'
-import { CHECK_BYTES, type Frame, type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../protocol/messages.ts'
-import type { Connection } from '../../ports/transport.ts'
+import { encodeFrame } from '../../support/protocol/codec.ts'
+import {
+  CHECK_BYTES,
+  type Frame,
+  type HelloFrame,
+  LENGTH_BYTES,
+  PROTOCOL_VERSION,
+} from '../../support/protocol/messages.ts'
+import type { Connection } from '../../support/ports/transport.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { SeedPlan } from '../seed-plan.ts'
 import type { Host, SimulatedCluster } from '../simulated-cluster.ts'

@@ -3,7 +3,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
 import { primaryKnows, primariesOf, recordAt } from '../holdings.ts'
 import type { KeyHistory } from '../history.ts'
 import type { Host } from '../simulated-cluster.ts'

@@ -1,7 +1,7 @@
 // Chooses the node through which a follower sends its requests. It stays with one node for a while, and moves on when that
 // one does not serve.
 
-import type { Found, GetOutcome, NotFound } from '../../coordinator/operations.ts'
+import type { Found, GetOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { ask } from '../ask.ts'
 import type { PlannedBucket } from '../seed-plan.ts'

@@ -3,7 +3,7 @@
 // does, and now and then resume from their last event id.
 
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
-import type { ChangesOptions } from '../../node/api.ts'
+import type { ChangesOptions } from '../../server/node/api.ts'
 import { ask } from '../ask.ts'
 import { FollowerCopy, startOf } from '../checkers/following.ts'
 import { describeOutcome } from '../describe.ts'

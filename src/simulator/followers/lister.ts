@@ -1,7 +1,7 @@
 // Lists ranges of one bucket in both directions, in small pages and through changing nodes, and turns the bucket's
 // `ordered` setting on and off.
 
-import type { Found, ListOptions, ListOutcome, NotFound } from '../../coordinator/operations.ts'
+import type { Found, ListOptions, ListOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { expectListed } from '../checkers/listing.ts'
 import { checkOrder, isInRange, staysLive, type Range } from '../checkers/ordered-listing.ts'
 import { ask } from '../ask.ts'

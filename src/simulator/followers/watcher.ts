@@ -1,7 +1,7 @@
 // Watches one key at a time. It reconnects to another node when its node stops, and occasionally switches to another key.
 
-import type { GetOutcome } from '../../coordinator/operations.ts'
-import type { QuorateNode } from '../../node/node.ts'
+import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'
+import type { QuorateNode } from '../../server/node/node.ts'
 import { FollowerCopy, startOf } from '../checkers/following.ts'
 import type { Client } from '../clients/client.ts'
 import { describeOutcome } from '../describe.ts'

@@ -2,7 +2,7 @@
 // result back. During a sibling flood it edits without reading. A value is always written with the context of the
 // siblings from which it was made.
 
-import type { KeyOptions } from '../../coordinator/operations.ts'
+import type { KeyOptions } from '../../dynamo/coordinator/operations.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import type { Version } from '../../core/causality/version.ts'

@@ -3,7 +3,7 @@
 
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { Change } from '../../core/membership/changes.ts'
-import type { MembersOutcome } from '../../node/api.ts'
+import type { MembersOutcome } from '../../server/node/api.ts'
 import { between } from '../faults/network-shapes.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { DETECTION_MS, type OperatorDesk, transitionsAt } from './desk.ts'

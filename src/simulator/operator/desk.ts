@@ -2,7 +2,7 @@
 
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { Transitions } from '../../core/membership/transitions.ts'
-import type { BucketState } from '../../node/api.ts'
+import type { BucketState } from '../../server/node/api.ts'
 import { ask, type Request } from '../ask.ts'
 import { RECYCLED } from '../checkers/bucket-deletion.ts'
 import { RolloverLedger } from '../checkers/rollovers.ts'

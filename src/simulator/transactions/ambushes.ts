@@ -2,10 +2,10 @@
 // millisecond, so ordinary faults rarely fall between them. Each ambush gives one command a fate that the network, a
 // clock or a crash can give it too.
 
-import type { Locks } from '../../atomic/locks.ts'
+import type { Locks } from '../../extensions/atomic/locks.ts'
 import { takesLock } from '../../core/atomic/lock.ts'
-import { sleep } from '../../ports/clock.ts'
-import type { CommandReply } from '../../protocol/atomic-messages.ts'
+import { sleep } from '../../support/ports/clock.ts'
+import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 import type { Operator } from '../faults/operator.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'

@@ -1,7 +1,7 @@
 // A client of the workload of transactions. It sends lists of operations, programs that do the same, and listings, and
 // records them in their group's history.
 
-import type { KeyOperation, TransactionProgram, TransactOutcome } from '../../coordinator/operations.ts'
+import type { KeyOperation, TransactionProgram, TransactOutcome } from '../../dynamo/coordinator/operations.ts'
 import { applyStep, type Cell, GET } from '../../core/atomic/steps.ts'
 import { ask } from '../ask.ts'
 import { answerOf, type AtomicClient, type ExpiryOf, type Request } from '../atomic/client.ts'

@@ -21,7 +21,7 @@ import {
 } from '../../../src/core/atomic/register.ts'
 import { EMPTY, GET, STAT } from '../../../src/core/atomic/steps.ts'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
-import { decodeFrame, encodeFrame } from '../../../src/protocol/codec.ts'
+import { decodeFrame, encodeFrame } from '../../../src/support/protocol/codec.ts'
 
 const contentOf = (text: string) => ({
   contentType: 'text/x-own',

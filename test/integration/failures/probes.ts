@@ -9,9 +9,9 @@ import { expect } from 'vitest'
 import type { Cluster, MembersJson } from '../../../scripts/harness/cluster.ts'
 import { jsonBody, type Method, resendAfterPause } from '../../../scripts/harness/http-client.ts'
 import type { NodeProcess } from '../../../scripts/harness/node-process.ts'
-import { KeyvQuorate } from '../../../src/adapters/keyv.ts'
-import { QuorateStore } from '../../../src/adapters/session.ts'
-import quorateDriver from '../../../src/adapters/unstorage.ts'
+import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
+import { QuorateStore } from '../../../src/clients/adapters/session.ts'
+import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
 import {
   type Bucket,
   type BucketSettings,
@@ -19,7 +19,7 @@ import {
   connect,
   StorageFullError,
   UnavailableError,
-} from '../../../src/client/index.ts'
+} from '../../../src/clients/client/index.ts'
 import { runCli } from '../../cli/fake-node.ts'
 import { CLOSED, RawClient } from '../../resp/raw-client.ts'
 import { POLL } from './states.ts'

@@ -3,8 +3,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { keyHash } from '../../../src/core/ring/key-hash.ts'
-import { S3Fifo } from '../../../src/replica/eviction/s3-fifo.ts'
-import { PackedMemtable } from '../../../src/storage/packed-memtable.ts'
+import { S3Fifo } from '../../../src/dynamo/replica/eviction/s3-fifo.ts'
+import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
 
 const PARTITION = 3
 const hashOf = (key: string): number => keyHash('b', key).hi

@@ -1,9 +1,9 @@
 // Creating, clearing and deleting a bucket while members are absent (G24).
 
 import { expect, test } from 'vitest'
-import { encodeProposal, NOTHING_PROPOSED, RELEASE } from '../../../src/cluster/bucket-messages.ts'
+import { encodeProposal, NOTHING_PROPOSED, RELEASE } from '../../../src/dynamo/cluster/bucket-messages.ts'
 import { PRESETS } from '../../../src/core/membership/bucket-settings.ts'
-import type { NodeApi } from '../../../src/node/api.ts'
+import type { NodeApi } from '../../../src/server/node/api.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
 

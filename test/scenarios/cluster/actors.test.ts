@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { formatDot } from '../../../src/core/causality/dot.ts'
-import type { GetOutcome } from '../../../src/coordinator/operations.ts'
+import type { GetOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 

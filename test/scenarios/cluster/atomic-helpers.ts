@@ -1,6 +1,6 @@
 // Helpers for scenarios in an atomic bucket.
 
-import type { IncrementOptions, IncrementOutcome } from '../../../src/coordinator/operations.ts'
+import type { IncrementOptions, IncrementOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 

@@ -1,7 +1,7 @@
 // `--remove-after` removes one dead host, and nothing in any situation that only looks like that.
 
 import { expect, test } from 'vitest'
-import type { NodeOptions } from '../../../src/node/options.ts'
+import type { NodeOptions } from '../../../src/server/node/options.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
 import { configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'

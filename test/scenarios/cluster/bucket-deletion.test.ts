@@ -1,12 +1,12 @@
 // Deleting a bucket (G17): its keys never appear in a later bucket of that name, whatever is still on its way.
 
 import { expect, test } from 'vitest'
-import { DELETED_NAMES_MAX } from '../../../src/cluster/bucket-deletion.ts'
-import { TABLE } from '../../../src/cluster/bucket-messages.ts'
+import { DELETED_NAMES_MAX } from '../../../src/dynamo/cluster/bucket-deletion.ts'
+import { TABLE } from '../../../src/dynamo/cluster/bucket-messages.ts'
 import { GENERATION_MAX } from '../../../src/core/bucket-generation.ts'
 import { type BucketEntry, encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
 import { type BucketSettings, DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
-import type { DeleteBucketOutcome } from '../../../src/node/api.ts'
+import type { DeleteBucketOutcome } from '../../../src/server/node/api.ts'
 import { findDivergence } from '../../../src/simulator/checkers/convergence.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import type { World } from '../../../src/simulator/world.ts'

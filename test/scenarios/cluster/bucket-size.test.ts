@@ -1,7 +1,7 @@
 // The estimate of a bucket's keys and size, with every member and without some.
 
 import { expect, test } from 'vitest'
-import type { BucketSize } from '../../../src/schemas/status.ts'
+import type { BucketSize } from '../../../src/support/schemas/status.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 

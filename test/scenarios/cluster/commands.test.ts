@@ -1,7 +1,7 @@
 // The commands of the Redis port in a cache, which the first primary runs one at a time, and beside an older member.
 
 import { describe, expect, test } from 'vitest'
-import type { ExecuteOutcome } from '../../../src/coordinator/operations.ts'
+import type { ExecuteOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import { GET, PROGRAM_LEVEL, type Step, type StepResult } from '../../../src/core/atomic/steps.ts'
 import { PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import { invariant } from '../../../src/errors.ts'

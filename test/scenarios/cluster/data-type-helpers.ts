@@ -1,6 +1,6 @@
 // Helpers for scenarios in a counter, set or map bucket.
 
-import type { UpdateOptions, UpdateOutcome } from '../../../src/coordinator/operations.ts'
+import type { UpdateOptions, UpdateOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from './atomic-helpers.ts'
 import { KEY, nodeOf, type Scenario } from './scenario.ts'

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import type { ChangesOptions } from '../../../src/watch/feed.ts'
+import type { ChangesOptions } from '../../../src/extensions/watch/feed.ts'
 import { configure, hears, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const ASKED = { bucket: 'kitchen', prefix: '', shard: null, limit: 100, waitMs: 0, timeoutMs: 5000 }

@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest'
 import { type BucketSettings, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import { invariant } from '../../../src/errors.ts'
-import type { CacheBucket } from '../../../src/replica/eviction/cache-bucket.ts'
+import type { CacheBucket } from '../../../src/dynamo/replica/eviction/cache-bucket.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { KEY, MIB, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 

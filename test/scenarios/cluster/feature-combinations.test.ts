@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { type BucketSettings, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
-import type { BucketOutcome } from '../../../src/node/api.ts'
+import type { BucketOutcome } from '../../../src/server/node/api.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from './atomic-helpers.ts'
 import { KEY, nodeOf, Scenario } from './scenario.ts'

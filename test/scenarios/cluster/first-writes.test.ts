@@ -1,10 +1,10 @@
 // What a first write makes of a bucket under `--new-buckets`, with members dead, cut off and outdated.
 
 import { expect, test } from 'vitest'
-import { TABLE } from '../../../src/cluster/bucket-messages.ts'
+import { TABLE } from '../../../src/dynamo/cluster/bucket-messages.ts'
 import { encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
-import type { FirstWriteOutcome, NewBucketMode } from '../../../src/node/api.ts'
-import { CREATED_BUCKETS_MAX } from '../../../src/node/first-writes.ts'
+import type { FirstWriteOutcome, NewBucketMode } from '../../../src/server/node/api.ts'
+import { CREATED_BUCKETS_MAX } from '../../../src/server/node/first-writes.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, hears, nodeOf, Scenario } from './scenario.ts'
 

@@ -1,7 +1,7 @@
 // No write applies twice because a node resent it, or because it waited during a pause (G10, G19, G20).
 
 import { describe, expect, test } from 'vitest'
-import type { KeyOptions, RetryOptions } from '../../../src/coordinator/operations.ts'
+import type { KeyOptions, RetryOptions } from '../../../src/dynamo/coordinator/operations.ts'
 import type { ConflictMode } from '../../../src/core/causality/merge-policy.ts'
 import { holdsOf, holdUpWrite } from '../../../src/simulator/held-up-writes.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { GetOptions, GetOutcome } from '../../../src/coordinator/operations.ts'
+import type { GetOptions, GetOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../../src/simulator/virtual-clock.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'

@@ -2,7 +2,7 @@
 // integration/joining.test.ts.
 
 import { expect, test } from 'vitest'
-import type { NodeOptions } from '../../../src/node/options.ts'
+import type { NodeOptions } from '../../../src/server/node/options.ts'
 import { type Line, remember } from '../../lines.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 

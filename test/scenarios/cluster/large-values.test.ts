@@ -1,8 +1,8 @@
 // Values of the largest configurable size can be written, read, synced and kept as siblings.
 
 import { describe, expect, test } from 'vitest'
-import { frameBounds } from '../../../src/link/settings.ts'
-import { PART } from '../../../src/protocol/messages.ts'
+import { frameBounds } from '../../../src/dynamo/link/settings.ts'
+import { PART } from '../../../src/support/protocol/messages.ts'
 import { MIB, Scenario } from './scenario.ts'
 
 describe('large values', () => {

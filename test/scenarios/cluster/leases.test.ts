@@ -1,9 +1,9 @@
 // Leases on whole nodes in virtual time: who gets one, who waits, and what a lease write may overwrite.
 
 import { expect, test } from 'vitest'
-import { LeaseTable, LEASES_MAX } from '../../../src/cache/lease-table.ts'
-import { AWAITED_KEYS_MAX, LeaseWaiters, WAITERS_MAX } from '../../../src/cache/lease-waiters.ts'
-import type { LeaseReadOutcome } from '../../../src/coordinator/operations.ts'
+import { LeaseTable, LEASES_MAX } from '../../../src/extensions/cache/lease-table.ts'
+import { AWAITED_KEYS_MAX, LeaseWaiters, WAITERS_MAX } from '../../../src/extensions/cache/lease-waiters.ts'
+import type { LeaseReadOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Lease } from '../../../src/core/causality/lease-token.ts'
 import { type BucketSettings, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import { invariant } from '../../../src/errors.ts'

@@ -1,7 +1,7 @@
 // Listings of whole nodes: how often members are asked, and what slow and older members change.
 
 import { expect, test } from 'vitest'
-import type { ListOptions, ListOutcome } from '../../../src/coordinator/operations.ts'
+import type { ListOptions, ListOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 

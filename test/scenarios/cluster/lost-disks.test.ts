@@ -2,7 +2,7 @@
 // data must not count in a quorum.
 
 import { describe, expect, test } from 'vitest'
-import { DEFAULT_TIMINGS } from '../../../src/node/options.ts'
+import { DEFAULT_TIMINGS } from '../../../src/server/node/options.ts'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 
 describe('lost disks', () => {

@@ -2,8 +2,8 @@
 
 import { expect, test, vi } from 'vitest'
 import { QuorateError } from '../../../src/errors.ts'
-import type { ReadinessChecks } from '../../../src/node/api.ts'
-import { AntiEntropy } from '../../../src/repair/anti-entropy.ts'
+import type { ReadinessChecks } from '../../../src/server/node/api.ts'
+import { AntiEntropy } from '../../../src/dynamo/repair/anti-entropy.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 

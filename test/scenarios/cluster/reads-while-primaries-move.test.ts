@@ -2,7 +2,7 @@
 // Streaming delivers the data from before the change; the read itself must write back anything newer.
 
 import { expect, test, vi } from 'vitest'
-import type { PutOptions } from '../../../src/coordinator/operations.ts'
+import type { PutOptions } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from './atomic-helpers.ts'
 import { Scenario } from './scenario.ts'

@@ -1,7 +1,7 @@
 // What a read may return while the key is being overwritten, a replica is waiting for its disk, or a disk is replaced.
 
 import { describe, expect, test } from 'vitest'
-import type { GetOutcome } from '../../../src/coordinator/operations.ts'
+import type { GetOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
 import { hears, nodeOf, Scenario } from './scenario.ts'

@@ -4,7 +4,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Change } from '../../../src/core/membership/changes.ts'
 import type { Transitions } from '../../../src/core/membership/transitions.ts'
-import type { MembersOutcome } from '../../../src/node/api.ts'
+import type { MembersOutcome } from '../../../src/server/node/api.ts'
 import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 

@@ -1,10 +1,10 @@
 // A reserved mode: the bucket works with a member down, and counts as unconfigured until its first write.
 
 import { expect, test } from 'vitest'
-import { FEATURE_LEVEL } from '../../../src/cluster/feature-levels.ts'
+import { FEATURE_LEVEL } from '../../../src/dynamo/cluster/feature-levels.ts'
 import { type BucketSettings, DEFAULT_BUCKET, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
-import type { BucketOutcome, BucketState } from '../../../src/node/api.ts'
-import type { NodeOptions } from '../../../src/node/options.ts'
+import type { BucketOutcome, BucketState } from '../../../src/server/node/api.ts'
+import type { NodeOptions } from '../../../src/server/node/options.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 

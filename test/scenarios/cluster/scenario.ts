@@ -1,7 +1,7 @@
 // Helpers for scripted tests of whole nodes in the simulator: client requests, faults and waits. Time is virtual, so
 // waiting costs no real time.
 
-import type { OptionsOf, OutcomeOf } from '../../../src/coordinator/calls.ts'
+import type { OptionsOf, OutcomeOf } from '../../../src/dynamo/coordinator/calls.ts'
 import type { Item } from '../../../src/core/receiver.ts'
 import type { CausalContext } from '../../../src/core/causality/context-token.ts'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
@@ -13,10 +13,10 @@ import type {
   PutOutcome,
   TouchOptions,
   TouchOutcome,
-} from '../../../src/coordinator/operations.ts'
+} from '../../../src/dynamo/coordinator/operations.ts'
 import { invariant } from '../../../src/errors.ts'
-import type { NodeApi } from '../../../src/node/api.ts'
-import type { NodeOptions } from '../../../src/node/options.ts'
+import type { NodeApi } from '../../../src/server/node/api.ts'
+import type { NodeOptions } from '../../../src/server/node/options.ts'
 import { type Host, SimulatedCluster, type SimulatedClusterOptions } from '../../../src/simulator/simulated-cluster.ts'
 
 export const KEY = 'kettle'

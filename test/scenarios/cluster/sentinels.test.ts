@@ -1,9 +1,9 @@
 // Which master the Sentinels of a cluster name, and which switches they publish, when members fail.
 
 import { expect, test } from 'vitest'
-import { DEFAULT_TIMINGS } from '../../../src/node/options.ts'
-import { Sentinels } from '../../../src/node/sentinels.ts'
-import type { SentinelRequest } from '../../../src/protocol/messages.ts'
+import { DEFAULT_TIMINGS } from '../../../src/server/node/options.ts'
+import { Sentinels } from '../../../src/server/node/sentinels.ts'
+import type { SentinelRequest } from '../../../src/support/protocol/messages.ts'
 import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 
 const SETTLE_MS = 3000

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
-import type { BucketOutcome } from '../../../src/node/api.ts'
+import type { BucketOutcome } from '../../../src/server/node/api.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 
 test('a write through a node with outdated settings must meet the new W', async () => {

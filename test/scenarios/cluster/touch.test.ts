@@ -1,7 +1,7 @@
 // A touch changes only the expiry, and loses every race against a PUT, a DELETE or a reported expiry.
 
 import { describe, expect, test } from 'vitest'
-import type { TouchOutcome } from '../../../src/coordinator/operations.ts'
+import type { TouchOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import { invariant } from '../../../src/errors.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'

@@ -1,7 +1,7 @@
 // Transactions that compete for keys: long queues, keys without a quorum, and coordinators that die with many waiting.
 
 import { expect, test } from 'vitest'
-import type { KeyOperation } from '../../../src/coordinator/operations.ts'
+import type { KeyOperation } from '../../../src/dynamo/coordinator/operations.ts'
 import { decodeRegister } from '../../../src/core/atomic/register.ts'
 import type { Cells } from '../../../src/core/atomic/steps.ts'
 import { decodeRecord } from '../../../src/core/causality/record.ts'

@@ -1,9 +1,9 @@
 // What transactions read: at one instant without locks, within a limit, and their own results after a lost reply.
 
 import { expect, test } from 'vitest'
-import type { KeyOperation } from '../../../src/coordinator/operations.ts'
+import type { KeyOperation } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Cells } from '../../../src/core/atomic/steps.ts'
-import type { CommandReply } from '../../../src/protocol/atomic-messages.ts'
+import type { CommandReply } from '../../../src/support/protocol/atomic-messages.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic } from './atomic-helpers.ts'
 import { configure, MIB, type Scenario } from './scenario.ts'

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { applyStep, GET } from '../../../src/core/atomic/steps.ts'
-import type { KeyOperation, TransactOptions } from '../../../src/coordinator/operations.ts'
+import type { KeyOperation, TransactOptions } from '../../../src/dynamo/coordinator/operations.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { decodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'

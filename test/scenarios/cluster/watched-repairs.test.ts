@@ -1,11 +1,11 @@
 // Each repair on its own: dev mode pauses hinted handoff and anti-entropy, and both report what they have mended.
 
 import { expect, test } from 'vitest'
-import type { DevRepair } from '../../../src/node/api.ts'
-import { REPAIR_EVENTS_MAX } from '../../../src/node/event-log.ts'
-import { REPORT_INTERVAL_MS, REPORTS_BURST } from '../../../src/node/repair-reports.ts'
+import type { DevRepair } from '../../../src/server/node/api.ts'
+import { REPAIR_EVENTS_MAX } from '../../../src/server/node/event-log.ts'
+import { REPORT_INTERVAL_MS, REPORTS_BURST } from '../../../src/server/node/repair-reports.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { SILENT_LOGGER } from '../../../src/telemetry/log.ts'
+import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 
 const PAUSED = { handoff: false, antiEntropy: false }

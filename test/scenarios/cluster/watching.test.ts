@@ -1,10 +1,10 @@
 // Ranges, watches and the change feed on whole nodes.
 
 import { describe, expect, test } from 'vitest'
-import type { GetOutcome, ListOptions } from '../../../src/coordinator/operations.ts'
+import type { GetOutcome, ListOptions } from '../../../src/dynamo/coordinator/operations.ts'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import type { ChangesOptions, ChangesOutcome } from '../../../src/watch/feed.ts'
+import type { ChangesOptions, ChangesOutcome } from '../../../src/extensions/watch/feed.ts'
 import { nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const bucket = 'kitchen'

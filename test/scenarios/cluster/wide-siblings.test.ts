@@ -3,8 +3,8 @@
 
 import { expect, test } from 'vitest'
 import { REPLICAS_MAX } from '../../../src/core/ring/partition.ts'
-import { frameBounds } from '../../../src/link/settings.ts'
-import type { RepairOptions } from '../../../src/node/options.ts'
+import { frameBounds } from '../../../src/dynamo/link/settings.ts'
+import type { RepairOptions } from '../../../src/server/node/options.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { MIB, nodeOf, Scenario } from './scenario.ts'
 

@@ -1,7 +1,7 @@
 // Tests the availability checker (G11): a request must succeed if enough nodes have been free of faults for a while.
 
 import { describe, expect, test } from 'vitest'
-import type { Failure } from '../../../src/coordinator/operations.ts'
+import type { Failure } from '../../../src/dynamo/coordinator/operations.ts'
 import { checkAvailability } from '../../../src/simulator/checkers/availability.ts'
 import { clockOf, Stability, routeOf } from '../../../src/simulator/stability.ts'
 import { failureOf, type FailureSpec, quorumNotMet, receiptOf } from './outcomes.ts'

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { storedNameOf } from '../../../src/core/bucket-generation.ts'
 import { EMPTY_RECORD, encodeRecord } from '../../../src/core/causality/record.ts'
 import type { Version } from '../../../src/core/causality/version.ts'
-import type { GetOutcome, Guarantee } from '../../../src/coordinator/operations.ts'
+import type { GetOutcome, Guarantee } from '../../../src/dynamo/coordinator/operations.ts'
 import { DeletionLedger, RECYCLED } from '../../../src/simulator/checkers/bucket-deletion.ts'
 import { ACTOR, Scene } from './scene.ts'
 

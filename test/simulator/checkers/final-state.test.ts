@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
-import type { Failure } from '../../../src/coordinator/operations.ts'
+import type { Failure } from '../../../src/dynamo/coordinator/operations.ts'
 import { checkFinalRead, checkStored } from '../../../src/simulator/checkers/final-state.ts'
 import { Observation } from '../../../src/simulator/observation.ts'
 import { quorumNotMet, readOf } from './outcomes.ts'

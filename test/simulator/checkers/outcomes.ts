@@ -14,7 +14,7 @@ import type {
   PutOptions,
   Receipt,
   Stored,
-} from '../../../src/coordinator/operations.ts'
+} from '../../../src/dynamo/coordinator/operations.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from '../../../src/simulator/observed.ts'
 import { contentOf, type Scene, seenOf, type StagedWrite } from './scene.ts'
 

@@ -1,7 +1,7 @@
 // Tests the receipt checker (G7), which compares a receipt with what the nodes hold and how each of them replied.
 
 import { describe, expect, test } from 'vitest'
-import type { ExplainEntry } from '../../../src/coordinator/operations.ts'
+import type { ExplainEntry } from '../../../src/dynamo/coordinator/operations.ts'
 import { checkReadReceipt, checkWriteReceipt } from '../../../src/simulator/checkers/receipts.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { type ReadSpec, readOf, type WriteAnswerSpec, writeOf } from './outcomes.ts'

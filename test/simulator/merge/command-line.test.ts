@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { simulateMerge } from '../../../src/cli/merge-simulation.ts'
+import { simulateMerge } from '../../../src/tools/cli/merge-simulation.ts'
 import { type Ended, runScript } from '../run-script.ts'
 
 const folder = { path: '' }

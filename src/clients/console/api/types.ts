@@ -1,0 +1,19 @@
+// The public JSON responses that the console reads, under short names.
+
+import type { BucketSettings } from '../../client/types.ts'
+
+export type { BucketInfo as Bucket, BucketSettings as Settings, Level } from '../../client/types.ts'
+export type {
+  ClusterEvent,
+  ClusterStatus as Cluster,
+  Identity,
+  KeyPlacement as Placement,
+  MemberPlan as Plan,
+  MemberReport as Report,
+  MemberStatus as Member,
+  Overview,
+  RingStatus as Ring,
+  Vitals,
+} from '../../../support/schemas/status.ts'
+
+export type Mode = BucketSettings['conflict']

@@ -1,0 +1,309 @@
+// The entry point to buckets: looks up their settings, changes them and deletes them. It extends the table of
+// `bucket-catalog.ts`. `bucket-finalizer.ts` commits fixed settings, `bucket-reservation.ts` reserves a mode, and
+// `bucket-deletion.ts` deletes.
+//
+// Invariant: two nodes serve a key together only if they agree on the generation and the settings of its bucket.
+
+import { GENERATION_MAX } from '../../core/bucket-generation.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import { hash64 } from '../../core/hash64.ts'
+import { type BucketEntry, editsAfter, encodeEntry, isReserved } from '../../core/membership/bucket-entries.ts'
+import {
+  type BucketSettings,
+  cacheSettingIn,
+  changesNothing,
+  fixedSettingChanged,
+  FREE_SETTINGS,
+  whyContradictory,
+} from '../../core/membership/bucket-settings.ts'
+import { NOT_FINALIZED, type SettingsInForce } from '../../core/membership/cluster-view.ts'
+import { invariant } from '../../errors.ts'
+import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { Storage } from '../storage/storage.ts'
+import { BucketCatalog, type BucketPrecondition, type BucketState } from './bucket-catalog.ts'
+import { type BucketDeletion, deleteBucket, type DeletionOptions } from './bucket-deletion.ts'
+import { BucketFinalizer, type FinalizationRefusal, ROLLOVER_LEVEL } from './bucket-finalizer.ts'
+import { type Asker, TABLE } from './bucket-messages.ts'
+import { BucketPeers, type BucketPeersDeps } from './bucket-peers.ts'
+import { BucketPromises } from './bucket-promises.ts'
+import { BucketReservation, type BucketReservationDeps } from './bucket-reservation.ts'
+import { BucketVoter, type BucketVoterDeps } from './bucket-voter.ts'
+import type { Intents } from './intents.ts'
+import { LoweredQuorums } from './lowered-quorums.ts'
+
+export type BucketChange =
+  | { readonly type: 'ok'; readonly settings: BucketSettings }
+  | { readonly type: 'precondition-failed'; readonly current: BucketState }
+  | { readonly type: 'bucket-fixed'; readonly property: string }
+  /** The changes contradict those of a concurrent request. */
+  | { readonly type: 'contradictory'; readonly detail: string }
+  | Exclude<FinalizationRefusal, { readonly type: 'holds-keys' }>
+
+export interface BucketRegistryDeps
+  extends
+    BucketPeersDeps,
+    Pick<BucketReservationDeps, 'reservedMode' | 'advertisedLevel'>,
+    Pick<BucketVoterDeps, 'identity' | 'isRebuilding'> {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly intents: Intents
+  readonly defaults: () => BucketSettings
+  /** The members whose feature level is lower. */
+  readonly membersBelow: (level: number) => readonly string[]
+}
+
+/** From this feature level on, concurrent changes merge by setting. */
+const EDITS_LEVEL = 3
+/** From this feature level on, members take part in a rollover that keeps the generation. */
+const SAME_GENERATION_LEVEL = 4
+const ATTEMPTS_MAX = 16
+const PAUSE_MS_MAX = 400
+const YIELD_MS_MAX = 1500
+
+export class BucketRegistry extends BucketCatalog {
+  readonly reservation: BucketReservation
+  readonly promises: BucketPromises
+  readonly #deps: BucketRegistryDeps
+  readonly #peers: BucketPeers
+  readonly #voter: BucketVoter
+  readonly #finalizer: BucketFinalizer
+  readonly #loweredQuorums: LoweredQuorums
+  /** By bucket, the end of the last attempt at a deletion or clear that is running or waiting here. */
+  readonly #deleting = new Map<string, Promise<unknown>>()
+
+  constructor(deps: BucketRegistryDeps) {
+    super(deps.storage, deps.defaults)
+    this.#deps = deps
+    this.#peers = new BucketPeers(deps, this)
+    this.#loweredQuorums = new LoweredQuorums(deps.storage, this, this.#peers)
+    this.promises = new BucketPromises(deps.storage, this, deps.self)
+    const parts = { ...deps, catalog: this, peers: this.#peers, promises: this.promises }
+    this.#voter = new BucketVoter(parts)
+    this.#finalizer = new BucketFinalizer({ ...parts, voter: this.#voter })
+    this.reservation = new BucketReservation({ ...parts, finalizer: this.#finalizer })
+  }
+
+  /** The settings of all configured buckets, after the default ones. */
+  get settingsInUse(): readonly BucketSettings[] {
+    return [this.#deps.defaults(), ...this.configured.values().map(({ settings }) => settings)]
+  }
+
+  /** The distinct replication factors of all buckets, the default included. */
+  get replicationFactors(): readonly number[] {
+    return [...new Set(this.settingsInUse.map(({ n }) => n))]
+  }
+
+  get hasDeletions(): boolean {
+    return this.rolledOver.length > 0
+  }
+
+  /** Something in the bucket table that a node of feature level 0 would misread; undefined if there is nothing. */
+  get newerFeature(): string | undefined {
+    if (this.hasDeletions) return 'a deleted bucket'
+    for (const { settings } of this.configured.values()) {
+      const feature = policyOf(settings).feature ?? cacheSettingIn(settings)
+      if (feature !== undefined) return feature
+    }
+    return undefined
+  }
+
+  /** See `ClusterView.settingsOf`. */
+  settingsOf(stored: string): SettingsInForce {
+    const resolved = this.resolve(stored)
+    if (!this.isFinalized(resolved.bucket)) return { ...resolved, version: NOT_FINALIZED }
+    const earlierW = this.#loweredQuorums.earlierW(resolved.bucket)
+    return earlierW === undefined ? resolved : { ...resolved, earlierW }
+  }
+
+  /** False while this node has promised that it holds no keys of the bucket. */
+  isFinalized(bucket: string): boolean {
+    return !this.promises.pauses(bucket)
+  }
+
+  /** The listener runs when this node learns that a bucket's generation has ended, which may not be durable yet. */
+  onDeleted(listener: (bucket: string) => void): void {
+    this.onChange((bucket, before, after) => {
+      if (after.generation > (before?.generation ?? 0)) listener(bucket)
+    })
+  }
+
+  encode(): Buffer {
+    return this.message
+  }
+
+  /** Handles a peer's table or protocol message and returns the reply. Throws `MalformedBytes`. */
+  async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
+    if (bytes[0] !== TABLE) return this.#voter.answer(from, bytes)
+    this.mergeMessage(bytes)
+    const table = this.message
+    // The peer acts on the reply, so the table must be durable first.
+    await this.synced()
+    return table
+  }
+
+  /** Learns the changes that these members know, and returns those that did not answer. */
+  exchangeTables(members: readonly string[]): Promise<readonly string[]> {
+    return this.#peers.exchangeTables(members)
+  }
+
+  async tick(): Promise<void> {
+    await Promise.all([this.#finalizer.tick(), this.#loweredQuorums.confirm()])
+  }
+
+  /** Reserves the mode that this node was started with, if that is needed and every member can agree now. */
+  async reserve(): Promise<void> {
+    for (let attempt = 1; (await this.reservation.attempt()) && attempt < ATTEMPTS_MAX; attempt++)
+      await this.#backOff(attempt)
+  }
+
+  delete(bucket: string, kind: 'delete' | 'clear', options: DeletionOptions): Promise<BucketDeletion> {
+    const parts = { catalog: this, peers: this.#peers, finalizer: this.#finalizer, reservation: this.reservation }
+    const attempt = (): Promise<BucketDeletion> => deleteBucket({ ...this.#deps, ...parts }, bucket, kind, options)
+    return this.#whileContended(() => {
+      // Requests through this node take turns, or they would all retry at the same moments.
+      const turn = this.#deleting.get(bucket)?.then(attempt, attempt) ?? attempt()
+      this.#deleting.set(bucket, turn)
+      return turn.finally(() => this.#deleting.get(bucket) === turn && this.#deleting.delete(bucket))
+    })
+  }
+
+  change(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketChange> {
+    return this.#whileContended(async (isRetry) => {
+      // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
+      const current = this.stateOf(bucket)
+      if (precondition?.(current) === false) return { type: 'precondition-failed', current }
+      const isFree = !fixedSettingChanged(current.settings, { ...current.settings, ...changes })
+      return precondition && isFree && !changesNothing(current, changes)
+        ? this.#changeAlone(bucket, changes, precondition)
+        : this.#change(bucket, changes, isRetry)
+    })
+  }
+
+  /**
+   * Members that change the same bucket concurrently back off and retry, each after a different pause. Over slow links
+   * that pause is shorter than an attempt, so a member also leaves time for the rivals whose names sort first.
+   */
+  async #whileContended<T extends BucketChange | BucketDeletion>(run: (isRetry: boolean) => Promise<T>): Promise<T> {
+    const { clock, self } = this.#deps
+    for (let attempt = 1; ; attempt++) {
+      const startedAt = clock.monotonic()
+      const outcome = await run(attempt > 1)
+      if (outcome.type !== 'contended' || attempt === ATTEMPTS_MAX) return outcome
+      const ahead = outcome.members.filter((member) => member < self).length
+      await this.#backOff(attempt, Math.min(3 * ahead * (clock.monotonic() - startedAt), YIELD_MS_MAX))
+    }
+  }
+
+  /** Two changes under one precondition would merge, so each first makes sure that it is the only one. */
+  async #changeAlone(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    precondition: BucketPrecondition,
+  ): Promise<BucketChange> {
+    const subject = `configure ${bucket}`
+    const { others, withdraw } = await this.#deps.intents.announce([subject])
+    try {
+      const isOvertaken = others.has(subject) || !precondition(this.stateOf(bucket))
+      return isOvertaken
+        ? { type: 'contended', members: this.#peers.others }
+        : await this.#change(bucket, changes, true)
+    } finally {
+      await withdraw()
+    }
+  }
+
+  #backOff(attempt: number, yieldMs: number = 0): Promise<unknown> {
+    const { clock, self } = this.#deps
+    return sleep(clock, yieldMs + 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
+  }
+
+  async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange> {
+    const { settings: before, generation, revision } = this.entryOf(bucket)
+    const settings: BucketSettings = { ...before, ...changes }
+    const next = { settings, generation, revision: revision + 1 }
+    const fixed = fixedSettingChanged(before, settings)
+    if (fixed !== undefined && revision > 0) return { type: 'bucket-fixed', property: fixed }
+    // The caller has checked the changes only against the settings from before the concurrent change.
+    const detail = isRetry ? whyContradictory(settings) : null
+    if (detail !== null) return { type: 'contradictory', detail }
+    const proposer = this.#finalizer.proposerOf(bucket)
+    if (proposer !== undefined) {
+      const isDone = this.isFinalized(bucket) && changesNothing(this.stateOf(bucket), changes)
+      return isDone ? { type: 'ok', settings } : { type: 'contended', members: [proposer] }
+    }
+    const isDeleted = (): boolean => this.generationOf(bucket) !== generation
+    if (fixed !== undefined) {
+      const refusal = await this.#finalizer.finalize(bucket, next)
+      if (refusal && !isDeleted()) {
+        const last = refusal.type === 'members-unreachable' ? await this.#createWithout(refusal, bucket, next) : refusal
+        return last?.type === 'holds-keys'
+          ? { type: 'bucket-fixed', property: fixed }
+          : (last ?? { type: 'ok', settings })
+      }
+    } else if (revision === 0) {
+      const refusal = await this.#createInPlace(bucket, changes)
+      if (refusal) return refusal
+    } else if (!changesNothing(this.stateOf(bucket), changes)) {
+      this.mergeEntry(bucket, this.#edited(this.entryOf(bucket), changes))
+    }
+    const lowersW = this.#loweredQuorums.earlierW(bucket) !== undefined
+    await this.synced()
+    const { others } = this.#peers
+    const silent = await this.#peers.exchangeTables(others)
+    // Each member now confirms a lower `w` with the others. Another round trip leaves them the time for that.
+    if (lowersW) await this.#peers.exchangeTables(others.filter((member) => !silent.includes(member)))
+    const { settings: after } = this.entryOf(bucket)
+    // Of two concurrent changes of a setting one wins, and a deletion wins over any. The loser is retried on top of it.
+    const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
+    return isLost || isDeleted() ? { type: 'contended', members: others } : { type: 'ok', settings: after }
+  }
+
+  #edited(entry: BucketEntry, changes: Partial<BucketSettings>): BucketEntry {
+    const { clock, membersBelow } = this.#deps
+    const { settings, generation, revision } = entry
+    const edited = membersBelow(EDITS_LEVEL).length === 0 && { edits: editsAfter(entry, changes, clock.now()) }
+    return { settings: { ...settings, ...changes }, generation, revision: revision + 1, ...edited }
+  }
+
+  /**
+   * Creates the bucket with the fixed settings that it already has, so its keys stay. It still needs a cover: a node
+   * that is cut off could otherwise lower `w`, and call writes strict that a creation by the others then sets aside.
+   */
+  async #createInPlace(bucket: string, changes: Partial<BucketSettings>): Promise<BucketChange | null> {
+    const peers = this.#peers
+    const base = this.entryOf(bucket)
+    const absent = await peers.exchangeTables(peers.others)
+    const isOvertaken = !encodeEntry(this.entryOf(bucket)).equals(encodeEntry(base))
+    if (isOvertaken || this.#finalizer.proposerOf(bucket) !== undefined)
+      return { type: 'contended', members: peers.others }
+    if (!peers.isCoverWithout(base.settings, absent)) return { type: 'no-cover', members: absent }
+    // A first write on another member may claim a reserved mode as revision 1, and this change must outrank that.
+    const created = this.#edited(isReserved(base) ? { ...base, revision: 1 } : base, changes)
+    if (this.#deps.membersBelow(SAME_GENERATION_LEVEL).length > 0) {
+      this.mergeEntry(bucket, created)
+      return null
+    }
+    const refusal = await this.#finalizer.finalize(bucket, created, { isCreation: false, absent })
+    invariant(refusal?.type !== 'holds-keys', 'keys stand only in the way of other fixed settings')
+    return refusal
+  }
+
+  /** Creates the bucket in a new generation, because the absent members may hold keys of the current one. */
+  async #createWithout(
+    silent: Extract<FinalizationRefusal, { readonly type: 'members-unreachable' }>,
+    bucket: string,
+    next: BucketEntry,
+  ): Promise<FinalizationRefusal | null> {
+    const peers = this.#peers
+    if (this.#deps.membersBelow(ROLLOVER_LEVEL).length > 0 || next.generation === GENERATION_MAX) return silent
+    const present = peers.others.filter((member) => !silent.members.includes(member))
+    const absent = [...silent.members, ...(await peers.exchangeTables(present))]
+    const base = this.entryOf(bucket)
+    if (base.revision > 0 || base.generation !== next.generation) return { type: 'contended', members: present }
+    const created = { ...next, generation: base.generation + 1 }
+    const refusal = await this.#finalizer.finalize(bucket, created, { isCreation: true, absent })
+    if (refusal) return refusal
+    const missed = await peers.spreadTable(absent)
+    return peers.isCoverWithout(base.settings, missed) ? null : { type: 'unconfirmed', members: missed }
+  }
+}

@@ -1,0 +1,120 @@
+// The recent runs of this node's data directory, by which peers tell it from an older copy (`disk-watermarks.ts`), and
+// the record that it is such a copy.
+//
+// A run enters the history only once it serves and has a peer. Starts that are refused, a clone that never serves, and
+// restarts without any peer therefore neither count as a divergence nor push earlier runs out of the history.
+//
+// Invariants:
+// - A run reports no LSN before its entry in the history is durable.
+// - Once this node has been told that it is an old copy, it serves nothing, also after a restart on the same directory
+//   under the same cluster name.
+
+import { QuorateError, reportIfBug } from '../../errors.ts'
+import type { RunPosition } from '../../support/protocol/history-messages.ts'
+import { type Lsn, type Storage, tryToStore } from '../storage/storage.ts'
+
+/** A peer that has missed more runs than this cannot judge the directory, and admits it. */
+export const RUNS_MAX = 32
+
+/** Catalog entry: the runs as JSON, oldest first. The last has no LSN until the next start finds where it ended. */
+const RUNS = 'runs'
+/** With the cluster name, the catalog entry that marks an old copy. */
+const OLD_COPY_PREFIX = 'old-copy/'
+
+type StoredRun = Omit<RunPosition, 'lsn'> & { readonly lsn: number | null }
+
+/** The first entry. It ends with the length that the log had when the history began. */
+const BEFORE_HISTORY: StoredRun = { number: 0, run: '0', lsn: null }
+
+export interface DiskHistoryDeps {
+  readonly storage: Storage
+  readonly endedRuns: readonly RunPosition[]
+  readonly self: string
+  /** As configured for this run. */
+  readonly clusterName: string
+  /** The incarnation of this process. */
+  readonly run: string
+  readonly isServingWithPeers: () => boolean
+  /** This run can report its LSN from now on. */
+  readonly onRecorded: () => void
+  readonly closeLinks: () => void
+  readonly onFatal: (error: QuorateError) => void
+}
+
+/**
+ * Records where the last run ended, and returns all earlier runs, oldest first. Call it before anything else writes to
+ * the storage.
+ */
+export function endLastRun(storage: Storage): readonly RunPosition[] {
+  const text = storage.catalogText(RUNS)
+  const stored = text === undefined ? [BEFORE_HISTORY] : (JSON.parse(text) as readonly StoredRun[])
+  const ended = stored.map((run) => ({ ...run, lsn: run.lsn ?? storage.lastLsn }))
+  if (stored.at(-1)?.lsn === null) storeRuns(storage, ended)
+  return ended
+}
+
+export class DiskHistory {
+  readonly #deps: DiskHistoryDeps
+  /** The LSN of this run's entry; null until it is written. */
+  #recordedAt: Lsn | null = null
+  #reason: string | null = null
+
+  constructor(deps: DiskHistoryDeps) {
+    this.#deps = deps
+  }
+
+  /** Why this node must not serve, and what to do; null unless it has been told that it is an old copy. */
+  get reason(): string | null {
+    return this.#reason
+  }
+
+  /** Throws `cluster` if an earlier start on this directory was told that it is an old copy. */
+  load(): void {
+    const { storage, clusterName, self } = this.#deps
+    if (storage.catalog(OLD_COPY_PREFIX + clusterName)) throw new QuorateError('cluster', explain(self))
+  }
+
+  /** The durable LSN that heartbeats report, or 0 while this run is not in the history. */
+  get reportedLsn(): Lsn {
+    const { syncedLsn } = this.#deps.storage
+    return this.#recordedAt !== null && syncedLsn >= this.#recordedAt ? syncedLsn : 0
+  }
+
+  /** Call when this node begins to serve, and whenever it gets a link. */
+  recordRunIfDue(): void {
+    const { storage, endedRuns, run, isServingWithPeers, onRecorded } = this.#deps
+    if (this.#recordedAt !== null || !isServingWithPeers()) return
+    const number = (endedRuns.at(-1)?.number ?? 0) + 1
+    tryToStore(() => {
+      this.#recordedAt = storeRuns(storage, [...endedRuns, { number, run, lsn: null }].slice(-RUNS_MAX))
+      storage.synced(this.#recordedAt).then(onRecorded, reportIfBug)
+    })
+  }
+
+  /** Stops serving at once, marks the directory, and then stops the node. */
+  stopAsOldCopy(): void {
+    const { storage, self, clusterName, closeLinks, onFatal } = this.#deps
+    if (this.#reason !== null) return
+    const reason = explain(self)
+    this.#reason = reason
+    closeLinks()
+    const mark = async (): Promise<void> =>
+      storage.synced(storage.setCatalog(OLD_COPY_PREFIX + clusterName, Buffer.alloc(0)))
+    // The node exits even if the disk fails to keep the mark.
+    void mark()
+      .catch(reportIfBug)
+      .then(() => onFatal(new QuorateError('cluster', reason)))
+  }
+}
+
+function storeRuns(storage: Storage, runs: readonly StoredRun[]): Lsn {
+  return storage.setCatalog(RUNS, Buffer.from(JSON.stringify(runs)))
+}
+
+function explain(name: string): string {
+  return (
+    `this data directory is an older copy of that of ${name}: other members have seen later writes from it. ` +
+    `Start ${name} with an empty directory and it will be rebuilt. ` +
+    'To restore the whole cluster instead, stop all nodes, and restore this directory again together with all the others.'
+  )
+}

@@ -1,0 +1,143 @@
+// Tracks the feature level of each member, so that nothing is sent or stored that a member cannot read during a rolling
+// upgrade or after a rollback. A level travels as a trailing field of the hello frame, which nodes of level 0 ignore.
+// The last known levels are kept in catalog entries, which those nodes also ignore. Invariant: a level belongs to one
+// storage of a member and is replaced, never merged, so a rollback lowers it.
+
+import type { MemberTable } from '../../core/membership/member-table.ts'
+import { reportIfBug } from '../../errors.ts'
+import type { Peers } from '../link/peers.ts'
+import type { HelloFrame } from '../../support/protocol/messages.ts'
+import { type Storage, tryToStore } from '../storage/storage.ts'
+
+/**
+ * The level of this build. Raise it with any message, field or disk format that the previous level cannot read, and use
+ * that only while `FeatureLevels.cluster` has reached the new level.
+ *
+ * - 0: advertises no level.
+ * - 1: advertises its level, and accepts frames that hold the siblings of more than three replicas.
+ *   It returns the content encoding of a value.
+ *   It knows the cache settings of buckets, and eviction.
+ *   It reports its hot keys and its vital signs.
+ *   It takes reads and writes in batches.
+ *   It knows atomic buckets.
+ *   It knows counter, set and map buckets.
+ *   It grants leases and checks lease writes.
+ *   It orders touches by the write that they extend.
+ *   It can delete buckets, and list the buckets that it holds keys of.
+ *   Its hello says whether it encrypts links and serves HTTPS; encryption is negotiated for each link, at any level.
+ * - 2: is release 0.3.0. `scripts/release/README.md` lists what this level adds.
+ * - 3: is release 0.4.0.
+ * - 4: is release 0.5.0 or later. `docs/operations/upgrading.md` lists what these two levels add.
+ */
+export const FEATURE_LEVEL = 4
+
+export interface FeatureLevelsDeps {
+  readonly storage: Pick<Storage, 'catalogText' | 'catalogNames' | 'setCatalog'>
+  readonly self: string
+  readonly ownLevel: number
+  /** Null until this node belongs to a cluster. */
+  readonly table: () => MemberTable | null
+}
+
+interface Advertised {
+  readonly storage: string
+  readonly level: number
+}
+
+/** Followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
+const CATALOG_PREFIX = 'feature-level/'
+const LEVEL_QUERY_LEVEL = 3
+
+export class FeatureLevels {
+  readonly #deps: FeatureLevelsDeps
+  readonly #advertised = new Map<string, Advertised>()
+
+  constructor(deps: FeatureLevelsDeps) {
+    this.#deps = deps
+    for (const key of deps.storage.catalogNames(CATALOG_PREFIX)) {
+      const [storage = '', level] = deps.storage.catalogText(key)?.split(' ') ?? []
+      this.#advertised.set(key.slice(CATALOG_PREFIX.length), { storage, level: Number(level) || 0 })
+    }
+  }
+
+  /** The level that the member last advertised, reachable or not; 0 if that of its current storage is unknown. */
+  of(member: string): number {
+    const { self, ownLevel, table } = this.#deps
+    if (member === self) return ownLevel
+    const advertised = this.#advertised.get(member)
+    return advertised !== undefined && advertised.storage === table()?.storageOf(member) ? advertised.level : 0
+  }
+
+  /** The level in the member's latest hello, even if the member table does not know that storage yet. */
+  advertisedBy(member: string): number {
+    return this.#advertised.get(member)?.level ?? 0
+  }
+
+  /** The lowest level of all members, joining and leaving ones included; 0 until the members are known. */
+  get cluster(): number {
+    const members = this.#deps.table()?.members
+    return members ? Math.min(...members.map(({ name }) => this.of(name))) : 0
+  }
+
+  /** The members to upgrade before a feature of this level can be used, in name order. */
+  readonly membersBelow = (level: number): readonly string[] =>
+    this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
+
+  /**
+   * The same for a feature of atomic buckets or caches. Those need level 1, so level 0 only means that the member's level is
+   * not known yet, as after it has lost its disk. Such a member gets no requests, and is left out.
+   */
+  readonly olderMembers = (level: number): readonly string[] =>
+    this.membersBelow(level).filter((name) => this.of(name) > 0)
+
+  /** Records the level in the hello of an authenticated and admitted peer. */
+  observe({ name, storage, featureLevel }: HelloFrame): void {
+    this.#advertised.set(name, { storage, level: featureLevel ?? 0 })
+    this.persist()
+  }
+
+  /** Answers a `level` request. */
+  ofStorage(storage: string): number | null {
+    return this.#advertised.values().find((advertised) => advertised.storage === storage)?.level ?? null
+  }
+
+  /**
+   * Asks the others about each member that this node has never been linked to. Otherwise a node that joins while a
+   * member is down would use no feature until that member returns.
+   */
+  async askAboutUnheard(peers: Peers, budgetMs: number): Promise<void> {
+    const others = this.#deps.table()?.members.filter(({ name }) => name !== this.#deps.self) ?? []
+    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.of(name) >= LEVEL_QUERY_LEVEL)
+    const asked = others.map(async ({ name, storage }) => {
+      const isUnheard = (): boolean => !peers.reachable(name) && this.ofStorage(storage) === null
+      if (!isUnheard()) return
+      const answers = await Promise.all(
+        witnesses.map((witness) =>
+          peers.request(witness.name, { type: 'level', storage }, { budgetMs }).catch(reportIfBug),
+        ),
+      )
+      const levels = answers.flatMap((answer) => (answer?.reply.type === 'level' ? (answer.reply.level ?? []) : []))
+      if (levels.length === 0 || !isUnheard()) return
+      this.#advertised.set(name, { storage, level: Math.min(...levels) })
+      this.persist()
+    })
+    await Promise.all(asked)
+  }
+
+  /** Brings the catalog in line with the member table; call it whenever the table changes. */
+  persist(): void {
+    const { storage, self } = this.#deps
+    const table = this.#deps.table()
+    if (table === null) return
+    const wanted = new Map<string, string>()
+    for (const member of table.members) {
+      const level = member.name === self ? 0 : this.of(member.name)
+      if (level > 0) wanted.set(CATALOG_PREFIX + member.name, `${member.storage} ${level}`)
+    }
+    tryToStore(() => {
+      for (const key of storage.catalogNames(CATALOG_PREFIX)) if (!wanted.has(key)) storage.setCatalog(key, null)
+      for (const [key, value] of wanted)
+        if (storage.catalogText(key) !== value) storage.setCatalog(key, Buffer.from(value))
+    })
+  }
+}

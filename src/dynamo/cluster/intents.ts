@@ -1,0 +1,63 @@
+// Lets two operators' requests that exclude each other find out about each other, although there is no leader. A node
+// announces what it is about to do to every member that it reaches, and each replies with the other announcements that
+// it holds. If two requests reach one member in common, at least one of them therefore hears of the other.
+//
+// Announcements are kept in memory, and only until the change itself has had time to spread.
+
+import { reportIfBug } from '../../errors.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { IntentRequest } from '../../support/protocol/messages.ts'
+import type { BucketPeersDeps } from './bucket-peers.ts'
+
+export const INTENTS_LEVEL = 3
+const KEPT_MS = 30_000
+
+export interface IntentsDeps extends Omit<BucketPeersDeps, 'clusterView'> {
+  readonly clock: Clock
+  readonly levelOf: (member: string) => number
+}
+
+export interface Announcement {
+  /** The subjects that other requests have announced. */
+  readonly others: ReadonlySet<string>
+  readonly withdraw: () => Promise<unknown>
+}
+
+export class Intents {
+  readonly #deps: IntentsDeps
+  /** By the announcing member's name and the request's id. */
+  readonly #held = new Map<string, { readonly subjects: readonly string[]; readonly at: number }>()
+  #lastId = 0
+
+  constructor(deps: IntentsDeps) {
+    this.#deps = deps
+  }
+
+  /** Without subjects, it only asks for those of other requests. */
+  async announce(subjects: readonly string[]): Promise<Announcement> {
+    const request = { type: 'intent', id: ++this.#lastId, subjects } as const
+    return { others: await this.#tellAll(request), withdraw: () => this.#tellAll({ ...request, subjects: [] }) }
+  }
+
+  /** Records or withdraws an announcement, and returns the subjects of all others. */
+  answer(from: string, { id, subjects }: IntentRequest): readonly string[] {
+    const [own, now] = [`${from} ${id}`, this.#deps.clock.monotonic()]
+    for (const [key, { at }] of this.#held) if (key === own || now - at > KEPT_MS) this.#held.delete(key)
+    const others = new Set(this.#held.values().flatMap((held) => held.subjects))
+    if (subjects.length > 0) this.#held.set(own, { subjects, at: now })
+    return [...others]
+  }
+
+  async #tellAll(request: IntentRequest): Promise<ReadonlySet<string>> {
+    const answers = await Promise.all(this.#deps.members().map((member) => this.#tell(member, request)))
+    return new Set(answers.flat())
+  }
+
+  async #tell(member: string, request: IntentRequest): Promise<readonly string[]> {
+    const { self, peers, levelOf, budgetMs } = this.#deps
+    if (member === self) return this.answer(self, request)
+    if (!peers.reachable(member) || levelOf(member) < INTENTS_LEVEL) return []
+    const answer = await peers.request(member, request, { budgetMs }).catch(reportIfBug)
+    return answer?.reply.type === 'intent' ? answer.reply.others : []
+  }
+}

@@ -1,0 +1,523 @@
+// This node's member table: keeps it durable, merges it with the tables of peers, and publishes this node's proposals
+// and acknowledgements during membership changes. `cluster-entry.ts` covers how a node becomes a member, and
+// `departure.ts` when a leaving node may exit.
+//
+// Invariants:
+// - This node's proposals and acknowledgements are durable before they are published.
+// - The table is never replaced by another cluster's.
+// - A storage that has been replaced never serves again.
+
+import { MalformedBytes } from '../../core/bytes.ts'
+import type { FormationView } from '../../core/membership/formation-view.ts'
+import type { Identity } from '../../core/membership/identity.ts'
+import { type Change, isChange } from '../../core/membership/changes.ts'
+import { type ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
+import { Ring } from '../../core/ring/ring.ts'
+import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
+import type { PeerAdmission } from '../link/settings.ts'
+import type { GoodbyeFrame, HelloFrame } from '../../support/protocol/messages.ts'
+import { tryToStore } from '../storage/storage.ts'
+import type { Logger } from '../../support/telemetry/log.ts'
+import { admission, type PeerPresence, type Known } from './admission.ts'
+import { Departure } from './departure.ts'
+import { ClusterEntry, type ClusterEntryDeps } from './cluster-entry.ts'
+import { HeldChanges } from './held-changes.ts'
+import { isHostZone, zonesToAdd } from './host-zones.ts'
+import { PlacementCache } from './placement-cache.ts'
+import { PersistentRefusal } from './persistent-refusal.ts'
+import { decodeTable, encodeTable, type Table } from './tables.ts'
+
+export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Known, 'isOutdated'> {
+  readonly logger: Logger
+  /** Whether this node may leave: it has no client request in progress and holds nothing for other members. */
+  readonly isFree: () => boolean
+  /** This node forms a cluster, or joins one under a new name. */
+  readonly onFirstEntry: () => void
+  /** A linked peer has a table that does not merge with this node's. */
+  readonly onForeignTable: (peer: string, table: MemberTable) => void
+  /** Whether this node waits for a sync with a member that is being removed (`removed-members.ts`). */
+  readonly needsRemoved: (member: string) => boolean
+}
+
+const TABLE = 'members'
+/** Catalog entry that exists while the configured weight and zone still have to be proposed. Its name is on disk. */
+const ATTRIBUTES = 'traits'
+/** The name under which this storage was first started. */
+const OWNER = 'owner'
+
+export class Membership {
+  readonly held: HeldChanges = new HeldChanges()
+  readonly #deps: MembershipDeps
+  readonly #self: Identity
+  #entry: ClusterEntry | null
+  #table: MemberTable | null = null
+  #ring: Ring | null = null
+  readonly #departure: Departure
+  readonly #placements: PlacementCache
+  /** Serializes this node's own updates to the table. */
+  #publishing: Promise<void> = Promise.resolve()
+  /**
+   * The table with an update that is being made durable and is not yet published. Any table written in the meantime
+   * must include it.
+   */
+  #unpublished: MemberTable | null = null
+  /** Tracks refusals from members that still reach another node under this node's name. */
+  readonly #nameTaken: PersistentRefusal
+  /** A change of this node's weight or zone, to be proposed as soon as it is a ring member. */
+  #attributes: Change | null = null
+  readonly #listeners: ((before: MemberTable | null) => void)[] = []
+
+  constructor(deps: MembershipDeps) {
+    // Round the weight to the precision that it has on the wire and on disk.
+    this.#self = { ...deps.self, weight: Math.round(deps.self.weight * 100) / 100 }
+    this.#deps = { ...deps, self: this.#self }
+    this.#nameTaken = new PersistentRefusal(deps.silenceMs)
+    this.#departure = new Departure(this.#self.name, deps.linkedStorageOf)
+    this.#placements = new PlacementCache(deps.storage)
+    this.#entry = new ClusterEntry(this.#deps, {
+      nameTaken: this.#nameTaken,
+      onView: () => this.#notify(null),
+      enter: (table, before) => this.#enter(table, before),
+    })
+  }
+
+  /** Calls back when the table or the formation view has changed, with the previous table if there was one. */
+  onChange(listener: (before: MemberTable | null) => void): void {
+    this.#listeners.push(listener)
+  }
+
+  #notify(before: MemberTable | null): void {
+    for (const listener of this.#listeners) listener(before)
+  }
+
+  /** Restores the member table, or else the frozen formation view. Throws `cluster` or `config`. */
+  load(): void {
+    const { storage } = this.#deps
+    const kept = storage.catalog(TABLE)
+    const table = kept ? readable(kept) : null
+    this.#requireOwn(table)
+    if (!table) return this.#entry?.load()
+    this.#placements.load(table.params.partitions)
+    const announced = table.announce(this.#self)
+    this.#noteAttributes(table.member(this.#self.name))
+    // A node that has left keeps its table: it may have crashed before sending the acknowledgement that the others are
+    // waiting for.
+    this.#keep(announced === 'unknown-member' ? table : announced)
+  }
+
+  #enter(table: MemberTable, before: Identity | undefined): void {
+    // Another table may have arrived while the replacement was being made durable.
+    const merged = this.#table ? this.#table.merge(table) : table
+    if (merged === 'foreign-cluster') return
+    if (before === undefined) this.#deps.onFirstEntry()
+    this.#noteAttributes(before)
+    this.#keep(merged)
+  }
+
+  /**
+   * Schedules a proposal if the configured weight or zone differs from that of the previous start. While they are
+   * unchanged, values set through the API stay in force. Call this before the table records the new values, which hides
+   * the difference.
+   */
+  #noteAttributes(before: Identity | undefined): void {
+    const { storage } = this.#deps
+    const { name, weight, zone } = this.#self
+    if (before === undefined) return
+    if (before.weight === weight && before.zone === zone && storage.catalog(ATTRIBUTES) === undefined) return
+    storage.setCatalog(ATTRIBUTES, Buffer.alloc(0))
+    this.#attributes = { type: 'set', name, weight, zone }
+  }
+
+  /** Refuses to start under another member's name, where this storage's records would be mistaken for that member's. */
+  #requireOwn(table: MemberTable | null): void {
+    const { storage } = this.#deps
+    const { name, storage: identity } = this.#self
+    const bytes = storage.catalog(OWNER)
+    const owner = bytes ? Buffer.from(bytes).toString() : table?.ownerOf(identity)
+    if (owner !== undefined && owner !== name) throw this.#foreignDataError(owner)
+    if (!bytes) storage.setCatalog(OWNER, Buffer.from(name))
+  }
+
+  #foreignDataError(owner: string): QuorateError {
+    const { name } = this.#self
+    const detail = `this storage belongs to ${owner}: start it under that name, or give ${name} a directory of its own`
+    return new QuorateError('cluster', detail)
+  }
+
+  /** Null as soon as there is a table. */
+  get entry(): ClusterEntry | null {
+    return this.#entry
+  }
+
+  get table(): MemberTable | null {
+    return this.#table
+  }
+
+  /** The cluster's parameters, which override this node's configuration; null until they are known. */
+  get params(): ClusterParams | null {
+    return (this.#table ?? this.#entry)?.params ?? null
+  }
+
+  /** The members that a running or queued change removes. */
+  get leaving(): readonly string[] {
+    return this.#table?.transitions.leaving ?? []
+  }
+
+  get ring(): Ring | null {
+    return this.#ring
+  }
+
+  /** Whether this node is a member. After leaving it is not, and only informs the others before it exits. */
+  get belongs(): boolean {
+    return this.#table?.member(this.#self.name) !== undefined
+  }
+
+  /** What this node is waiting for, as text for operators; null once it is a member. */
+  get waitingFor(): string | null {
+    if (this.belongs) return null
+    if (this.#table) return 'this node has left the cluster and will exit once the other members know it'
+    return this.#entry?.waitingFor ?? null
+  }
+
+  /** The table or formation view, as sent in hellos and push/pull syncs. */
+  get encoded(): Buffer {
+    return encodeTable(
+      this.#table ? { type: 'formed', table: this.#table } : (this.#entry as ClusterEntry).announcement,
+    )
+  }
+
+  /** The table revision sent in heartbeats. Any difference between two tables gives different revisions. */
+  get revision(): string {
+    return this.#table?.revision ?? ''
+  }
+
+  /** Whether the peer may be linked, as a member or to ask to become one. */
+  admit(hello: HelloFrame): PeerAdmission {
+    return admission(hello, { ...this.#deps, table: this.#table })
+  }
+
+  /**
+   * Whether members still reach another node under this name. That node holds the acknowledged data, so writes accepted
+   * here would be lost.
+   */
+  get isContested(): boolean {
+    return this.#nameTaken.isRefused(this.#deps.monotonic())
+  }
+
+  onHello(hello: HelloFrame): void {
+    this.receive(hello.name, decodeTable(hello.table))
+  }
+
+  /**
+   * A member has admitted this node. That clears its refusal, except for a pending replacement: others may still reach
+   * the old storage.
+   */
+  onLinked(member: string): void {
+    if (this.belongs) this.#nameTaken.accept(member)
+  }
+
+  /** Handles a peer's reason for closing a link. `peer` is null if it has not sent its name. */
+  onGoodbye(peer: string | null, reason: GoodbyeFrame['reason'], detail: string): void {
+    const { monotonic, onFatal } = this.#deps
+    const table = this.#table
+    if (reason === 'unknown-member' && peer !== null && table && this.#departure.hasSentFinalAck(table))
+      return this.#noteDepartureKnown(peer, table)
+    const refused = new QuorateError(
+      'cluster',
+      table && !this.belongs
+        ? `${this.#self.name} has left this cluster; with an empty directory it may join again`
+        : `this node may not join: ${reason} (${peer === null ? '' : `${peer}: `}${detail})`,
+    )
+    if (reason === 'replaced') onFatal(refused)
+    if (reason === 'name-taken' && this.#nameTaken.refuse(monotonic(), peer)) onFatal(refused)
+    if (
+      reason === 'unknown-member' &&
+      (!table || this.belongs || peer === null || this.#departure.noteInformed(peer, table))
+    )
+      onFatal(refused)
+    // If this node has found no other peer, `--join` may name the wrong cluster. Otherwise the refusing peer is the
+    // stray one.
+    if (reason === 'wrong-cluster' && this.#entry?.noteForeignPeer()) onFatal(refused)
+  }
+
+  /** Handles a peer's member table or formation view. */
+  receive(from: string, theirs: Table): void {
+    if (theirs.type === 'formation') {
+      // A view is accepted only from its author, whose identity the handshake has proven.
+      const author = theirs.view.candidates.find(({ name }) => name === from)
+      if (author) this.#receiveView(author, theirs.view)
+      return
+    }
+    if (!this.#table) return this.#entry?.find(theirs.table)
+    // Ignore the table of a member that is being removed: it may hold agreements that are obsolete. That member learns
+    // of its removal from the others.
+    if (this.#table.transitions.isBeingRemoved(from)) {
+      if (this.#deps.needsRemoved(from))
+        this.#publishInBackground((table) => this.#withNewsOfRemoved(table, theirs.table))
+      return
+    }
+    const merged = this.#table.merge(theirs.table)
+    if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)
+    else if (merged !== this.#table) this.#keep(merged)
+  }
+
+  /**
+   * A removed member serves a sync only under the same table, so what it alone knows must be taken over. This node
+   * publishes that as its own proposal, provided that it may still make one and that it includes no agreement.
+   */
+  #withNewsOfRemoved(table: MemberTable, theirs: MemberTable): MemberTable {
+    const merged = table.merge(theirs)
+    if (merged === 'foreign-cluster' || merged.syncDigest === table.syncDigest) return table
+    const me = this.#self.name
+    const isSameTransition = merged.transitions.layouts.length === table.transitions.layouts.length
+    return isSameTransition && table.transitions.mayExtend(me) && merged.transitions.mayExtend(me) ? merged : table
+  }
+
+  #receiveView(author: Identity, view: FormationView): void {
+    // A node with a frozen view may become a member of another cluster at any moment, so it must not be added.
+    const mayBeAdded = view.expect === 1 || view.candidates.length < view.expect
+    if (this.#entry) this.#entry.receiveView(author, view).catch((error: unknown) => this.#failedDisk(error))
+    else if (mayBeAdded) this.#proposeJoin(author)
+  }
+
+  /**
+   * Records a member's table revision. If it equals that of a table without this node, the member knows that this node
+   * has left.
+   */
+  noteRevision(member: string, revision: string): void {
+    const table = this.#table
+    if (!table || this.belongs || revision !== table.revision) return
+    this.#noteDepartureKnown(member, table)
+  }
+
+  #noteDepartureKnown(member: string, table: MemberTable): void {
+    if (this.#departure.noteInformed(member, table))
+      this.#deps.onFatal(new QuorateError('left', `${this.#self.name} has left the cluster`))
+  }
+
+  /** Proposes to add a node that asks to join, or that tries to form a cluster although this one exists. */
+  #proposeJoin(joiningNode: Identity): void {
+    const { name, weight, zone } = joiningNode
+    const change = { type: 'join', name, weight, zone } as const
+    const me = this.#self.name
+    const isDue = (table: MemberTable): boolean => !table.member(name) && this.#isHeard(table)
+    const invite = (table: MemberTable): MemberTable => this.#withZones(table.invite(me, joiningNode, change), change)
+    this.#proposeUnlessHeld(change, (table) => (isDue(table) ? invite(table) : table)).catch(reportIfBug)
+  }
+
+  /**
+   * Proposes a change that no operator has requested, or holds it for the guard if it would set off a removal. Calls
+   * `onProposed` once it is durable.
+   */
+  async #proposeUnlessHeld(
+    change: Change,
+    withChange: (table: MemberTable) => MemberTable,
+    onProposed: () => void = () => {},
+  ): Promise<void> {
+    const propose = async (approvedDigest: string | null): Promise<void> => {
+      let isHeld = false
+      await this.#publish((table) => {
+        const after = withChange(table)
+        isHeld = after !== table && table.transitions.hasWaitingRemoval && table.digest !== approvedDigest
+        if (isHeld) this.held.hold({ change, propose })
+        return isHeld ? table : after
+      })
+      if (!isHeld) onProposed()
+    }
+    await propose(null)
+  }
+
+  /** Cancels the member's replacement of this round, if this node may. Resolves once that is durable. */
+  cancelReplacement(name: string, round: number): Promise<void> {
+    return this.#publish((table) => table.moved(table.transitions.cancel(this.#self.name, name, round)))
+  }
+
+  /** Proposes a change of the ring layout. Resolves once the proposal is durable on this node. */
+  propose(change: Change): Promise<void> {
+    invariant(isChange(change), 'a proposed change is one that peers can decode')
+    return this.#publish((table) => this.#with(table, change))
+  }
+
+  #with(table: MemberTable, change: Change): MemberTable {
+    const { transitions } = table
+    const me = this.#self.name
+    const { participants, removed } = transitions
+    const areInReach = participants.every(
+      (name) => name === me || name === change.name || removed.has(name) || this.#deps.linkedStorageOf(name) !== null,
+    )
+    return this.#isHeard(table) ? table.moved(transitions.propose(me, change, areInReach)) : table
+  }
+
+  /** Whether the others would take a proposal of this node. They ignore the table of a member that is being removed. */
+  #isHeard({ transitions }: MemberTable): boolean {
+    return transitions.mayPropose(this.#self.name) && !transitions.isBeingRemoved(this.#self.name)
+  }
+
+  #withZones(table: MemberTable, change: Change): MemberTable {
+    return zonesToAdd(table, change).reduce((after, added) => this.#with(after, added), table)
+  }
+
+  /**
+   * Of two changes to one member in a transition, either may win. So this node does not propose its own while another
+   * node's zone for it is pending, and proposes zones for others only once it has heard what they have announced.
+   */
+  #mustDefer(table: MemberTable, change: Change): boolean {
+    const me = this.#self.name
+    const { awaitedAttributes, participants } = table.transitions
+    if (awaitedAttributes.some((awaited) => awaited.name === me && isHostZone(awaited))) return true
+    const isUnheard = (name: string): boolean => name !== me && this.#deps.linkedStorageOf(name) === null
+    return zonesToAdd(table, change).length > 0 && participants.some(isUnheard)
+  }
+
+  /** Acknowledges that streaming to this node is complete, provided that the table still has this digest. */
+  async hasAllData(digest: string): Promise<void> {
+    await this.#publish((table) =>
+      table.digest === digest ? table.moved(table.transitions.acknowledge(this.#self.name)) : table,
+    )
+  }
+
+  /** Which members have acknowledged the end of the current actor epoch (see core/membership/actor-epochs.ts). */
+  get epochAcknowledged(): 'by-nobody' | 'by-others' | 'by-self' {
+    const table = this.#table
+    if (!table?.epochs.isEnding) return 'by-nobody'
+    return table.epochs.hasAcknowledged(this.#self.name, table.syncDigest) ? 'by-self' : 'by-others'
+  }
+
+  /** Acknowledges the end of the actor epoch, provided that the table still has this sync digest. */
+  async endEpoch(digest: string): Promise<void> {
+    await this.#publish((table) => (table.syncDigest === digest ? table.endEpoch(this.#self.name) : table))
+  }
+
+  /**
+   * Applies one of this node's own updates. Peers act on it, so it is durable before they see it. Updates run one at a
+   * time, each on the result of the previous one.
+   */
+  #publish(next: (table: MemberTable) => MemberTable): Promise<void> {
+    const published = this.#publishing.then(async () => {
+      const { storage } = this.#deps
+      const table = this.#table
+      if (!table) return
+      const after = next(table)
+      if (after === table) return
+      this.#unpublished = after
+      await storage.synced(storage.setCatalog(TABLE, after.encode()))
+      this.#unpublished = null
+      const merged = (this.#table as MemberTable).merge(after)
+      if (merged !== 'foreign-cluster' && merged !== this.#table) this.#keep(merged)
+    })
+    this.#publishing = published.catch((error: unknown) => this.#failedDisk(error))
+    return published
+  }
+
+  /** Ignores the rejection, because `#publish` already reports a disk failure. */
+  #publishInBackground(next: (table: MemberTable) => MemberTable): void {
+    this.#publish(next).catch(reportIfBug)
+  }
+
+  /** The nodes to link to. */
+  get peers(): readonly { readonly name: string; readonly peerAddress: string }[] {
+    return this.#table?.members ?? this.#entry?.peers ?? []
+  }
+
+  #failedDisk(error: unknown): void {
+    if (!(error instanceof QuorateError)) throw error
+    this.#deps.onFatal(error)
+  }
+
+  #keep(given: MemberTable): void {
+    const { storage, logger, onFatal } = this.#deps
+    const before = this.#table
+    const current = given.storageOf(this.#self.name)
+    // After a restore from an older disk, peers may hold a later revision of this node's addresses than its own, so
+    // announce them again.
+    const announced = before && current === this.#self.storage ? given.announce(this.#self) : given
+    const table = announced === 'unknown-member' ? given : announced
+    if (before && current !== undefined && current !== this.#self.storage) {
+      onFatal(
+        new QuorateError(
+          'cluster',
+          `${this.#self.name} has another storage now: ${current}; start this one with an empty directory`,
+        ),
+      )
+      return
+    }
+    if (before) {
+      invariant(table.clusterId === before.clusterId, "the table is never replaced by another cluster's")
+      invariant(table.transitions.layouts.length >= before.transitions.layouts.length, 'a commit is never undone')
+      invariant(table.epochs.current >= before.epochs.current, 'the actor epoch never decreases')
+    }
+    this.#table = table
+    this.#entry = null
+    if (before?.transitions.digest !== table.transitions.digest) this.#ring = ringOf(table)
+    try {
+      const all = this.#unpublished?.merge(table) ?? table
+      storage.setCatalog(TABLE, (all === 'foreign-cluster' ? table : all).encode())
+    } catch (error) {
+      // This runs while a peer's frame is handled, where no caller could handle the error.
+      return this.#failedDisk(error)
+    }
+    if (!before) logger.info({ cluster: table.clusterId, members: table.names }, 'cluster known')
+    this.#notify(before)
+    this.tick()
+  }
+
+  /** Call periodically; see `placement-cache.ts`. */
+  keepPlacements(replicationFactors: readonly number[]): void {
+    const ring = this.#ring
+    if (ring) tryToStore(() => this.#placements.keep(ring, replicationFactors))
+  }
+
+  /**
+   * Proposes pending attribute changes and overdue removals, and acknowledges a cutover. A leaving node acknowledges
+   * only once `isFree`.
+   */
+  tick(): void {
+    const attributes = this.#attributes
+    if (
+      attributes &&
+      this.#table?.transitions.mayPropose(this.#self.name) &&
+      !this.#mustDefer(this.#table, attributes)
+    ) {
+      this.#attributes = null
+      this.#proposeUnlessHeld(
+        attributes,
+        (table) => this.#withZones(this.#with(table, attributes), attributes),
+        () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
+      ).catch(reportIfBug)
+    }
+    for (const removal of this.#table?.transitions.overdueRemovals ?? [])
+      this.#publishInBackground((table) => {
+        const after = this.#with(table, removal)
+        return after.revision === table.revision ? table : after
+      })
+    if (this.#table?.transitions.step !== 'cutover') return
+    this.#publishInBackground((table) => {
+      const { transitions } = table
+      const isBusy = transitions.isLeaving(this.#self.name) && !this.#deps.isFree()
+      return transitions.step !== 'cutover' || isBusy ? table : table.moved(transitions.acknowledge(this.#self.name))
+    })
+  }
+}
+
+/**
+ * Decodes the stored table. One in another format comes from a version that placed keys differently, so its data is
+ * unusable.
+ */
+function readable(bytes: Uint8Array): MemberTable {
+  try {
+    return MemberTable.decode(bytes)
+  } catch (error) {
+    if (!(error instanceof MalformedBytes)) throw error
+    const what = 'this data directory was written by a version that places keys differently; start with an empty one'
+    throw new QuorateError('cluster', what, { cause: error })
+  }
+}
+
+function ringOf({ transitions, params }: MemberTable): Ring {
+  const { layouts, next, step } = transitions
+  return new Ring(
+    layouts,
+    params.partitions,
+    step === 'committed' ? null : { layout: next, isRead: step === 'cutover' },
+  )
+}

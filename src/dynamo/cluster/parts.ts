@@ -1,0 +1,35 @@
+// The components of this module that call each other through link hooks, request handlers and membership changes.
+
+import type { FailureDetector } from '../../core/membership/failure-detector.ts'
+import type { PeerLinks } from '../link/links.ts'
+import type { BucketRegistry } from './bucket-registry.ts'
+import type { DiskHistory } from './disk-history.ts'
+import type { DiskWatermarks } from './disk-watermarks.ts'
+import type { FeatureLevels } from './feature-levels.ts'
+import type { Gossip } from './gossip.ts'
+import type { Intents } from './intents.ts'
+import type { LostCluster } from './lost-cluster.ts'
+import type { Membership } from './membership.ts'
+import type { PeerClocks } from './peer-clocks.ts'
+import type { PushPullSync } from './push-pull-sync.ts'
+import type { Reachability } from './reachability.ts'
+import type { RemovedMembers } from './removed-members.ts'
+import type { VerdictGossip } from './verdict-gossip.ts'
+
+export interface ClusterParts {
+  readonly links: PeerLinks
+  readonly peerClocks: PeerClocks
+  readonly detector: FailureDetector
+  readonly reachability: Reachability
+  readonly diskHistory: DiskHistory
+  readonly diskWatermarks: DiskWatermarks
+  readonly verdictGossip: VerdictGossip
+  readonly featureLevels: FeatureLevels
+  readonly lostCluster: LostCluster
+  readonly membership: Membership
+  readonly intents: Intents
+  readonly buckets: BucketRegistry
+  readonly pushPull: PushPullSync
+  readonly gossip: Gossip
+  readonly removedMembers: RemovedMembers
+}

@@ -1,0 +1,51 @@
+// Answers the control-plane requests of peers. They are answered before the node serves, because cluster formation
+// depends on them.
+
+import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
+import type { ClusterParts } from './parts.ts'
+import { decodeTable } from './tables.ts'
+
+const PROBE_RESYNC_LEVEL = 3
+
+export interface ReplicaCondition {
+  /** Whether this storage still lacks data that its predecessor held. */
+  readonly isRebuilding: () => boolean
+  readonly isResyncing: () => boolean
+}
+
+export function registerClusterHandlers(
+  requests: PeerRequests,
+  parts: ClusterParts,
+  { isRebuilding, isResyncing }: ReplicaCondition,
+): void {
+  const { membership, buckets, reachability, intents, featureLevels, verdictGossip, removedMembers } = parts
+  requests.register('members', (from, { table }) => {
+    membership.receive(from.name, decodeTable(table))
+    return { type: 'members', table: membership.encoded }
+  })
+  requests.register('settings', async (from, { settings }) => ({
+    type: 'settings',
+    settings: await buckets.answer(from, settings),
+  }))
+  requests.register('placements', () => ({
+    type: 'placements',
+    placements: buckets.replicationFactors.flatMap((n) => membership.ring?.placement(n) ?? []),
+  }))
+  requests.register('probe', async (from, { member }, budgetMs) => ({
+    type: 'probe',
+    storage: await reachability.answer(member, budgetMs),
+    bootstrapping: isRebuilding(),
+    resyncing: isResyncing() && featureLevels.of(from.name) >= PROBE_RESYNC_LEVEL,
+  }))
+  requests.register('level', (_from, { storage }) => ({ type: 'level', level: featureLevels.ofStorage(storage) }))
+  requests.register('intent', (from, request) => ({ type: 'intent', others: intents.answer(from.name, request) }))
+  requests.register('cancel', async (_from, { member, round }) => {
+    await membership.cancelReplacement(member, round)
+    return { type: 'cancel' }
+  })
+  requests.register('removal-notes', () => ({ type: 'removal-notes', notes: removedMembers.notes }))
+  requests.register('verdicts', (_from, { verdicts }) => {
+    verdictGossip.receive(verdicts)
+    return { type: 'verdicts' }
+  })
+}

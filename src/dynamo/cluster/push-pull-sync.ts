@@ -1,0 +1,108 @@
+// Exchanges the full member table or bucket table with a peer: when a heartbeat's digest differs, after a refusal, and
+// during cluster formation. The tables themselves define the merge.
+// Invariant: at most one sync of each kind runs with a peer at a time.
+
+import { MalformedBytes } from '../../core/bytes.ts'
+import { hasMajorities } from '../../core/quorum/cover.ts'
+import { reportIfBug } from '../../errors.ts'
+import type { Peers } from '../link/peers.ts'
+import type { BucketRegistry } from './bucket-registry.ts'
+import { bucketDefaults } from './cluster-view.ts'
+import type { Membership } from './membership.ts'
+import { decodeTable } from './tables.ts'
+
+type Kind = 'members' | 'settings'
+
+export interface PushPullSyncDeps {
+  readonly peers: Peers
+  readonly membership: Membership
+  readonly buckets: BucketRegistry
+  readonly background: (work: Promise<void>) => void
+  readonly budgetMs: number
+}
+
+export class PushPullSync {
+  readonly #deps: PushPullSyncDeps
+  readonly #inProgress = new Map<string, Promise<void>>()
+  /** The members whose bucket table this process has merged, or found equal to its own. */
+  readonly #heard = new Set<string>()
+  #hasHeardEveryCover = false
+
+  constructor(deps: PushPullSyncDeps) {
+    this.#deps = deps
+  }
+
+  /** Whether every cover has another member whose bucket table this process knows, and so every earlier rollover. */
+  get hasHeardEveryCover(): boolean {
+    return this.#hasHeardEveryCover || this.#deps.membership.ring?.members.length === 1
+  }
+
+  #noteHeard(member: string): void {
+    const { membership } = this.#deps
+    if (this.#hasHeardEveryCover) return
+    this.#heard.add(member)
+    const { ring } = membership
+    if (ring) this.#hasHeardEveryCover = !hasMajorities(ring, bucketDefaults(membership).n, [...this.#heard])
+  }
+
+  noteDigests(member: string, members: string, settings: string): void {
+    const { membership, buckets, background } = this.#deps
+    // Formation views have no digest, and a view that changed during a sync was not part of it. So sync on every
+    // heartbeat until both sides have a table; otherwise both could wait forever. Between members, gossip spreads the
+    // changes.
+    membership.noteRevision(member, members)
+    if (membership.table === null || members === '') background(this.#sync(member, 'members'))
+    if (settings !== buckets.digest) background(this.#sync(member, 'settings'))
+    else this.#noteHeard(member)
+  }
+
+  /** Call when this node's formation view has changed, and when it gets its first table. */
+  push(members: readonly string[]): void {
+    for (const member of members) this.#deps.background(this.#sync(member, 'members'))
+  }
+
+  /**
+   * Handles a refusal for a stale table: merges the peer's copy, then sends this node's if the peer may lack something.
+   * A member table sent in return is not awaited: later requests on the same link arrive after it, or are refused once
+   * more.
+   */
+  async sync(member: string, what: Kind, correction: Uint8Array | null): Promise<void> {
+    if (correction) this.#take(member, what, correction)
+    if (what === 'settings' || correction === null) return this.#sync(member, what)
+    const theirs = decodeTable(correction)
+    const isUpToDate = theirs.type === 'formed' && theirs.table.revision === this.#deps.membership.revision
+    if (!isUpToDate) this.#deps.background(this.#sync(member, what))
+  }
+
+  #sync(member: string, what: Kind): Promise<void> {
+    const at = `${what} ${member}`
+    const inProgress = this.#inProgress.get(at)
+    if (inProgress) return inProgress
+    const sync = this.#ask(member, what).finally(() => this.#inProgress.delete(at))
+    this.#inProgress.set(at, sync)
+    return sync
+  }
+
+  async #ask(member: string, what: Kind): Promise<void> {
+    const { peers, membership, buckets, budgetMs } = this.#deps
+    try {
+      if (what === 'members') {
+        const { reply } = await peers.request(member, { type: 'members', table: membership.encoded }, { budgetMs })
+        if (reply.type === 'members') this.#take(member, what, reply.table)
+      } else {
+        const { reply } = await peers.request(member, { type: 'settings', settings: buckets.message }, { budgetMs })
+        if (reply.type === 'settings') this.#take(member, what, reply.settings)
+      }
+    } catch (error) {
+      // The next heartbeat finds the difference again.
+      if (!(error instanceof MalformedBytes)) reportIfBug(error)
+    }
+  }
+
+  #take(member: string, what: Kind, bytes: Uint8Array): void {
+    const { membership, buckets } = this.#deps
+    if (what === 'members') return membership.receive(member, decodeTable(bytes))
+    buckets.mergeMessage(bytes)
+    this.#noteHeard(member)
+  }
+}

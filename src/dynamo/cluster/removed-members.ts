@@ -1,0 +1,174 @@
+// Keeps an unforced removal from discarding the last copy of a write, however late it takes effect.
+//
+// The guard of a request (node/change-guard.ts) knows only the present. But a removal can wait for its replacement, for
+// an earlier transition, or on the disk of a node that stopped before it told the others. Meanwhile the member can
+// return and take writes that no other has, in a bucket with n=1 or w=1 that did not exist at the request.
+//
+// So every member checks again when the removal is streaming. If the removed members could hold all copies of a write,
+// it syncs with them before it acknowledges, as with a member that leaves, and waits for them if they are down.
+//
+// A member keeps two kinds of notes on disk, and the check begins by collecting those of all others:
+// - A removal has *passed* the check. Buckets that are created later do not matter, because their writes already go to
+//   the new replicas too. One member's pass therefore holds for all.
+// - The member of a forced replacement has *returned*. The operator forced it for a member that was gone, so the force
+//   no longer counts.
+
+import { type Change, type MemberRemoval, textOf } from '../../core/membership/changes.ts'
+import type { Transitions } from '../../core/membership/transitions.ts'
+import { holdersOfOnlyCopies } from '../../core/quorum/cover.ts'
+import type { Ring } from '../../core/ring/ring.ts'
+import { reportIfBug } from '../../errors.ts'
+import type { Peers } from '../link/peers.ts'
+import { type Storage, tryToStore } from '../storage/storage.ts'
+import type { BucketRegistry } from './bucket-registry.ts'
+import type { Membership } from './membership.ts'
+import type { PushPullSync } from './push-pull-sync.ts'
+
+/** From this feature level on, a member makes this check. */
+export const REMOVED_SYNC_LEVEL = 4
+
+/** Followed by a note. */
+const CATALOG_PREFIX = 'removal-note/'
+
+export interface RemovedMembersDeps {
+  readonly self: string
+  readonly storage: Storage
+  readonly peers: Peers
+  readonly membership: Membership
+  readonly buckets: BucketRegistry
+  readonly pushPull: PushPullSync
+  readonly advertisedLevel: (member: string) => number
+  readonly budgetMs: number
+}
+
+export class RemovedMembers {
+  readonly #deps: RemovedMembersDeps
+  readonly #notes: Set<string>
+  #needed: readonly string[] = []
+  #isChecking = false
+
+  constructor(deps: RemovedMembersDeps) {
+    this.#deps = deps
+    this.#notes = new Set(deps.storage.catalogNames(CATALOG_PREFIX).map((key) => key.slice(CATALOG_PREFIX.length)))
+  }
+
+  get notes(): readonly string[] {
+    return [...this.#notes]
+  }
+
+  /** The removed members that this node must sync with before it acknowledges, unless a check finds that it need not. */
+  get awaited(): readonly string[] {
+    const { self, membership } = this.#deps
+    const transitions = membership.table?.transitions
+    if (transitions?.step !== 'streaming') return []
+    const isGivenUp = (name: string): boolean =>
+      transitions.removals.some((one) => one.name === name && one.isForced && one.replacement === undefined)
+    const hasPassed = (name: string): boolean => this.#notes.has(passNote(transitions, name))
+    return removedRingMembers(transitions).filter((name) => name !== self && !isGivenUp(name) && !hasPassed(name))
+  }
+
+  /** Those of them that the last check has found to be needed. */
+  get needed(): readonly string[] {
+    return this.awaited.filter((name) => this.#needed.includes(name))
+  }
+
+  /** Whether the change is a removal whose loss of data an operator has accepted, as far as this node knows. */
+  isForced(change: Change): boolean {
+    return change.type === 'remove' && change.isForced && !this.#notes.has(returnNote(change))
+  }
+
+  /** Notes the members that have returned, and drops obsolete notes. Call it when the member table or a link changes. */
+  update(): void {
+    const { peers, membership } = this.#deps
+    const transitions = membership.table?.transitions
+    if (!transitions) return
+    const forced = transitions.removals.filter(({ isForced, replacement }) => isForced && replacement !== undefined)
+    for (const change of forced) if (peers.reachable(change.name)) this.#addNote(returnNote(change))
+    const relevant = [...forced.map(returnNote), ...[...transitions.removed].map((name) => passNote(transitions, name))]
+    for (const note of this.#notes) if (!relevant.includes(note)) this.#dropNote(note)
+  }
+
+  /** Adopts the notes of these members. Resolves with whether all that keep notes have answered. */
+  async collectNotes(members: readonly string[]): Promise<boolean> {
+    const { peers, advertisedLevel, budgetMs } = this.#deps
+    const asked = members.filter((member) => advertisedLevel(member) >= REMOVED_SYNC_LEVEL)
+    const answers = await Promise.all(
+      asked.map((member) => peers.request(member, { type: 'removal-notes' }, { budgetMs }).catch(reportIfBug)),
+    )
+    const replies = answers.flatMap((answer) => (answer?.reply.type === 'removal-notes' ? [answer.reply] : []))
+    for (const note of replies.flatMap(({ notes }) => notes)) this.#addNote(note)
+    this.update()
+    return replies.length === asked.length
+  }
+
+  /** Call whenever the member table changes, and periodically. */
+  async check(): Promise<void> {
+    const { membership } = this.#deps
+    const before = membership.table?.transitions
+    if (!before || this.awaited.length === 0 || this.#isChecking) return
+    this.#isChecking = true
+    const hasHeardAll = await this.#hearParticipants(before).finally(() => (this.#isChecking = false))
+    const { ring, table } = membership
+    if (!hasHeardAll || !ring || table?.transitions.digest !== before.digest) return
+    const { transitions } = table
+    this.#needed = this.#holdersAmongUnforced(ring, transitions)
+    for (const name of this.awaited) if (!this.#needed.includes(name)) this.#addNote(passNote(transitions, name))
+  }
+
+  /**
+   * An operator who forces a removal accepts the loss of what it shares with the removals that are under way. That does
+   * not extend to a pending replacement which it merely sets off.
+   */
+  #holdersAmongUnforced(ring: Ring, transitions: Transitions): readonly string[] {
+    const { settingsInUse } = this.#deps.buckets
+    const removalsOf = (name: string): readonly MemberRemoval[] =>
+      transitions.removals.filter((one) => one.name === name)
+    const removed = removedRingMembers(transitions)
+    const unforced = removed.filter((name) => !removalsOf(name).some((change) => this.isForced(change)))
+    const amongUnforced = holdersOfOnlyCopies(ring, settingsInUse, unforced)
+    const amongAll = holdersOfOnlyCopies(ring, settingsInUse, removed)
+    return unforced.filter((name) => {
+      const isReplaced = removalsOf(name).every(({ replacement }) => replacement !== undefined)
+      return (isReplaced ? amongAll : amongUnforced).includes(name)
+    })
+  }
+
+  /**
+   * Tells every participant of the removals, and then learns its buckets and notes. Resolves with whether all have
+   * answered.
+   */
+  async #hearParticipants({ participants }: Transitions): Promise<boolean> {
+    const { self, peers, buckets, pushPull } = this.#deps
+    const others = participants.filter((name) => name !== self)
+    if (!others.every((name) => peers.reachable(name))) return false
+    const asked = [...others, ...this.awaited.filter((name) => peers.reachable(name))]
+    await Promise.all(asked.map((member) => pushPull.sync(member, 'members', null)))
+    const [silent, hasAllNotes] = await Promise.all([buckets.exchangeTables(asked), this.collectNotes(others)])
+    return hasAllNotes && !others.some((name) => silent.includes(name))
+  }
+
+  #addNote(note: string): void {
+    if (this.#notes.has(note)) return
+    this.#notes.add(note)
+    const { storage } = this.#deps
+    tryToStore(() => void storage.synced(storage.setCatalog(CATALOG_PREFIX + note, Buffer.alloc(0))).catch(reportIfBug))
+  }
+
+  #dropNote(note: string): void {
+    this.#notes.delete(note)
+    tryToStore(() => this.#deps.storage.setCatalog(CATALOG_PREFIX + note, null))
+  }
+}
+
+function removedRingMembers(transitions: Transitions): readonly string[] {
+  return [...transitions.removed].filter((name) => transitions.isBeingRemoved(name) && transitions.mayPropose(name))
+}
+
+/** A pass holds for one transition, and only until the removal is cancelled. */
+function passNote(transitions: Transitions, name: string): string {
+  return `passed ${name} ${transitions.layouts.length} ${transitions.cancellationsOf(name)}`
+}
+
+function returnNote(change: Change): string {
+  return `returned ${textOf(change)}`
+}

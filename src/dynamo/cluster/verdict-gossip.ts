@@ -1,0 +1,42 @@
+// Spreads the verdicts on old copies (`disk-watermarks.ts`). A member sends all that it has to each peer that links, and
+// to all peers whenever one changes. Verdicts are rare and there is at most one for each member, so that costs little.
+
+import { reportIfBug } from '../../errors.ts'
+import type { Peers } from '../link/peers.ts'
+import type { DiskVerdict } from '../../support/protocol/history-messages.ts'
+import type { DiskHistory } from './disk-history.ts'
+import { DISK_HISTORY_LEVEL, type DiskClaim, type DiskWatermarks } from './disk-watermarks.ts'
+
+export interface VerdictGossipDeps {
+  readonly peers: Peers
+  readonly watermarks: DiskWatermarks
+  readonly history: DiskHistory
+  /** What this process says about its own directory. */
+  readonly ownClaim: DiskClaim
+  readonly advertisedLevel: (member: string) => number
+  readonly budgetMs: number
+}
+
+export class VerdictGossip {
+  readonly #deps: VerdictGossipDeps
+
+  constructor(deps: VerdictGossipDeps) {
+    this.#deps = deps
+  }
+
+  tell(members: readonly string[]): void {
+    const { peers, watermarks, advertisedLevel, budgetMs } = this.#deps
+    const { verdicts } = watermarks
+    if (verdicts.length === 0) return
+    for (const member of members)
+      if (advertisedLevel(member) >= DISK_HISTORY_LEVEL)
+        peers.request(member, { type: 'verdicts', verdicts }, { budgetMs }).catch(reportIfBug)
+  }
+
+  /** A verdict may concern this node, if members that did not know it have admitted it. */
+  receive(verdicts: readonly DiskVerdict[]): void {
+    const { watermarks, history, ownClaim } = this.#deps
+    for (const verdict of verdicts) watermarks.adopt(verdict)
+    if (watermarks.refuses(ownClaim)) history.stopAsOldCopy()
+  }
+}

@@ -1,0 +1,284 @@
+// Pure functions that build the response to a key operation (visible versions, context, receipt or failure) from its
+// plan and the results of its read and write rounds.
+//
+// Invariant: a context never covers a live version that the client was not shown, because the client's next write would
+// drop it.
+
+import {
+  type CausalContext,
+  CONTEXT_TOMBSTONES_MAX,
+  CONTEXT_TOKEN_MAX,
+  contextTokenLength,
+  EMPTY_CONTEXT,
+  tombstonesToCarry,
+} from '../../core/causality/context-token.ts'
+import {
+  type TokenTombstone,
+  tokenTombstonesOf,
+  liveOf,
+  uniteTokenTombstones,
+  writesOf,
+} from '../../core/causality/attempts.ts'
+import { formatDot } from '../../core/causality/dot.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
+import { isReferenced } from '../../core/causality/value-ref.ts'
+import type { Version } from '../../core/causality/version.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
+import { entityTag } from '../../core/causality/key-state-digest.ts'
+import { hasRemovals } from '../../core/data-types/data-type.ts'
+import { hash64, hexOf } from '../../core/hash64.ts'
+import { writeGuarantee } from '../../core/quorum/guarantee.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
+import type { RefusalReason } from '../../support/protocol/messages.ts'
+import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
+import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
+import type { ReadResult } from './reading.ts'
+import type { WriteRoundResult } from './write-round.ts'
+
+export function shown(result: ReadResult): readonly Version[] {
+  return liveOf(result.keyState.versions, result.asOfMs)
+}
+
+/** Whether a version that the client would be shown holds only a reference to its value on disk. */
+export function isValueLost(result: ReadResult): boolean {
+  return result.keyState.versions.some(isReferenced) && shown(result).some(isReferenced)
+}
+
+/**
+ * Computes `Found.aliases`. Returns undefined in the common case that no stored version is hidden as a duplicate
+ * attempt.
+ */
+export function aliasesOf(versions: readonly Version[], held: readonly Version[]): Found['aliases'] {
+  if (held.length < 2 || held.length === versions.length) return undefined
+  const names = writesOf(held).flatMap(({ write, attempts }) =>
+    attempts.slice(1).map(({ dot }) => [formatDot(dot), formatDot(write.dot)] as const),
+  )
+  return names.length > 0 ? new Map(names) : undefined
+}
+
+/** The answer to a GET. Its context is the union of the client's context, `given`, and the result of this read. */
+export function answerOf(plan: KeyPlan, found: ReadResult, given?: CausalContext): Found | NotFound {
+  const held = found.keyState.versions
+  const receipt = readReceipt(plan, found)
+  const versions = shown(found)
+  const context = contextOf(found.keyState, given)
+  if (versions.length === 0)
+    return {
+      type: 'not-found',
+      context: context.seen.isEmpty ? null : context,
+      receipt,
+      ...expiredVersionIn(plan, held),
+    }
+  const etag = shownTag(versions, held)
+  const answer: Found = { type: 'found', versions, context, etag, aliases: aliasesOf(versions, held), receipt }
+  if (held.length === versions.length || !held.some(hasRemovals)) return answer
+  return { ...answer, removals: { versions: held, asOfMs: found.asOfMs } }
+}
+
+/** Like `answerOf`, for a caller that ignores contexts. */
+export function valuesOf(plan: KeyPlan, found: ReadResult): Found | NotFound {
+  const receipt = readReceipt(plan, found)
+  const versions = shown(found)
+  if (versions.length === 0) return { type: 'not-found', context: null, receipt }
+  return { type: 'found', versions, context: EMPTY_CONTEXT, etag: '', aliases: undefined, receipt }
+}
+
+/** The ETag of the shown versions. For a counter, set or map it also covers removals in hidden versions. */
+export function shownTag(versions: readonly Version[], held: readonly Version[]): string {
+  if (held.length === versions.length) return entityTag(versions)
+  const removing = held.filter((version) => hasRemovals(version) && !versions.includes(version))
+  return removing.length === 0 ? entityTag(versions) : hexOf(hash64(`${entityTag(versions)} ${entityTag(removing)}`))
+}
+
+function expiredVersionIn(
+  { settings }: KeyPlan,
+  [version]: readonly Version[],
+): { readonly expiredVersion: Version } | null {
+  return settings.eviction && version !== undefined && version.expiresAtMs !== null ? { expiredVersion: version } : null
+}
+
+/** The union of what the key state has seen and the client's earlier context. */
+export function contextOf(keyState: KeyState, before: CausalContext = EMPTY_CONTEXT): CausalContext {
+  let greatest = before.timestamp
+  for (const { timestamp } of keyState.versions) if (timestamp > greatest) greatest = timestamp
+  const dead = uniteTokenTombstones(keyState.tokenTombstones, before.tokenTombstones)
+  let seen = before.seen.isEmpty ? keyState.seen : keyState.seen.union(before.seen)
+  // A stripped record no longer names the PUT of a touched value. A DELETE needs that dot to cover later touches.
+  for (const { touch } of keyState.versions) if (touch) seen = seen.union(DotSet.of(touch.origin))
+  return { seen, timestamp: greatest, tokenTombstones: tokenTombstonesWith(dead, keyState.versions, greatest) }
+}
+
+/** Adds to `dead` the token tombstones that `versions` will leave once they are superseded. */
+function tokenTombstonesWith(
+  dead: readonly TokenTombstone[],
+  versions: readonly Version[],
+  timestamp: HybridTime,
+): readonly TokenTombstone[] {
+  const seen = tokenTombstonesOf(versions, true)
+  return uniteTokenTombstones(tombstonesToCarry(dead, timestamp, CONTEXT_TOMBSTONES_MAX - seen.length), seen)
+}
+
+/**
+ * The context returned by a write: the request's context plus the new dot. A replica's context is added only if the
+ * replica holds exactly this version. Otherwise the context would cover siblings that the client never saw, and its
+ * next write would drop them.
+ */
+export function answerContext(
+  context: CausalContext,
+  version: Version,
+  result: WriteRoundResult | null,
+): CausalContext {
+  const seen = context.seen.clone()
+  seen.add(version.dot)
+  for (const answer of result?.written ?? []) if (answer.context) seen.addAll(answer.context)
+  const timestamp = Math.max(context.timestamp, version.timestamp)
+  return { seen, timestamp, tokenTombstones: tokenTombstonesWith(context.tokenTombstones, [version], timestamp) }
+}
+
+// An interval and its actor take at most 26 bytes, so this many, plus one more dot, always fit in a context token.
+const SMALL_INTERVALS = 100
+
+/**
+ * Cheap check that the context fits in a token, even with one more version. Token tombstones that do not fit are
+ * omitted.
+ */
+export function isSmall(context: CausalContext): boolean {
+  return context.seen.intervalCount <= SMALL_INTERVALS
+}
+
+export function fits(context: CausalContext): boolean {
+  return isSmall(context) || contextTokenLength(context) <= CONTEXT_TOKEN_MAX
+}
+
+/**
+ * Evaluates a precondition against the result of a read (RFC 9110 §13.1). `held` includes duplicate attempts, because
+ * the client may have received the ETag of any attempt of a write.
+ */
+export function preconditionFails(
+  precondition: Precondition | undefined,
+  versions: readonly Version[],
+  held: readonly Version[],
+): boolean {
+  if (!precondition) return false
+  if (precondition.type === 'none') return versions.length > 0
+  if (precondition.etags === '*') return versions.length === 0
+  if (versions.length === 0) return true
+  const [shown, duplicates] = [entityTag(versions), aliasesOf(versions, held)]
+  // A node of feature level 1 returns `shown` as the ETag, which ignores removals, so accept both forms.
+  const whole = shownTag(versions, held)
+  return !precondition.etags.some((etag) => etag === shown || etag === whole || duplicates?.get(etag) === shown)
+}
+
+export function emptyResult(plan: KeyPlan, required: number): { readonly receipt: Receipt } {
+  return { receipt: receiptOf(plan, required, { replied: 0, hinted: 0, durable: 0, guarantee: 'eventual' }) }
+}
+
+export function readReceipt(plan: KeyPlan, result: ReadResult): Receipt {
+  return receiptOf(plan, plan.r, {
+    replied: result.replied,
+    hinted: result.hinted,
+    durable: 0,
+    guarantee: result.guarantee,
+  })
+}
+
+export function writeReceipt(plan: KeyPlan, { verdict, tally, doubted = [] }: WriteRoundResult): Receipt {
+  const { counts } = verdict
+  const facts = {
+    n: plan.n,
+    requestW: plan.w,
+    bucketR: plan.bucketR,
+    bucketW: plan.earlierW === undefined ? plan.bucketW : effectiveQuorum(plan.earlierW, plan.n),
+    primariesHolding: doubted.length === 0 ? counts.primaries : holdersAmong(plan.primaries, tally, doubted),
+    fallbackCount: counts.fallbackCount,
+  }
+  const isStrictInOtherLayout = isStrictAmong(plan.others, tally, doubted)
+  const claimed = verdict.state === 'met' ? writeGuarantee(facts) : 'eventual'
+  const guarantee = claimed === 'strict' && !isStrictInOtherLayout ? 'eventual' : claimed
+  // A strict receipt counts only primary replicas, even if a fallback also stored a hint.
+  if (guarantee === 'strict')
+    return receiptOf(plan, plan.w, {
+      replied: counts.primaries,
+      hinted: 0,
+      durable: counts.durablePrimaries,
+      guarantee,
+    })
+  return receiptOf(plan, plan.w, { replied: counts.replied, hinted: counts.hinted, durable: counts.durable, guarantee })
+}
+
+/**
+ * During a membership change, the write must also be strict among the other ring layout's primaries, which may serve
+ * reads.
+ */
+function isStrictAmong(
+  others: OtherPrimaries | null,
+  tally: WriteRoundResult['tally'],
+  doubted: readonly string[],
+): boolean {
+  if (others === null) return true
+  const { primaries, w: requestW, bucketR, bucketW } = others
+  const held = holdersAmong(primaries, tally, doubted)
+  return (
+    writeGuarantee({ n: primaries.length, requestW, bucketR, bucketW, primariesHolding: held, fallbackCount: 0 }) ===
+    'strict'
+  )
+}
+
+function holdersAmong(
+  primaries: readonly string[],
+  { replicas }: WriteRoundResult['tally'],
+  doubted: readonly string[],
+): number {
+  return replicas.filter(
+    ({ replica, state }) => state === 'acknowledged' && primaries.includes(replica) && !doubted.includes(replica),
+  ).length
+}
+
+/** Returns the receipt with a guarantee of `eventual` in place of `strict`. */
+export function notStrict(receipt: Receipt): Receipt {
+  return receipt.guarantee === 'strict' ? { ...receipt, guarantee: 'eventual' } : receipt
+}
+
+/** Whether the write failed only because primaries or fallbacks are full. The client sees both as `storage-full`. */
+function isOutOfSpaceFailure(
+  { replicas, closed }: WriteRoundResult['tally'],
+  reasons: readonly RefusalReason[],
+): boolean {
+  const isSpace = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
+  // Before its deadline, a write is lost only if the outstanding answers cannot save it.
+  const isAnyLate = replicas.some(({ state }) => state === 'failed' || (state === 'in-flight' && closed))
+  return isSpace && !isAnyLate && reasons.includes('storage-full')
+}
+
+export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
+  const { verdict, tally, notAsked } = result
+  if (verdict.state === 'lost' && isOutOfSpaceFailure(tally, verdict.reasons))
+    return { type: 'storage-full', outcome: verdict.outcome, ...diagnostics }
+  if (verdict.state === 'lost' && verdict.outcome === 'not-applied') {
+    switch (verdict.reason) {
+      case 'too-many-siblings':
+      case 'idempotency-mismatch':
+      case 'clock-ahead':
+      case 'lease-lost':
+        return { type: verdict.reason, ...diagnostics }
+      default:
+    }
+  }
+  return {
+    type: 'quorum-not-met',
+    operation: 'write',
+    required: plan.w,
+    acknowledged: verdict.counts.acknowledged,
+    replicas: tally.replicas.map((entry) => ({
+      node: entry.replica,
+      answer: notAsked.has(entry.replica)
+        ? 'not-asked'
+        : entry.state === 'refused'
+          ? `refused:${entry.reason}`
+          : entry.state,
+    })),
+    outcome: verdict.state === 'lost' ? verdict.outcome : 'unknown',
+    ...diagnostics,
+  }
+}

@@ -1,0 +1,66 @@
+// State shared by operations that start together: one snapshot of the cluster view and the clocks, and a fan-out.
+
+import type { ClusterView, SettingsInForce } from '../../core/membership/cluster-view.ts'
+import { FanOut } from './fan-out.ts'
+import type { Failure, KeyOptions } from './operations.ts'
+import { type KeyPlan, planAgain, planIn, type StartDeps } from './plan.ts'
+
+export interface RequestBatchDeps extends StartDeps {
+  readonly hedgeMs: number
+}
+
+const SAME_TIME_MS = 2
+
+/** All operations of a batch are on one bucket, and must start synchronously, before anything is awaited. */
+export class RequestBatch {
+  /** In monotonic time. */
+  readonly startedAt: number
+  readonly wallMs: number
+  readonly view: ClusterView | null
+  readonly #deps: RequestBatchDeps
+  readonly #notServing: string | null
+  #inForce: SettingsInForce | undefined
+  #fanOut: FanOut | null = null
+  #following: FanOut | null = null
+  #followingAt = -Infinity
+
+  constructor(deps: RequestBatchDeps) {
+    this.#deps = deps
+    this.#notServing = deps.notServing()
+    this.startedAt = deps.clock.monotonic()
+    this.wallMs = deps.clock.now()
+    this.view = deps.clusterView()
+  }
+
+  /**
+   * Every plan has the settings of the first. A fast path that hands over plans again, and must get the replicas that it
+   * has asked, even if the bucket has been created with another `n` meanwhile.
+   */
+  plan(options: KeyOptions): KeyPlan | Failure {
+    const current = this.view?.settingsOf(options.bucket)
+    const first = (this.#inForce ??= current)
+    const view = this.view && first && first !== current ? { ...this.view, settingsOf: () => first } : this.view
+    return planIn(view, this.#notServing, options, this.startedAt)
+  }
+
+  /** Whether the members, the ring and the bucket's settings are unchanged since this batch made `plan`. */
+  isCurrent(plan: KeyPlan): boolean {
+    return this.#deps.clusterView() === this.view && planAgain(plan, this.view) === plan
+  }
+
+  /** Consecutive operations with the same deadline get the same fan-out. */
+  fanOutOf({ deadlineAt }: KeyPlan): FanOut {
+    const { clock, hedgeMs } = this.#deps
+    if (this.#fanOut?.deadlineAt !== deadlineAt) this.#fanOut = new FanOut(clock, deadlineAt, hedgeMs, this.startedAt)
+    return this.#fanOut
+  }
+
+  /** The fan-out for an operation's second round. Rounds that start at about the same time share one. */
+  fanOutAfter({ deadlineAt }: KeyPlan): FanOut {
+    const { clock, hedgeMs } = this.#deps
+    const now = clock.monotonic()
+    if (this.#following?.deadlineAt === deadlineAt && now - this.#followingAt < SAME_TIME_MS) return this.#following
+    this.#followingAt = now
+    return (this.#following = new FanOut(clock, deadlineAt, hedgeMs, now))
+  }
+}

@@ -1,0 +1,156 @@
+// The coordinator's entry point. It binds a request to a generation of its bucket (core/bucket-generation.ts), so the
+// rest of the coordinator sees only the stored name, and only contexts of that generation.
+//
+// No node serves a bucket while its settings are being finalized. That takes a few round trips, so a request waits for
+// it, within its timeout, instead of failing.
+//
+// Invariants: a request is retried only if it was certainly not applied, and a write stays in the generation in which
+// it arrived.
+
+import { storedNameOf } from '../../core/bucket-generation.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import {
+  type Call,
+  type Method,
+  type OptionsOf,
+  type OutcomeOf,
+  type Run,
+  singleAt,
+  singlesOf,
+  sizeOf,
+} from './calls.ts'
+import type { Failure, KeyOptions, RetryOptions } from './operations.ts'
+
+const PAUSE_MS = 10
+
+export interface FinalizingDeps {
+  readonly clock: Clock
+  /** Whether the bucket's settings are final, as far as this node knows. */
+  readonly isFinalized: (bucket: string) => boolean
+  readonly generationOf: (bucket: string) => number
+  /** Reports a change in the number of calls that have not ended. */
+  readonly onInFlight: (change: number) => void
+}
+
+interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryOptions {
+  readonly context?: CausalContext | 'latest'
+}
+
+type Outcome = OutcomeOf<Method>
+
+/**
+ * Runs calls in their bucket's generation, and retries each with its remaining time while it fails because the bucket
+ * is not finalized.
+ */
+export function onceFinalized(deps: FinalizingDeps, run: Run): Run {
+  return (calls) => {
+    const bucket = calls[0]?.options.bucket ?? ''
+    const entry = { deps, run, bucket, arrivedAt: deps.clock.monotonic(), generation: deps.generationOf(bucket) }
+    for (const call of calls) deps.onInFlight(sizeOf(call))
+    if (deps.isFinalized(bucket)) run(calls.map((call) => new BoundCall(entry, call)))
+    else for (const call of calls.flatMap(singlesOf)) new BoundCall(entry, call).runOnceFinalized()
+  }
+}
+
+/** State shared by the calls of one batch. */
+interface Entry {
+  readonly deps: FinalizingDeps
+  readonly run: Run
+  readonly bucket: string
+  readonly arrivedAt: number
+  readonly generation: number
+}
+
+class BoundCall implements Call {
+  readonly method: Method
+  options: OptionsOf<Method>
+  readonly items: Call['items']
+  readonly #entry: Entry
+  readonly #call: Call
+  #generation: number
+  /** Retries back off if only other nodes know of the finalization, because each refused write abandons a dot. */
+  #pauseMs = PAUSE_MS
+
+  constructor(entry: Entry, call: Call) {
+    this.method = call.method
+    this.items = call.items
+    this.#entry = entry
+    this.#call = call
+    this.#generation = entry.generation
+    this.options = this.#bind(call.options)
+  }
+
+  #bind(given: OptionsOf<Method> & BucketOptions): OptionsOf<Method> {
+    const options = given.idempotencyKey === undefined ? given : { arrivedAt: this.#entry.arrivedAt, ...given }
+    return inGeneration(options, this.#generation)
+  }
+
+  get #leftMs(): number {
+    const { deps, arrivedAt } = this.#entry
+    return arrivedAt + this.#call.options.timeoutMs - deps.clock.monotonic()
+  }
+
+  get #isRead(): boolean {
+    return this.method === 'get' || this.method === 'leaseRead' || this.method === 'list'
+  }
+
+  runOnceFinalized(): void {
+    const { deps, run, bucket } = this.#entry
+    const timeoutMs = this.#leftMs
+    if (!deps.isFinalized(bucket) && timeoutMs > PAUSE_MS)
+      return void deps.clock.after(PAUSE_MS, () => this.runOnceFinalized())
+    if (this.#isRead) this.#generation = deps.generationOf(bucket)
+    this.options = this.#bind({ ...this.#call.options, timeoutMs })
+    run([this])
+  }
+
+  resolve(outcome: Outcome, at: number = 0): void {
+    const { deps } = this.#entry
+    if (isUnanswered(outcome) && this.#isRepeated(outcome) && this.#pauseMs < this.#leftMs) {
+      if (this.items) return new BoundCall(this.#entry, singleAt(this.#call, at)).resolve(outcome)
+      deps.clock.after(this.#pauseMs, () => this.runOnceFinalized())
+      this.#pauseMs *= 2
+      return
+    }
+    deps.onInFlight(-1)
+    this.#call.resolve(fromGeneration(outcome, this.#generation), at)
+  }
+
+  reject(error: unknown, at?: number): void {
+    this.#entry.deps.onInFlight(-1)
+    this.#call.reject(error, at)
+  }
+
+  /** A read that has failed because the bucket was deleted meanwhile is repeated in the next generation. */
+  #isRepeated(outcome: Outcome): boolean {
+    const { deps, bucket } = this.#entry
+    return deps.generationOf(bucket) === this.#generation ? isNotFinalized(outcome) : this.#isRead
+  }
+}
+
+/**
+ * A context of another generation counts as empty. It must not be used: it may claim the dots of retired actors, and
+ * dots and timestamps that no replica of this generation will ever see.
+ */
+function inGeneration<Options extends BucketOptions>(options: Options, generation: number): Options {
+  const { bucket, context } = options
+  const isForeign = typeof context === 'object' && (context.generation ?? 0) !== generation
+  if (generation === 0 && !isForeign) return options
+  return { ...options, bucket: storedNameOf(bucket, generation), ...(isForeign && { context: EMPTY_CONTEXT }) }
+}
+
+function fromGeneration(outcome: Outcome, generation: number): Outcome {
+  if (generation === 0 || !('context' in outcome) || !outcome.context) return outcome
+  return { ...outcome, context: { ...outcome.context, generation } }
+}
+
+function isUnanswered({ type }: Outcome): boolean {
+  return type === 'quorum-not-met' || type === 'context-not-reached'
+}
+
+function isNotFinalized(outcome: unknown): boolean {
+  const failure = outcome as Partial<Extract<Failure, { readonly type: 'quorum-not-met' }>>
+  if (failure.type !== 'quorum-not-met' || failure.outcome !== 'not-applied') return false
+  return failure.replicas?.some(({ answer }) => answer === 'refused:stale-settings') === true
+}

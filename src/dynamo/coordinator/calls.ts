@@ -1,0 +1,63 @@
+// The form in which front ends pass operations to the coordinator: in batches, with a callback for each outcome. A
+// promise per batch would make every operation wait for the slowest, and a promise per operation in every layer would
+// cost more than the operation itself.
+
+import { type Item, type Receiver, receiverAt, withItem } from '../../core/receiver.ts'
+import type { Operations } from './operations.ts'
+
+export type Method = keyof Operations
+export type OptionsOf<M extends Method> = Parameters<Operations[M]>[0]
+export type OutcomeOf<M extends Method> = Awaited<ReturnType<Operations[M]>>
+
+export interface Call<M extends Method = Method> extends Receiver<OutcomeOf<M>> {
+  readonly method: M
+  readonly options: OptionsOf<M>
+  /** For `get` and `put`: the call stands for one operation per item, whose fields replace those of the options. */
+  readonly items?: readonly Item[] | undefined
+}
+
+export function optionsAt<M extends Method>({ options, items }: Call<M>, at: number): OptionsOf<M> {
+  return items === undefined ? options : withItem(options, items[at] as Item)
+}
+
+/** Splits a call into one call per item. */
+export function singlesOf(call: Call): Call[] {
+  return call.items?.map((_, at) => singleAt(call, at)) ?? [call]
+}
+
+export function singleAt(call: Call, at: number): Call {
+  return { method: call.method, options: optionsAt(call, at), ...receiverAt(call, at) }
+}
+
+export function sizeOf({ items }: Pick<Call, 'items'>): number {
+  return items?.length ?? 1
+}
+
+/** Starts calls to one bucket, in order. It does not throw. */
+export type Run = (calls: readonly Call[]) => void
+
+/** Each method of `Operations` calls `run` with a batch of one call. */
+export interface Coordinator extends Operations {
+  readonly run: Run
+}
+
+export function coordinatorOf(run: Run): Coordinator {
+  const alone =
+    <M extends Method>(method: M) =>
+    (options: OptionsOf<M>): Promise<OutcomeOf<M>> =>
+      new Promise((resolve, reject) => run([{ method, options, resolve, reject } as Call]))
+  return {
+    run,
+    get: alone('get'),
+    put: alone('put'),
+    delete: alone('delete'),
+    touch: alone('touch'),
+    increment: alone('increment'),
+    execute: alone('execute'),
+    transact: alone('transact'),
+    leaseRead: alone('leaseRead'),
+    renewLease: alone('renewLease'),
+    update: alone('update'),
+    list: alone('list'),
+  }
+}

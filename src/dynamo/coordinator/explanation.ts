@@ -1,0 +1,36 @@
+// Records each replica's answer and latency for `?explain=1`.
+
+import { formatDot } from '../../core/causality/dot.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { ExplainEntry } from './operations.ts'
+
+export class Explanation {
+  readonly #clock: Clock
+  readonly #entries: ExplainEntry[] = []
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** `fallbackFor` names the primary replica that a fallback acts for. It is null when `node` is a primary. */
+  note(
+    node: string,
+    fallbackFor: string | null,
+    answer: string,
+    startedAt: number,
+    keyState: KeyState | null = null,
+  ): void {
+    this.#entries.push({
+      node,
+      role: fallbackFor === null ? 'home' : 'fallback',
+      answer,
+      versions: keyState ? keyState.versions.map((version) => formatDot(version.dot)) : [],
+      elapsedMs: Math.round((this.#clock.monotonic() - startedAt) * 100) / 100,
+    })
+  }
+
+  get entries(): readonly ExplainEntry[] {
+    return this.#entries
+  }
+}

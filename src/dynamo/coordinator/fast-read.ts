@@ -1,0 +1,190 @@
+// The fast path of a read (`fast-path.ts`). It reads the local copy and asks as many other primaries as the quorum
+// needs. It succeeds if they all hold the same versions, none has expired, and the cluster has not changed.
+// `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
+
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'
+import { sameVersions } from '../../core/causality/key-state-digest.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import type { LocalRead } from '../replica/replica.ts'
+import type { Reader } from '../replica/replica-service.ts'
+import type { RequestBatch } from './batch.ts'
+import { type Call, sizeOf } from './calls.ts'
+import type { Item } from '../../core/receiver.ts'
+import type { FanOut } from './fan-out.ts'
+import { type RequestsInFlight, type FastPath, FastOperation } from './fast-path.ts'
+import type { KeyPlan } from './plan.ts'
+import { asksAll, slowLast } from './read-targets.ts'
+import type { ReadingDeps } from './reading.ts'
+import { repairIfBehind } from './write-back.ts'
+import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
+import type { Queued } from './replica-batches.ts'
+
+export interface ReadRules {
+  /** The number of replicas that must agree. */
+  readonly quorum: number
+  /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
+  readonly ofVotes: boolean
+  onStart?(at: number): void
+  /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
+  conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
+  inFull(at: number, inFlight: RequestsInFlight<ReadAnswer>): void
+}
+
+/** State shared by the reads of one call. `plan` is the plan of an arbitrary one of its keys. */
+export class ReadFastPath implements FastPath<Item> {
+  readonly deps: ReadingDeps
+  readonly batch: RequestBatch
+  readonly plan: KeyPlan
+  readonly rules: ReadRules
+  /** How many replicas each read asks. */
+  readonly width: number
+  /** Whether key states must include `seen`. Contexts, read repair and the digest of an unbatched read need it. */
+  readonly withSeen: boolean
+  readonly #local: Reader | null
+
+  constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: Call<'get' | 'put'>, rules: ReadRules) {
+    const { ofVotes, quorum } = rules
+    this.deps = deps
+    this.batch = batch
+    this.plan = plan
+    this.rules = rules
+    this.width = !ofVotes && asksAll(deps, plan) ? plan.n : quorum
+    this.withSeen = !ofVotes && (this.width > quorum || sizeOf(call) === 1 || call.options.ignoresContext !== true)
+    this.#local = deps.replicas.localReader(plan.name.bucket, {
+      ofVotes,
+      withSeen: this.withSeen,
+      copies: true,
+      loadBytesLeft: Infinity,
+    })
+  }
+
+  tryStart({ key }: Item, at: number): boolean {
+    const { ring, self, settings, name: any } = this.plan
+    const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
+    const { readers, others } = ring.quorumsOf(name.partition)
+    if (others !== null || this.#local === null) return false
+    const own = readers.includes(self) ? this.#local(name, null) : undefined
+    if (own === null || own === true) return false
+    this.rules.onStart?.(at)
+    this.batch.fanOutOf(this.plan).run(new FastRead(this, name, readers, at, own))
+    return true
+  }
+}
+
+/** One object is both the request and its expectation: each extra object that awaits a reply costs a cache miss. */
+class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer> {
+  keyState: KeyState | null
+  digest: string | null = null
+  readonly expect: Expectation | null
+  /** The local copy while its values are loaded from disk. */
+  readonly #loading: Promise<LocalRead | null> | null
+  readonly #fastPath: ReadFastPath
+  #agreeing: number
+  #hasConcluded = false
+  #latestTime = 0
+
+  /** `own` is undefined if this node is not a primary. */
+  constructor(
+    fastPath: ReadFastPath,
+    name: KeyName,
+    primaries: readonly string[],
+    at: number,
+    own?: LocalRead | Promise<LocalRead | null>,
+  ) {
+    super(name, primaries, at)
+    this.#fastPath = fastPath
+    this.#loading = own instanceof Promise ? own : null
+    this.keyState = own instanceof Promise ? null : (own?.keyState ?? null)
+    this.expect = own === undefined ? null : this
+    this.#agreeing = own === undefined ? 0 : 1
+  }
+
+  get question(): ReplicaRead {
+    return this
+  }
+
+  get batch(): RequestBatch {
+    return this.#fastPath.batch
+  }
+
+  get deadlineAt(): number {
+    return this.#fastPath.plan.deadlineAt
+  }
+
+  get trace(): string | null {
+    return this.#fastPath.plan.options.trace ?? null
+  }
+
+  begin(fanOut: FanOut): void {
+    this.fanOut = fanOut
+    if (this.#loading === null) return this.#askOthers()
+    void this.#loading.then((own) => {
+      this.keyState = own?.keyState ?? null
+      if (own === null) this.#handOver()
+      else if (this.fanOut !== null) this.#askOthers()
+    })
+  }
+
+  #askOthers(): void {
+    const { deps, width, rules, plan } = this.#fastPath
+    const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
+    const { slow } = deps.replicas
+    let asked = this.#agreeing
+    if (asked < width && preferred !== undefined && this.primaries.includes(preferred) && !slow.has(preferred))
+      asked += this.#ask(preferred)
+    for (const member of slowLast(this.primaries, slow))
+      if (asked < width && member !== plan.self && !this.hasAsked(member)) asked += this.#ask(member)
+    if (asked < rules.quorum) this.#handOver()
+    else if (this.#agreeing >= rules.quorum) this.#conclude()
+  }
+
+  #ask(member: string): number {
+    const { deps, rules } = this.#fastPath
+    if (!deps.replicas.queueRead(member, this, rules.ofVotes)) return 0
+    this.noteAsked(member)
+    return 1
+  }
+
+  protected take(reply: ReadAnswer, member: string): void {
+    const { deps, plan, rules, withSeen } = this.#fastPath
+    const held = this.keyState ?? EMPTY_KEY_STATE
+    if (reply.type !== 'answered' || reply.bootstrapping) return this.#handOver()
+    if (this.#hasConcluded) return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
+    if (this.fanOut === null) return
+    const theirs = reply.keyState ?? EMPTY_KEY_STATE
+    if (reply.resyncing || (this.#agreeing > 0 && !reply.same && !sameVersions(theirs, held))) return this.#handOver()
+    if (this.#agreeing === 0 && theirs.tokenTombstones.length === 0) this.keyState = theirs
+    else if (!reply.same && reply.keyState && (withSeen || this.#agreeing === 0))
+      this.keyState = mergeKeyStates(held, theirs, policyOf(plan.settings).rule)
+    if (reply.time > this.#latestTime) this.#latestTime = reply.time
+    if (!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)) this.#handOver()
+    else if (++this.#agreeing >= rules.quorum) this.#conclude()
+  }
+
+  #conclude(): void {
+    const { deps, batch, plan, rules } = this.#fastPath
+    if (this.fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
+    const keyState = this.keyState ?? EMPTY_KEY_STATE
+    const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
+    if (!rules.conclude(this.at, keyState, nowMs, Math.max(nowMs, msFromHybrid(this.#latestTime))))
+      return this.#handOver()
+    this.#hasConcluded = true
+    this.end()
+  }
+
+  onTime(): void {
+    this.#handOver()
+  }
+
+  #handOver(): void {
+    if (this.fanOut === null) return
+    this.end()
+    this.#fastPath.rules.inFull(this.at, this)
+  }
+}
+
+function mayExpire({ expiresAtMs }: KeyState['versions'][number]): boolean {
+  return expiresAtMs !== null
+}

@@ -1,0 +1,228 @@
+// Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
+// and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
+
+import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../core/causality/attempts.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
+import { sameDot } from '../../core/causality/dot.ts'
+import { type HybridTime, msFromHybrid, timestampAfter } from '../../core/causality/hybrid-clock.ts'
+import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../../core/causality/version.ts'
+import { holds, type KeyState, writeKeyState } from '../../core/causality/key-state.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import { answerContext, fits, isSmall } from './answers.ts'
+import type { Eventually } from '../../core/receiver.ts'
+import type { RequestsInFlight } from './fast-path.ts'
+import { defaultLifetimeMs, type KeyPlan } from './plan.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
+import type { ReadResult } from './reading.ts'
+import type { WriteAnswer } from './replica-answers.ts'
+import {
+  checkOrder,
+  followFutureContext,
+  isInFuture,
+  isProvenLatest,
+  latestKnown,
+  replicateIfInFuture,
+  type TimestampDeps,
+} from './timestamps.ts'
+import { type Attempt, type Started, unknown, write, type QuorumWriteResult } from './writing.ts'
+
+export interface VersionDraft {
+  /** Null for a tombstone. */
+  readonly content: Content | null
+  readonly context: CausalContext
+  readonly token: AttemptToken | null
+  /** When the request arrived. This time orders the write, however long its preliminary read took. */
+  readonly arrivedAt: HybridTime
+  /** Null: the version never expires. */
+  readonly lifetimeMs: number | null
+  /** The read that preceded the write, if there was one. */
+  readonly read: ReadResult | null
+}
+
+export interface WrittenVersion extends QuorumWriteResult {
+  /** The last attempt that was sent, and the context that it was written under. */
+  readonly attempt: Attempt
+  readonly context: CausalContext
+  /**
+   * The write must not be reported as strict, whichever replicas acknowledged it: it may have lost to an earlier strict
+   * write, or may not supersede every version that it should.
+   */
+  readonly isUnproven: boolean
+}
+
+/** The last instant that a `Date` can represent. */
+const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
+/** A write that took longer than this is reissued only if it lost to a timestamp in the future. */
+const REISSUE_MS_MAX = 1000
+
+export async function writeNewVersion(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  draft: VersionDraft,
+): Promise<WrittenVersion | 'context-too-large'> {
+  const { plan } = started
+  const { read } = draft
+  let { context } = draft
+  if (policyOf(plan.settings).ordersByTimestamp && read) context = following(context, latestKnown(read))
+  const isFuture = isInFuture(deps, latestTimestampIn(context))
+  const prepared = isFuture ? await followFutureContext(deps, reach, plan, context) : null
+  if (prepared) context = prepared.context
+  const attempt = allocate(deps, plan.name.partition, draft, context, prepared?.predecessor)
+  if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
+    deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
+    return 'context-too-large'
+  }
+  const sentAt = deps.clock.monotonic()
+  const { result, effectivePlan, hadLiveValue } = await write(deps, reach, started, attempt)
+  const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
+  const first = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
+  // No order check is needed after a strict read: it saw every earlier strict write, and the timestamp is above them.
+  return read?.guarantee === 'strict' && !isFuture ? first : inOrder(deps, reach, started, draft, first, sentAt)
+}
+
+/** Continues a write that began on the fast path (`fast-write.ts`) and needed no read or preparation. */
+export async function writeAllocated(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  draft: VersionDraft,
+  attempt: Attempt,
+  inFlight: RequestsInFlight<WriteAnswer>,
+): Promise<WrittenVersion> {
+  const written = await write(deps, reach, started, attempt, inFlight)
+  const first = { ...written, attempt, context: draft.context, isUnproven: false }
+  return inOrder(deps, reach, started, draft, first, inFlight.batch.startedAt)
+}
+
+export function needsPreparing(deps: TimestampDeps, context: CausalContext): boolean {
+  return context !== EMPTY_CONTEXT && (!isSmall(context) || isInFuture(deps, latestTimestampIn(context)))
+}
+
+/** Null if the version never expires. */
+export function lifetimeOf(
+  { random }: TimestampDeps,
+  settings: KeyPlan['settings'],
+  ttlMs: number | null | undefined,
+  expiresAtMs: number | undefined,
+  arrivedAt: HybridTime,
+): number | null {
+  if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
+  return ttlMs === undefined ? defaultLifetimeMs(settings, random) : ttlMs
+}
+
+/** In `lww`, makes sure that the write has not lost to an earlier one. */
+function inOrder(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  draft: VersionDraft,
+  first: WrittenVersion,
+  sentAt: number,
+): Eventually<WrittenVersion> {
+  const { result, effectivePlan } = first
+  const isLww = policyOf(started.plan.settings).ordersByTimestamp
+  if (!isLww || result.verdict.state === 'lost' || isProvenLatest(effectivePlan, result)) return first
+  return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, first, sentAt)
+}
+
+/**
+ * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, an attempt that is no longer the latest
+ * version may have been overwritten, or may have lost to an earlier write without being reissued. No replica knows
+ * which.
+ */
+export async function writeAgain(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  attempt: Attempt,
+  context: CausalContext,
+): Promise<WrittenVersion> {
+  const again = await write(deps, reach, started, attempt)
+  const isLatest =
+    holds(attempt.keyState.versions, attempt.version.dot) && isProvenLatest(again.effectivePlan, again.result)
+  return { ...again, attempt, context, isUnproven: policyOf(started.plan.settings).ordersByTimestamp && !isLatest }
+}
+
+async function reissueIfLost(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  draft: VersionDraft,
+  first: WrittenVersion,
+  sentAt: number,
+): Promise<WrittenVersion> {
+  const { plan } = started
+  const { version, keyState: sent } = first.attempt
+  const known = await checkOrder(deps, plan, first.result)
+  const { keyState, isConclusive } = known
+  const isUnproven = first.isUnproven || !isConclusive
+  const isRejected =
+    known.evictedUpTo >= version.timestamp || first.result.written.some(({ refused }) => refused.length > 0)
+  if (!isRejected && keyState.versions.every((other) => compareByTimestamp(other, version) <= 0))
+    return { ...first, isUnproven }
+  // Another attempt may have been acknowledged, and later writes may have followed it, so this one is not reissued.
+  if (hasOtherAttempt(keyState, version)) {
+    const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
+    if (winner === undefined) return { ...first, isUnproven: true }
+    // The winning attempt may be on a single replica, so replicate it to a quorum.
+    const again = await writeAgain(deps, reach, started, { version: winner, keyState, intent: 'repair' }, first.context)
+    return { ...again, hadLiveValue: first.hadLiveValue }
+  }
+  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
+  // During a delay, this write or its retry may have been read and overwritten. Reissuing it would apply it twice.
+  const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
+  if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
+  // The second attempt supersedes the first, wherever that was stored.
+  const context = following({ ...first.context, seen: sent.seen }, Math.max(version.timestamp, latestKnown(known)))
+  const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
+  const { result, effectivePlan } = await write(deps, reach, started, attempt)
+  // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
+  const verdict = result.verdict.state === 'lost' ? unknown(result.verdict) : result.verdict
+  return {
+    result: { ...result, verdict },
+    effectivePlan,
+    hadLiveValue: first.hadLiveValue,
+    attempt,
+    context,
+    isUnproven,
+  }
+}
+
+/**
+ * A token tombstone outlives the purge of its version, so it can be later than every version that the context has seen.
+ */
+function latestTimestampIn({ timestamp, tokenTombstones }: CausalContext): HybridTime {
+  return tokenTombstones.reduce((latest, tombstone) => Math.max(latest, tombstone.timestamp), timestamp)
+}
+
+function hasOtherAttempt({ versions, tokenTombstones }: KeyState, version: Version): boolean {
+  const use = tokenUseOf(version)
+  if (use === null) return false
+  const uses = [...tokenTombstonesOf(versions, false), ...tokenTombstones]
+  return uses.some((other) => isRetryOf(use, other) && !sameDot(other.dot, version.dot))
+}
+
+function following(context: CausalContext, timestamp: HybridTime): CausalContext {
+  return timestamp > context.timestamp ? { ...context, timestamp } : context
+}
+
+export function allocate(
+  deps: TimestampDeps,
+  partition: PartitionId,
+  draft: VersionDraft,
+  context: CausalContext,
+  predecessor: KeyState | undefined,
+): Attempt {
+  const { clock, clockBoundMs, hybrid, dotAllocator } = deps
+  const { content, token, arrivedAt, lifetimeMs } = draft
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
+  const timestamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
+  // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
+  const expiresAtMs =
+    lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
+  const version: Version = { dot: dotAllocator.next(partition), timestamp, expiresAtMs, token, content }
+  const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
+  return { version, keyState, intent: 'client', predecessor }
+}

@@ -1,0 +1,465 @@
+// The coordinator's interface: the options and outcomes of every operation. The service layer and the simulator's
+// workload both use these types. Expected failures are returned as values and never thrown.
+
+import type { Cells, Step, StepResult } from '../../core/atomic/steps.ts'
+import type { CausalContext } from '../../core/causality/context-token.ts'
+import type { Dot } from '../../core/causality/dot.ts'
+import type { Lease } from '../../core/causality/lease-token.ts'
+import type { ConflictMode } from '../../core/causality/merge-policy.ts'
+import type { Content, Version } from '../../core/causality/version.ts'
+import type { Level } from '../../core/membership/bucket-settings.ts'
+
+/** Options common to all key operations. An omitted `r`, `w` or `sloppy` takes the bucket's default. */
+export interface KeyOptions {
+  readonly bucket: string
+  readonly key: string
+  readonly r?: Level
+  readonly w?: Level
+  readonly sloppy?: boolean
+  /** Milliseconds for the whole operation. */
+  readonly timeoutMs: number
+  readonly trace?: string | null
+  /** Include each replica's answer in the outcome. */
+  readonly explain?: boolean
+  /** A read asks the other primary replicas from a random one on, instead of in preference order. */
+  readonly spread?: boolean
+  /** Makes a read of an atomic bucket ask all acceptors at once. Set after one was slow or disagreed. */
+  readonly asksAll?: boolean
+  /** The caller uses no context or ETag, so an outcome may have empty ones. */
+  readonly ignoresContext?: boolean
+  /** The operation is refused unless the bucket has this mode. */
+  readonly expectConflict?: ConflictMode
+  /** A write may take the key beyond the usual limits, as concurrent writes can, so that such a key can be copied. */
+  readonly relaxesLimits?: boolean
+}
+
+/** If-Match or If-None-Match. `core/causality/key-state-digest.ts` defines how entity tags name versions. */
+export type Precondition =
+  | { readonly type: 'match'; readonly etags: readonly string[] | '*' }
+  | { readonly type: 'none' } // If-None-Match: *
+
+export interface GetOptions extends KeyOptions {
+  /** The read must reflect every write in this context. */
+  readonly context?: CausalContext
+  /** How many identical reads this one represents in the key's request rate; 1 if omitted. */
+  readonly times?: number
+  /** The answer must not come from the coordinator's local cache. */
+  readonly isFresh?: boolean
+  /** Returns what the reachable primary replicas hold, without a quorum and without changing anything. */
+  readonly salvage?: boolean
+}
+
+/** In atomic buckets, these apply to every write. In other buckets, only a PUT takes `idempotencyKey`. */
+export interface RetryOptions {
+  readonly idempotencyKey?: string
+  /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
+  readonly retryAgeMs?: number
+  /** When the request reached this node, in monotonic time. By default, when the coordinator gets it. */
+  readonly arrivedAt?: number
+  /** The monotonic time since which a pause of another node may have delayed the request. */
+  readonly delayedSince?: number
+}
+
+export interface PutOptions extends KeyOptions, RetryOptions {
+  readonly content: Content
+  readonly context?: CausalContext | 'latest'
+  readonly precondition?: Precondition
+  /** Time to live. Null means no expiry; if omitted, the bucket's default applies. */
+  readonly ttlMs?: number | null
+  /** The expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
+  readonly expiresAtMs?: number
+  readonly returnRepresentation?: boolean
+  /** Makes this a lease write. The context, precondition and idempotency key then have no effect. */
+  readonly lease?: Lease
+}
+
+export interface DeleteOptions extends KeyOptions, RetryOptions {
+  /** Defaults to `latest`. */
+  readonly context?: CausalContext | 'latest'
+  readonly precondition?: Precondition
+  /** Writes a negative entry as the lease holder's result. The context and precondition then have no effect. */
+  readonly lease?: Lease
+}
+
+export interface LeaseReadOptions extends GetOptions {
+  /** How long the caller would hold the lease. Null for a caller that may not write: it never gets one. */
+  readonly leaseMs: number | null
+}
+
+export interface RenewOptions extends KeyOptions {
+  readonly lease: Lease
+  /** Counted from now. 0 releases the lease. */
+  readonly leaseMs: number
+}
+
+export interface TouchOptions extends GetOptions, RetryOptions {
+  /** The new time to live, counted from the request. Null removes the expiry. */
+  readonly ttlMs: number | null
+  /** The new expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
+  readonly expiresAtMs?: number
+  readonly precondition?: Precondition
+}
+
+export interface IncrementOptions extends KeyOptions, RetryOptions, Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> {
+  /** A signed 64-bit integer. The expiry applies only if the increment creates the key. */
+  readonly by: bigint
+  readonly precondition?: Precondition
+}
+
+/** `add` is for sets and `set` for maps. Removals apply first; with a context, only to elements that it has seen. */
+export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> {
+  readonly add?: readonly string[] | undefined
+  readonly set?: readonly (readonly [field: string, json: string])[] | undefined
+  readonly remove: readonly string[]
+  readonly precondition?: Precondition
+}
+
+export interface ExecuteOptions extends KeyOptions, RetryOptions {
+  readonly steps: readonly Step[]
+}
+
+/** One operation on a key of an atomic bucket. Its fields are those of the options above. `check` only has a condition. */
+export interface KeyOperation {
+  readonly op: 'get' | 'check' | 'put' | 'delete' | 'touch' | 'increment'
+  readonly key: string
+  readonly precondition?: Precondition | undefined
+  readonly content?: Content | undefined
+  readonly by?: bigint | undefined
+  readonly ttlMs?: number | null | undefined
+  readonly expiresAtMs?: number | undefined
+  readonly returnRepresentation?: boolean | undefined
+  readonly ignoresContext?: boolean | undefined
+}
+
+/**
+ * Gets the state of every key of its transaction, and returns those that it changes, by `applyStep`. It may run several
+ * times, and on a state that never existed. Only its last run counts, and only if the outcome is `committed`.
+ */
+export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
+
+/** `key` is the first of `keys`. */
+export interface TransactOptions extends KeyOptions, RetryOptions {
+  /** All keys of the transaction, sorted and without duplicates. */
+  readonly keys: readonly string[]
+  readonly ops: readonly KeyOperation[]
+  /** Runs instead of `ops`. */
+  readonly program?: TransactionProgram
+  /** The last part of the timeout, in which the caller has no use for a lock that it does not have yet. */
+  readonly commitMs?: number | undefined
+  /** The limit on each value, and on all new values together. */
+  readonly valueBytesMax: number
+}
+
+export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
+
+/** Reports how many replicas took part in an operation and which guarantee it achieved. */
+export interface Receipt {
+  /** The effective replication factor. */
+  readonly n: number
+  /** The requested R or W, as a number. */
+  readonly required: number
+  /** The number of distinct replicas that counted towards the quorum. */
+  readonly replied: number
+  /** How many of those were fallbacks that stored a hint (writes) or answered from hints (reads). */
+  readonly hinted: number
+  /** For writes, the number of acknowledgements sent after an fsync. For reads, 0. */
+  readonly durable: number
+  readonly guarantee: Guarantee
+  /** The name of the coordinator. */
+  readonly node: string
+  /** Version of the ring that placed the key. */
+  readonly ring: number
+  /** DELETE only: the number of live versions that it superseded. */
+  readonly superseded?: number
+  /** Set if the answer is from the coordinator's local cache: the age of the read that the counts describe. */
+  readonly cachedMs?: number
+}
+
+/** One replica's answer, for `?explain=1`. The role `home` is the public name for a primary replica. */
+export interface ExplainEntry {
+  readonly node: string
+  readonly role: 'home' | 'fallback'
+  /**
+   * One of: stored, already, hinted, answered, same (equal digest), empty, filling (bootstrapping), refused:<reason>,
+   * failed, unreachable, not-asked, late.
+   */
+  readonly answer: string
+  readonly versions: readonly string[]
+  /** Null in atomic buckets, where another node may have asked the replicas. */
+  readonly elapsedMs: number | null
+}
+
+interface WithReceipt {
+  readonly receipt: Receipt
+  readonly explain?: readonly ExplainEntry[]
+  /** In atomic buckets, if the operation found or changed a value: a number that grows with every write of the key. */
+  readonly revision?: number
+}
+
+export type GetOutcome = Found | NotFound | Failure
+
+export interface Found extends WithReceipt {
+  readonly type: 'found'
+  /** The live versions, at least one, without duplicate attempts. All nodes list them in the same order. */
+  readonly versions: readonly Version[]
+  readonly context: CausalContext
+  /** Identifies the set of live versions. It is the same on all nodes, and has no quotes. */
+  readonly etag: string
+  /** Maps the ETag of each hidden duplicate attempt to that of the visible one. A client may have received either. */
+  readonly aliases?: ReadonlyMap<string, string> | undefined
+  /** For a counter, set or map that is not joined yet: all its versions, if any dead one carries removals. */
+  readonly removals?: { readonly versions: readonly Version[]; readonly asOfMs: number }
+  /** For a counter, set or map joined from versions with different expiries: the earliest expiry. */
+  readonly changesAtMs?: number
+}
+
+export interface NotFound extends WithReceipt {
+  readonly type: 'not-found'
+  /** Present if the read found a tombstone or an expired version. */
+  readonly context: CausalContext | null
+  /** In a bucket with eviction: the expired value or negative entry that was found. Only lease reads show it. */
+  readonly expiredVersion?: Version
+}
+
+/** What a lease read adds to its answer. */
+export interface LeaseState {
+  /** The caller holds the lease, and should compute the value. */
+  readonly granted?: Lease
+  /** The value has expired, and is within the bucket's stale window. */
+  readonly isStale?: boolean
+  /** A lease holder has reported that the value does not exist. */
+  readonly isNegative?: boolean
+  /**
+   * Present on a miss while another caller may hold the lease. It waits until the read is worth repeating or `signal`
+   * aborts, and resolves with the milliseconds left of the read's timeout: 0 if the caller should give up.
+   */
+  readonly wait?: (signal: AbortSignal) => Promise<number>
+}
+
+export type LeaseReadOutcome = ((Found | NotFound) & { readonly lease: LeaseState }) | Failure
+
+export interface Renewed extends WithReceipt {
+  readonly type: 'renewed'
+}
+
+export type RenewOutcome = Renewed | Failure
+
+export type PutOutcome = Stored | Failure
+
+export interface Stored extends WithReceipt {
+  readonly type: 'stored'
+  /** True if no counted replica held a live value before the write (HTTP 201). */
+  readonly created: boolean
+  readonly context: CausalContext
+  readonly version: Dot
+  /** The highest sibling count that an acknowledging replica reported. */
+  readonly siblings: number
+  /** Null unless `siblings` is 1. */
+  readonly etag: string | null
+  /** With `returnRepresentation`: the live versions after the write, without duplicate attempts. */
+  readonly representation?: readonly Version[]
+}
+
+export type DeleteOutcome = Deleted | Failure
+
+export interface Deleted extends WithReceipt {
+  readonly type: 'deleted'
+  /** Null if there was nothing to delete, so no tombstone was written. */
+  readonly version: Dot | null
+  readonly context: CausalContext | null
+}
+
+export type TouchOutcome = Touched | NotFound | Failure
+
+export interface Touched extends WithReceipt {
+  readonly type: 'touched'
+  /** The touch's own dot. Clients still know the value by the dot of its PUT, which is its ETag. */
+  readonly version: Dot
+  readonly etag: string
+  readonly expiresAtMs: number | null
+  readonly context: CausalContext
+}
+
+export type IncrementOutcome = Incremented | Failure
+
+export interface Incremented extends WithReceipt {
+  readonly type: 'incremented'
+  readonly value: bigint
+  readonly etag: string | null
+  readonly expiresAtMs: number | null
+}
+
+export type UpdateOutcome = Updated | Failure
+
+export interface Updated extends WithReceipt {
+  readonly type: 'updated'
+  readonly created: boolean
+  /** The JSON that a GET would return for the updated value. */
+  readonly body: Uint8Array
+  readonly etag: string | null
+  readonly expiresAtMs: number | null
+  readonly context: CausalContext | null
+}
+
+/** `results` has one entry per step. `not-atomic`: nothing ran, as the bucket is neither atomic nor a cache. */
+export type ExecuteOutcome =
+  | { readonly type: 'executed'; readonly results: readonly StepResult[] }
+  | { readonly type: 'not-atomic'; readonly conflict: string }
+  | Failure
+
+export interface Checked extends WithReceipt {
+  readonly type: 'checked'
+  /** Null if the key has no value. */
+  readonly etag: string | null
+}
+
+export type OperationOutcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | IncrementOutcome | Checked
+
+export interface Committed<Result = OperationOutcome> extends WithReceipt {
+  readonly type: 'committed'
+  /** One for each operation. Null for a retry of a transaction that had committed. */
+  readonly results: readonly Result[] | null
+}
+
+/** The operation at `index` failed, so nothing was written. */
+export interface Aborted<Result = OperationOutcome> extends WithReceipt {
+  readonly type: 'aborted'
+  readonly index: number
+  /** `precondition-failed`, `not-an-integer`, `integer-overflow`, or `not-found` for a touch. */
+  readonly failure: Result
+  /** Whether this repeats the outcome of an earlier attempt. The failure then lacks the key's ETag. */
+  readonly isReplayed: boolean
+}
+
+/** Nothing was written. */
+export interface TransactionTooLarge {
+  readonly type: 'transaction-too-large'
+  readonly detail: string
+}
+
+export type TransactOutcome = Committed | Aborted | TransactionTooLarge | Failure
+
+/** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
+export type Failure =
+  | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
+  | (WithReceipt & {
+      readonly type: 'quorum-not-met'
+      readonly operation: 'read' | 'write'
+      readonly required: number
+      readonly acknowledged: number
+      readonly replicas: readonly { readonly node: string; readonly answer: string }[]
+      /** `unknown` if some replica may have stored the write. Always `not-applied` for reads. */
+      readonly outcome: 'unknown' | 'not-applied'
+      /** Set if the time ran out while transactions held a key. */
+      readonly isLocked?: true
+    })
+  | (WithReceipt & { readonly type: 'context-not-reached' })
+  | (WithReceipt & { readonly type: 'precondition-failed'; readonly etag: string | null })
+  | (WithReceipt & { readonly type: 'too-many-siblings' })
+  | (WithReceipt & { readonly type: 'idempotency-mismatch' })
+  | (WithReceipt & { readonly type: 'context-too-large' })
+  /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
+  | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
+  | (WithReceipt & { readonly type: 'clock-ahead' })
+  /** No primary replica has an intact copy of a value that the read found. */
+  | (WithReceipt & { readonly type: 'value-lost' })
+  | (WithReceipt & { readonly type: 'lease-lost' })
+  /** The bucket has no eviction. */
+  | (WithReceipt & { readonly type: 'lease-unsupported' })
+  /** `conflict` is the bucket's setting. */
+  | (WithReceipt & { readonly type: 'touch-unsupported'; readonly conflict: string })
+  | (WithReceipt & { readonly type: 'increment-unsupported'; readonly conflict: string })
+  | (WithReceipt & { readonly type: 'put-unsupported' | 'update-unsupported'; readonly conflict: string })
+  /** The size that the set or map would have had. */
+  | (WithReceipt & { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number })
+  | (WithReceipt & { readonly type: 'not-an-integer' })
+  | (WithReceipt & { readonly type: 'integer-overflow' })
+  /** This attempt did nothing. The key may have forgotten an earlier one, so the write's outcome is unknown. */
+  | (WithReceipt & { readonly type: 'retry-too-old' })
+  | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
+  | (WithReceipt & UpgradeRequired)
+  | (WithReceipt & WrongBucketMode)
+
+/** The bucket's mode is not the operation's `expectConflict`. Nothing was applied. */
+export interface WrongBucketMode {
+  readonly type: 'wrong-bucket-mode'
+  readonly expected: ConflictMode
+  readonly conflict: ConflictMode
+  readonly configured: boolean
+}
+
+/** Some members run a version that could not read what the feature sends or stores. Nothing was applied. */
+export interface UpgradeRequired {
+  readonly type: 'upgrade-required'
+  /** The feature, worded as the subject of an error message, such as `deleting a bucket`. */
+  readonly feature: string
+  readonly members: readonly string[]
+}
+
+// ── listing ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvage'> {
+  readonly bucket: string
+  readonly trace?: string | null
+  readonly prefix: string
+  readonly limit: number
+  /** An opaque cursor from the previous page, or null for the first page. */
+  readonly cursor: string | null
+  readonly timeoutMs: number
+  readonly r?: Level
+  /** Whether the page has `cursors`, so that the caller can end it early. */
+  readonly cursorPerKey?: boolean
+  /** Without a cursor: starts at this offset in hash space (`listing-cursor.ts`), and gives the page a `next`. */
+  readonly fromOffset?: number
+  /** Lists an ordered bucket in UTF-8 byte order. The range includes `start` and excludes `end` either way. */
+  readonly order?: 'asc' | 'desc' | undefined
+  readonly start?: string | undefined
+  readonly end?: string | undefined
+}
+
+export interface Page {
+  readonly type: 'page'
+  readonly keys: readonly string[]
+  readonly cursor: string | null
+  readonly more: boolean
+  /** The page relies on a resyncing replica, so it may miss strict writes and deletes. */
+  readonly resyncing?: true
+  /** With `salvage`: whether the page covers a partition of which no complete replica answered. */
+  readonly partial?: boolean
+  /** With `cursorPerKey`: for each key, the cursor that continues after it. */
+  readonly cursors?: readonly string[]
+  /** With `fromOffset`, unless the listing has ended: the next offset, and how many of `keys` lie before it. */
+  readonly next?: { readonly offset: number; readonly keysBefore: number }
+}
+
+export type ListOutcome =
+  | Page
+  | WrongBucketMode
+  | { readonly type: 'bad-cursor' }
+  | { readonly type: 'not-ordered' }
+  | { readonly type: 'bad-quorum'; readonly detail: string }
+  | {
+      readonly type: 'quorum-not-met'
+      readonly partition: number
+      readonly required: number
+      readonly acknowledged: number
+      readonly cursor: string
+    }
+  | { readonly type: 'not-serving'; readonly detail: string }
+
+/** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
+export interface Operations {
+  get(options: GetOptions): Promise<GetOutcome>
+  put(options: PutOptions): Promise<PutOutcome>
+  delete(options: DeleteOptions): Promise<DeleteOutcome>
+  touch(options: TouchOptions): Promise<TouchOutcome>
+  increment(options: IncrementOptions): Promise<IncrementOutcome>
+  /** Runs steps on a key of an atomic bucket as one linearizable write. */
+  execute(options: ExecuteOptions): Promise<ExecuteOutcome>
+  /** Runs operations on several keys of an atomic bucket at one instant, or not at all. */
+  transact(options: TransactOptions): Promise<TransactOutcome>
+  leaseRead(options: LeaseReadOptions): Promise<LeaseReadOutcome>
+  renewLease(options: RenewOptions): Promise<RenewOutcome>
+  update(options: UpdateOptions): Promise<UpdateOutcome>
+  list(options: ListOptions): Promise<ListOutcome>
+}

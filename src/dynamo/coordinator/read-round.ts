@@ -1,0 +1,324 @@
+// One round of a quorum read. It chooses which replicas to ask, merges the key states of primaries and the hints of
+// fallbacks, and ends when the tally reaches a verdict. It never writes.
+//
+// Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
+// ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted
+// a later one.
+
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
+import { type Conflict, EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../core/causality/key-state.ts'
+import { sameVersions } from '../../core/causality/key-state-digest.ts'
+import { greatestTimestamp } from '../../core/causality/version.ts'
+import {
+  beginRead,
+  type ReadEvent,
+  type ReadParams,
+  type ReadTally,
+  type ReadVerdict,
+  readVerdict,
+  repliesMissing,
+  tallyRead,
+} from '../../core/quorum/read-tally.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import type { RefusalReason } from '../../support/protocol/messages.ts'
+import type { Explanation } from './explanation.ts'
+import { QuorumRound } from './fan-out.ts'
+import type { RequestsInFlight } from './fast-path.ts'
+import { type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
+import type { Replicas } from './replicas.ts'
+
+export interface ReadRoundParams extends ReadParams {
+  readonly self: string
+  readonly name: KeyName
+  readonly conflict: Conflict
+  /** How many primaries that are not resyncing should answer. The round waits for them until it hedges. */
+  readonly overlap?: number
+  /** Ask all primaries at once instead of only as many as R needs. */
+  readonly askAll: boolean
+  readonly mustInclude: DotSet | null
+  /** See `KeyPlan`. */
+  readonly silent?: Set<string>
+  readonly skipsSilent?: boolean
+  /** The client's `traceparent`, forwarded with every request. */
+  readonly trace: string | null
+  /** Whether a key state has a live version. */
+  readonly isLive: (keyState: KeyState) => boolean
+  /** The requests that the fast path has already sent. Their members come first in `primaries`. */
+  readonly inFlight?: RequestsInFlight<ReadAnswer> | null
+}
+
+export type Answered = Extract<ReadAnswer, { type: 'answered' }>
+
+/** The answer of a primary replica that is not bootstrapping. */
+export interface PrimaryAnswer {
+  readonly member: string
+  readonly answer: Answered
+}
+
+/** Receives a primary's answer that arrived after the round ended, and the round's final key state. */
+export type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
+
+export interface ReadRoundResult {
+  readonly verdict: Exclude<ReadVerdict<RefusalReason>, { state: 'pending' }>
+  readonly keyState: KeyState
+  /** The greatest eviction mark among the primaries that lack the key, or 0. */
+  readonly evictedUpTo: HybridTime
+  /** Whether the replies together cover `mustInclude`. */
+  readonly contextReached: boolean
+  /** The primaries whose answers were merged. */
+  readonly primaries: readonly PrimaryAnswer[]
+  /** Some of these primaries are resyncing, and fewer than `overlap` are not. */
+  readonly mayMissWrites: boolean
+  /** The earliest hybrid time among these primaries. All of them have reached it. */
+  readonly knownTime: HybridTime
+  /** The latest hybrid time among them. It is ahead of this node's clock only if it was too far ahead to be adopted. */
+  readonly latestTime: HybridTime
+  readonly tally: ReadTally<RefusalReason>
+}
+
+const DEADLINE = { type: 'deadline' } as const
+
+/** The `Role` of a request is true if its member is asked as a fallback. */
+export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
+  readonly #replicas: Replicas
+  readonly #params: ReadRoundParams
+  readonly #explanation: Explanation | null
+  readonly #onLate: OnLate
+  readonly #primaries: PrimaryAnswer[] = []
+  /** Whether this node is a primary. If so, it is asked first, regardless of preference order. */
+  readonly #isPrimary: boolean
+  /** The next positions in the lists of primaries and fallbacks. */
+  #primariesAsked = 0
+  #fallbacksAsked = 0
+  #tally: ReadTally<RefusalReason>
+  #keyState: KeyState = EMPTY_KEY_STATE
+  #evictedUpTo: HybridTime = 0
+  #missing: DotSet
+  /**
+   * The first complete primary's answer. Later requests carry its digest, so that replicas in the same state omit the
+   * value.
+   */
+  #expect: Expectation | null = null
+  #fallbackAnswered = false
+  #resyncing = 0
+  #hasHedged = false
+  /** The local copy is read first: it is cheap, and its digest saves the others from sending the same value. */
+  #awaitsOwn: boolean
+  readonly #resolve: (result: ReadRoundResult) => void
+
+  constructor(
+    replicas: Replicas,
+    params: ReadRoundParams,
+    explanation: Explanation | null,
+    onLate: OnLate,
+    resolve: (result: ReadRoundResult) => void,
+  ) {
+    super()
+    this.#replicas = replicas
+    this.#params = params
+    this.#explanation = explanation
+    this.#onLate = onLate
+    this.#resolve = resolve
+    this.#missing = params.mustInclude ?? NOTHING_MISSING
+    this.#awaitsOwn = this.#isPrimary = params.primaries.includes(params.self)
+    this.#tally = beginRead(params)
+  }
+
+  protected start(): void {
+    if (this.#isPrimary) this.ask(this.#params.self, false)
+  }
+
+  protected hedge(): void {
+    this.#hasHedged = true
+    this.#noteSilent()
+    this.#awaitsOwn = false
+    this.#askEveryPrimary()
+    if (this.open === 0) return
+    // A primary is slow or down, so ask one fallback for each primary that has not answered.
+    for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
+      const fallback = this.#nextFallback()
+      if (fallback === undefined) break
+      this.#ask(fallback, true)
+    }
+  }
+
+  protected expire(): void {
+    this.#noteSilent()
+    this.#note(DEADLINE)
+  }
+
+  #noteSilent(): void {
+    for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') this.#params.silent?.add(replica)
+  }
+
+  protected judge(): void {
+    if (this.#awaitsOwn) return
+    if (!this.#tally.closed) {
+      if (this.#params.askAll) this.#askEveryPrimary()
+      this.#askMore()
+    }
+    this.#conclude()
+  }
+
+  /** Keeps as many requests in flight as the quorum still needs. */
+  #askMore(): void {
+    while (Math.max(this.#wanted(), this.#overlapMissing()) > this.open) {
+      const primary = this.#nextPrimary()
+      if (primary !== undefined) this.#ask(primary, false)
+      else {
+        const fallback = this.#wanted() > this.open ? this.#nextFallback() : undefined
+        if (fallback === undefined) return
+        this.#ask(fallback, true)
+      }
+    }
+  }
+
+  #wanted(): number {
+    const missing = repliesMissing(this.#tally, this.#isLive())
+    return missing === 0 && !this.#missing.isEmpty ? 1 : missing
+  }
+
+  #overlapMissing(): number {
+    return this.#resyncing === 0 ? 0 : (this.#params.overlap ?? 0) - (this.#primaries.length - this.#resyncing)
+  }
+
+  #nextPrimary(): string | undefined {
+    const { primaries, self } = this.#params
+    while (this.#primariesAsked < primaries.length) {
+      const primary = primaries[this.#primariesAsked++]
+      if (!this.#isPrimary || primary !== self) return primary
+    }
+    return undefined
+  }
+
+  #nextFallback(): string | undefined {
+    const { sloppy, fallbacks } = this.#params
+    return sloppy ? fallbacks[this.#fallbacksAsked++] : undefined
+  }
+
+  #askEveryPrimary(): void {
+    for (let primary = this.#nextPrimary(); primary !== undefined; primary = this.#nextPrimary())
+      this.#ask(primary, false)
+  }
+
+  #ask(member: string, fallback: boolean): void {
+    const { silent, skipsSilent } = this.#params
+    if (!this.#replicas.reachable(member) || (skipsSilent && silent?.has(member))) {
+      this.#explanation?.note(member, fallback ? 'home' : null, 'unreachable', this.fanOut.clock.monotonic())
+      this.#note({ type: 'unreachable', replica: member })
+    } else this.ask(member, fallback)
+  }
+
+  protected send(member: string, fallback: boolean, done: (answer: ReadAnswer) => void): void {
+    const explanation = this.#explanation
+    this.#note({ type: 'sent', replica: member })
+    const { name, mustInclude, trace, inFlight } = this.#params
+    const { clock, deadlineAt } = this.fanOut
+    const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
+    if (inFlight?.hasAsked(member)) {
+      // `same` refers to the local copy that the fast path read. If that copy has changed since, ask again.
+      return inFlight.adopt(member, (answer) => {
+        const expected = question.expect && (question.expect.keyState ?? EMPTY_KEY_STATE)
+        if (answer.type !== 'answered' || !answer.same) done(answer)
+        else if (expected && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expected)) done(answer)
+        else this.#replicas.read(member, question, deadlineAt, done)
+      })
+    }
+    if (explanation === null) return this.#replicas.read(member, question, deadlineAt, done)
+    const startedAt = clock.monotonic()
+    this.#replicas.read(member, question, deadlineAt, (answer) => {
+      const keyState = answer.type === 'answered' ? answer.keyState : null
+      explanation.note(member, fallback ? 'home' : null, explain(answer), startedAt, keyState)
+      done(answer)
+    })
+  }
+
+  protected take(member: string, fallback: boolean, answer: ReadAnswer): void {
+    this.#awaitsOwn = false
+    if (answer.type !== 'answered') {
+      this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
+      return
+    }
+    this.#params.silent?.delete(member)
+    if (this.#tally.closed) {
+      if (!fallback && !answer.bootstrapping) this.#onLate(member, answer, this.#keyState)
+      return
+    }
+    if (fallback) {
+      this.#fallbackAnswered = true
+      this.#note({ type: 'stood-in', replica: member })
+    } else this.#note({ type: 'answered', replica: member, bootstrapping: answer.bootstrapping })
+    if (answer.bootstrapping) return
+    if (!fallback) this.#primaries.push({ member, answer })
+    if (answer.resyncing) this.#resyncing++
+    if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
+    if (!fallback && answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
+    if (this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo)
+      this.#keyState = EMPTY_KEY_STATE
+    if (!this.#missing.isEmpty) this.#missing = this.#missing.intersect(answer.missing)
+    if (!fallback) this.#expect ??= { keyState: answer.keyState, digest: null }
+  }
+
+  /**
+   * Whether the merged state has a live version. This only affects how fallbacks count, so it is skipped until one
+   * answers.
+   */
+  #isLive(): boolean {
+    return this.#fallbackAnswered && this.#params.isLive(this.#keyState)
+  }
+
+  #note(event: ReadEvent<RefusalReason>): void {
+    this.#tally = tallyRead(this.#tally, event)
+  }
+
+  #conclude(): void {
+    const live = this.#isLive()
+    // The verdict stays pending while the requests in flight can still complete the quorum.
+    const missing = repliesMissing(this.#tally, live)
+    if (missing > 0 && missing <= this.open && this.#fallbacksAsked === 0 && !this.#tally.closed) return
+    let verdict = readVerdict(this.#tally, live)
+    const exhausted = this.open === 0
+    const reached = this.#missing.isEmpty
+    if (verdict.state === 'pending' && exhausted) {
+      this.#note(DEADLINE)
+      verdict = readVerdict(this.#tally, live)
+    }
+    if (verdict.state === 'pending') return
+    const mayMissWrites = this.#overlapMissing() > 0
+    const wantsMore = !reached || (mayMissWrites && !this.#hasHedged)
+    if (verdict.state === 'met' && wantsMore && !exhausted && !this.#tally.closed) return
+    // Close the tally, so that further answers are treated as late.
+    this.#note(DEADLINE)
+    this.end()
+    let knownTime = this.#primaries[0]?.answer.time ?? 0
+    let latestTime = 0
+    for (const { answer } of this.#primaries) {
+      knownTime = Math.min(knownTime, answer.time)
+      latestTime = Math.max(latestTime, answer.time)
+    }
+    this.#resolve({
+      verdict,
+      keyState: this.#keyState,
+      evictedUpTo: this.#evictedUpTo,
+      contextReached: reached,
+      primaries: this.#primaries,
+      mayMissWrites,
+      knownTime,
+      latestTime,
+      tally: this.#tally,
+    })
+  }
+}
+
+/** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */
+function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
+  return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
+}
+
+function explain(answer: ReadAnswer): string {
+  if (answer.type === 'refused') return `refused:${answer.reason}`
+  if (answer.type !== 'answered') return answer.type
+  if (answer.bootstrapping) return 'filling'
+  return answer.keyState === null ? 'empty' : answer.same ? 'same' : 'answered'
+}

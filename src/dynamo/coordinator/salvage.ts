@@ -1,0 +1,40 @@
+// Reads a key for a salvage listing: the merge of what the reachable primary replicas hold. It needs no quorum, so the
+// result may be stale, and it writes nothing back.
+
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { EMPTY_KEY_STATE, mergeKeyStates } from '../../core/causality/key-state.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import { answerOf, emptyResult, isValueLost, readReceipt } from './answers.ts'
+import type { Failure, GetOutcome } from './operations.ts'
+import type { KeyPlan } from './plan.ts'
+import { readEach } from './read-primaries.ts'
+import type { ReadingDeps, ReadResult } from './reading.ts'
+import type { ReadAnswer } from './replica-answers.ts'
+
+export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutcome> {
+  const statesIn = (answers: ReadonlyMap<string, ReadAnswer>) =>
+    [...answers.values()].flatMap((one) => (one.type === 'answered' ? [one.keyState ?? EMPTY_KEY_STATE] : []))
+  const states = statesIn(
+    await readEach(deps, plan, plan.primaries, (answers) =>
+      statesIn(answers).some(({ versions }) => versions.length > 0) ? 'doubtful' : 'open',
+    ),
+  )
+  if (states.length === 0) return noReplica(plan)
+  const found: ReadResult = {
+    type: 'read',
+    keyState: states.reduce((a, b) => mergeKeyStates(a, b, policyOf(plan.settings).rule)),
+    evictedUpTo: 0,
+    asOfMs: msFromHybrid(deps.hybrid.read(deps.clock.now())),
+    guarantee: 'eventual',
+    replied: states.length,
+    hinted: 0,
+    mayMissWrites: true,
+  }
+  return isValueLost(found) ? { type: 'value-lost', receipt: readReceipt(plan, found) } : answerOf(plan, found)
+}
+
+export function noReplica(plan: KeyPlan): Failure {
+  const replicas = plan.primaries.map((node) => ({ node, answer: 'failed' }))
+  const counts = { required: 1, acknowledged: 0, ...emptyResult(plan, 1) }
+  return { type: 'quorum-not-met', operation: 'read', ...counts, replicas, outcome: 'not-applied' }
+}

@@ -1,0 +1,150 @@
+// Runs a touch: reads the key, and writes the live version back with a new expiry (`core/causality/touch.ts` defines
+// how touches are ordered). A primary accepts a touch only if it holds that value, or a later one, and it is live. If
+// too few accept, the value has expired, was deleted, or has not reached them yet, and another read tells which.
+//
+// Invariant: a touch goes to primary replicas only. A hint could be delivered long after the value is gone.
+
+import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { writeKeyState } from '../../core/causality/key-state.ts'
+import { entityTag } from '../../core/causality/key-state-digest.ts'
+import { touched } from '../../core/causality/touch.ts'
+import type { Version } from '../../core/causality/version.ts'
+import {
+  answerContext,
+  contextOf,
+  emptyResult,
+  isValueLost,
+  lost,
+  preconditionFails,
+  readReceipt,
+  shown,
+  writeReceipt,
+} from './answers.ts'
+import type { ExpiryRecorder } from './expiry-recorder.ts'
+import type { Failure, TouchOptions, TouchOutcome } from './operations.ts'
+import { baseReadPlan, type KeyPlan } from './plan.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
+import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './reading.ts'
+import { type Started, write, type WritingDeps } from './writing.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+
+export interface TouchDeps extends ReadingDeps, WritingDeps {
+  /** The members whose feature level is below the given one. */
+  readonly membersBelow: (level: number) => readonly string[]
+}
+
+/** Nodes of level 0 would order a touch by its own dot. */
+const TOUCH_LEVEL = 1
+// A round is repeated only after an expiry, a delete or a lagging replica in the previous one.
+const ROUNDS_MAX = 4
+
+export class Touching {
+  readonly #deps: TouchDeps
+  readonly #reach: QuorumReachability
+  readonly #expiries: ExpiryRecorder
+
+  constructor(deps: TouchDeps, reach: QuorumReachability, expiries: ExpiryRecorder) {
+    this.#deps = deps
+    this.#reach = reach
+    this.#expiries = expiries
+  }
+
+  /** The plan must not be sloppy. */
+  async touch(started: Started, options: TouchOptions, arrivedAt: HybridTime): Promise<TouchOutcome> {
+    const outcome = await this.#inRounds(started, options, arrivedAt)
+    return started.explanation ? { ...outcome, explain: started.explanation.entries } : outcome
+  }
+
+  async #inRounds({ plan: first, explanation }: Started, options: TouchOptions, at: HybridTime): Promise<TouchOutcome> {
+    const refusal = this.#refusal(first)
+    if (refusal) return refusal
+    const { clock } = this.#deps
+    const mustInclude = options.context?.seen ?? null
+    /** The failure of an earlier round whose touch some replica may hold. */
+    let partial: Failure | null = null
+    for (let round = 1, current = first; ; round++) {
+      const question = (plan: KeyPlan): KeyPlan => baseReadPlan(withLatestVersion(plan, round), clock.monotonic())
+      const read = await readUnderCurrentSettings(this.#deps, this.#reach, current, question, mustInclude, explanation)
+      const { plan, found } = read
+      if (found.type !== 'read') return partial ?? found
+      // Check again: the read may have updated the bucket's settings or a member's feature level.
+      const lateRefusal = this.#refusal(plan)
+      if (lateRefusal) return partial ?? lateRefusal
+      const versions = shown(found)
+      const [held] = versions
+      if (held === undefined || preconditionFails(options.precondition, versions, found.keyState.versions)) {
+        const outcome = await this.#untouched(withLatestVersion(plan, round), found, options)
+        // After a strict read, whatever ended or replaced the value is on a quorum and beats the partial touch.
+        return outcome.receipt.guarantee === 'strict' ? outcome : (partial ?? outcome)
+      }
+      if (isValueLost(found)) return partial ?? { type: 'value-lost', receipt: readReceipt(plan, found) }
+      if (round > 1) {
+        // Send the value first: the replicas that refused lack it, as new primaries do until streaming delivers it.
+        const attempt = { version: held, keyState: found.keyState, intent: 'repair' } as const
+        await write(this.#deps, this.#reach, { plan, explanation }, attempt)
+      }
+      const outcome = await this.#write({ plan, explanation }, found, held, at, options)
+      if (outcome.type === 'touched') return outcome
+      if ('outcome' in outcome && outcome.outcome === 'unknown') partial = outcome
+      const isMissed = outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => answer === NOT_LIVE)
+      if (!isMissed || round === ROUNDS_MAX || clock.monotonic() >= plan.deadlineAt) return partial ?? outcome
+      current = plan
+    }
+  }
+
+  #refusal(plan: KeyPlan): Failure | null {
+    const { conflict } = plan.settings
+    if (!policyOf(plan.settings).ordersByTimestamp)
+      return { type: 'touch-unsupported', conflict, ...emptyResult(plan, plan.w) }
+    const members = this.#deps.membersBelow(TOUCH_LEVEL)
+    if (members.length === 0) return null
+    return { type: 'upgrade-required', feature: 'touching a key', members, ...emptyResult(plan, plan.w) }
+  }
+
+  async #untouched(plan: KeyPlan, found: ReadResult, options: TouchOptions): Promise<TouchOutcome> {
+    const recorded = await this.#expiries.record(plan, found)
+    const receipt = readReceipt(plan, recorded)
+    const versions = shown(recorded)
+    if (versions.length > 0) return { type: 'precondition-failed', etag: entityTag(versions), receipt }
+    const context = contextOf(recorded.keyState, options.context)
+    return { type: 'not-found', context: context.seen.isEmpty ? null : context, receipt }
+  }
+
+  async #write(
+    started: Started,
+    found: ReadResult,
+    held: Version,
+    at: HybridTime,
+    { ttlMs, expiresAtMs: given }: TouchOptions,
+  ): Promise<TouchOutcome> {
+    const expiresAtMs = given ?? (ttlMs === null ? null : Math.ceil(msFromHybrid(at) + ttlMs))
+    const version = touched(held, this.#deps.dotAllocator.next(started.plan.name.partition), at, expiresAtMs)
+    const context = contextOf(found.keyState)
+    const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
+    const attempt = { version, keyState, intent: 'client' } as const
+    const { result, effectivePlan } = await write(this.#deps, this.#reach, started, attempt)
+    const receipt = writeReceipt(effectivePlan, result)
+    if (result.verdict.state === 'lost') return lost(effectivePlan, result, { receipt })
+    return {
+      type: 'touched',
+      version: version.dot,
+      etag: entityTag([version]),
+      expiresAtMs,
+      context: answerContext(context, version, null),
+      // Only a strict read proves that the touched value was the latest.
+      receipt: found.guarantee === 'strict' ? receipt : { ...receipt, guarantee: 'eventual' },
+    }
+  }
+}
+
+const NOT_LIVE = 'refused:not-live'
+
+/**
+ * Raises R towards a quorum that overlaps the bucket's writes, since a touch of an outdated version has no effect. It
+ * stays within W, which the touch has to reach anyway. Later rounds read W replicas. Only that can prove strictly that
+ * a delete has beaten a partial touch, or find that a replica evicts the value again as it arrives.
+ */
+function withLatestVersion(plan: KeyPlan, round: number): KeyPlan {
+  const r = round > 1 ? plan.w : Math.min(plan.w, plan.n - plan.bucketW + 1)
+  return r > plan.r ? { ...plan, r } : plan
+}

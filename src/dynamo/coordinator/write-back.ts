@@ -1,0 +1,203 @@
+// Sends the result of a read to the primary replicas that lack it. A strict read waits until enough of them hold it
+// (write-back). The others are updated in the background (read repair).
+
+import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { sameDot } from '../../core/causality/dot.ts'
+import { greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'
+import { EMPTY_KEY_STATE, holds, type KeyState } from '../../core/causality/key-state.ts'
+import { sameVersions } from '../../core/causality/key-state-digest.ts'
+import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { OtherPrimaries, KeyPlan } from './plan.ts'
+import type { Answered, ReadRoundResult } from './read-round.ts'
+import { quorumCall } from './quorum-call.ts'
+import { slowLast } from './read-targets.ts'
+import type { WriteAnswer } from './replica-answers.ts'
+import type { Replicas } from './replicas.ts'
+
+export interface WriteBackDeps {
+  readonly replicas: Replicas
+  readonly clock: Clock
+  readonly hybrid: HybridClock
+  readonly hedgeMs: number
+  /** Enables background read repair. The write-back that a strict answer needs happens regardless. */
+  readonly readRepair: boolean
+  readonly onReadRepair: () => void
+}
+
+export function wantsStrict(plan: KeyPlan, result: ReadRoundResult): boolean {
+  const { counts } = result.verdict
+  const overlaps = plan.r + plan.bucketW > plan.n && !result.mayMissWrites
+  return counts.fallbackCount === 0 && counts.primaries >= plan.r && overlaps
+}
+
+export interface WrittenBack {
+  /** The number of primaries that hold the merged key state. */
+  readonly holding: number
+  /** Dots in the merged key state that a primary had already superseded. */
+  readonly refused: readonly Version['dot'][]
+  /** A primary superseded one of those dots after it answered the read, so its answer lacks the newer version. */
+  readonly hasMovedOn: boolean
+  /** A primary had no space for the key state. */
+  readonly isAnyFull?: boolean
+}
+
+/**
+ * Sends the merged key state to the primaries that differ. If a strict answer is `wanted`, waits until enough of them
+ * hold it; the rest are repaired in the background.
+ */
+export function writeBack(
+  deps: WriteBackDeps,
+  plan: KeyPlan,
+  result: ReadRoundResult,
+  wanted: boolean,
+): WrittenBack | Promise<WrittenBack> {
+  const { keyState } = result
+  // A miss promises nothing about later reads, so it needs no write-back.
+  const isMiss = result.evictedUpTo > 0 && keyState.versions.length === 0
+  // Fast path: all primaries answered with the same state.
+  if (isMiss || result.primaries.every(({ answer }) => answer.keyState === keyState))
+    return { holding: result.primaries.length, refused: [], hasMovedOn: false }
+  const differing = result.primaries.filter(
+    ({ answer }) => answer.keyState !== keyState && !sameVersions(answer.keyState ?? EMPTY_KEY_STATE, keyState),
+  )
+  const agreeing = result.primaries.length - differing.length
+  const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
+  // A version known only from a hint may have been superseded long ago. A primary's stripped record no longer shows
+  // that, but the primary will refuse the write-back.
+  const doubtful = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
+  if ((!wanted && !doubtful) || agreeing >= needed) {
+    if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
+    return { holding: agreeing, refused: [], hasMovedOn: false }
+  }
+  // Too few primaries answered for a strict result. Additional replicas are not contacted just to upgrade the
+  // guarantee.
+  if (agreeing + differing.length < needed && !doubtful) return { holding: agreeing, refused: [], hasMovedOn: false }
+  const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
+  const isOver = (dot: Version['dot']): boolean =>
+    !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
+  const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack => {
+    const back = { holding: agreeing, refused: [] as Version['dot'][], hasMovedOn: false, isAnyFull: false }
+    for (const { member, answer: reply } of differing) {
+      const answer = answers.get(member)
+      back.isAnyFull ||= answer?.type === 'refused' && answer.reason === 'storage-full'
+      if (answer?.type !== 'written') continue
+      // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the
+      // result.
+      const gone = !answer.hadLiveValue && answer.refused.every(isOver) ? [] : answer.refused
+      back.refused.push(...gone)
+      back.hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))
+      if (gone.length === 0) back.holding++
+    }
+    return back
+  }
+  // If a primary has a newer version, stop waiting and let the caller read again.
+  const isEnough = ({ holding, hasMovedOn }: WrittenBack): boolean => holding >= needed || hasMovedOn
+  const members = differing.map(({ member }) => member)
+  return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)
+}
+
+/** A primary with a full disk stays behind for long, so the primaries that were not read take its place. */
+export async function bypassingFull(
+  deps: WriteBackDeps,
+  plan: KeyPlan,
+  result: ReadRoundResult,
+  back: WrittenBack,
+): Promise<WrittenBack> {
+  const missing = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW) - back.holding
+  if (!back.isAnyFull || missing <= 0 || back.hasMovedOn || !wantsStrict(plan, result)) return back
+  const unread = plan.primaries.filter((primary) => !result.primaries.some(({ member }) => member === primary))
+  const answers = await repairUntil(deps, plan, result.keyState, unread, [], (some) => countHolding(some) >= missing)
+  return { ...back, holding: back.holding + countHolding(answers) }
+}
+
+/**
+ * During a membership change, other coordinators may read from the other ring layout's primaries, so enough of those
+ * must also hold a strict result. Writes to as few as needed, this node first, and to the rest if one fails or is slow.
+ * Most reads send nothing, because streaming delivers whatever predates the change.
+ */
+export function writeBackTo(
+  deps: WriteBackDeps,
+  plan: KeyPlan,
+  { primaries, r, bucketW }: OtherPrimaries,
+  result: ReadRoundResult,
+  keyState: KeyState,
+  nowMs: number,
+): Promise<boolean> {
+  const needed = strictPrimariesNeeded(primaries.length, r, bucketW)
+  const isTheSame = (seen: KeyState | null): boolean =>
+    seen === keyState || sameVersions(seen ?? EMPTY_KEY_STATE, keyState)
+  const agreeing = new Set(
+    result.primaries.filter(({ answer }) => isTheSame(answer.keyState)).map(({ member }) => member),
+  )
+  // Streaming does not carry the fact that a version has expired. A write-back does, because it carries this node's
+  // time.
+  const hasExpired = keyState.versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs <= nowMs)
+  if (!hasExpired && result.primaries.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
+    for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
+  const missing = needed - primaries.filter((primary) => agreeing.has(primary)).length
+  if (missing <= 0 || keyState.versions.length === 0) return Promise.resolve(true)
+  const left = slowLast(primaries, deps.replicas.slow)
+    .filter((primary) => !agreeing.has(primary))
+    .sort((a, b) => Number(b === plan.self) - Number(a === plan.self))
+  const isEnough = (answers: ReadonlyMap<string, WriteAnswer>): boolean => countHolding(answers) >= missing
+  return repairUntil(deps, plan, keyState, left.slice(0, missing), left.slice(missing), isEnough).then(isEnough)
+}
+
+function countHolding(answers: ReadonlyMap<string, WriteAnswer>): number {
+  return [...answers.values()].filter((answer) => answer.type === 'written' && answer.refused.length === 0).length
+}
+
+/** A replica whose disk is full may not reply until it has space again, so the wait needs a limit. */
+function repairUntil(
+  deps: WriteBackDeps,
+  plan: KeyPlan,
+  keyState: KeyState,
+  first: readonly string[],
+  reserve: readonly string[],
+  isEnough: (answers: ReadonlyMap<string, WriteAnswer>) => boolean,
+): Promise<ReadonlyMap<string, WriteAnswer>> {
+  return quorumCall<WriteAnswer>({
+    clock: deps.clock,
+    hedgeMs: deps.hedgeMs,
+    deadlineAt: plan.writeBackUntil,
+    first,
+    reserve,
+    ask: (member, done) => repair(deps, plan, member, keyState, done),
+    judge: (answers) => (isEnough(answers) ? 'enough' : 'open'),
+  })
+}
+
+function isHeldByPrimary(result: ReadRoundResult, dot: Version['dot']): boolean {
+  return result.primaries.some(({ answer }) => isIn(answer.keyState, dot))
+}
+
+function isIn(keyState: KeyState | null, dot: Version['dot']): boolean {
+  return keyState !== null && holds(keyState.versions, dot)
+}
+
+function repair(
+  deps: WriteBackDeps,
+  plan: KeyPlan,
+  member: string,
+  keyState: KeyState,
+  done: (answer: WriteAnswer) => void = () => {},
+): void {
+  deps.onReadRepair()
+  const durable = plan.settings.durability === 'durable'
+  const write = { name: plan.name, keyState, intent: 'repair', durable, trace: plan.options.trace ?? null } as const
+  deps.replicas.write(member, write, null, plan.deadlineAt, done)
+}
+
+/** Read repair for a primary that answered after the read had its result, `keyState`. */
+export function repairIfBehind(
+  deps: WriteBackDeps,
+  plan: KeyPlan,
+  member: string,
+  late: Answered,
+  keyState: KeyState,
+): void {
+  // Do not restore a version that the late replica may have evicted, and do not repair it with a miss.
+  if (plan.settings.eviction && greatestTimestamp(keyState.versions) <= (late.evictedUpTo ?? 0)) return
+  if (deps.readRepair && !sameVersions(late.keyState ?? EMPTY_KEY_STATE, keyState)) repair(deps, plan, member, keyState)
+}

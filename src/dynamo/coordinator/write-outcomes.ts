@@ -1,0 +1,112 @@
+// Builds the outcome of a PUT or DELETE from the version that was written and the replicas' answers.
+//
+// Invariant: a returned context never covers a live version that the client was not shown.
+
+import type { CausalContext } from '../../core/causality/context-token.ts'
+import { sameDot } from '../../core/causality/dot.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { holds } from '../../core/causality/key-state.ts'
+import { entityTag } from '../../core/causality/key-state-digest.ts'
+import { isReferenced } from '../../core/causality/value-ref.ts'
+import { isLive, type Version } from '../../core/causality/version.ts'
+import type { Written } from '../replica/written.ts'
+import { answerContext, contextOf, fits, isValueLost, lost, notStrict, shown, writeReceipt } from './answers.ts'
+import type { WrittenVersion } from './new-version.ts'
+import type { DeleteOutcome, PutOptions, PutOutcome, Receipt, Stored } from './operations.ts'
+import { read, type ReadingDeps, type ReadResult } from './reading.ts'
+import { priorState, type Started, unknown } from './writing.ts'
+
+export function storedOutcome(
+  deps: ReadingDeps,
+  { explanation }: Started,
+  options: Pick<PutOptions, 'returnRepresentation'>,
+  sent: WrittenVersion,
+): PutOutcome | Promise<PutOutcome> {
+  const { attempt, context, result, effectivePlan: plan, hadLiveValue } = sent
+  const { version } = attempt
+  const receipt = receiptOfVersion(sent)
+  const diagnostics = explanation ? { receipt, explain: explanation.entries } : { receipt }
+  // If this is a retry, the first attempt is stored somewhere, so a failure must not be reported as "not applied".
+  const isFirst = attempt.intent === 'client'
+  if (result.verdict.state === 'lost')
+    return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, diagnostics)
+  const { written } = result
+  const { clock, hybrid } = deps
+  // The version may not be visible: a retried write may have been superseded or have expired since its first attempt,
+  // and in `lww` a write may lose to a greater timestamp.
+  const isGone = !holds(attempt.keyState.versions, version.dot)
+  const nowMs = version.expiresAtMs === null ? 0 : msFromHybrid(hybrid.read(clock.now()))
+  const isShown = !isGone && isLive(version, nowMs) && !isRefused(written, version)
+  let siblings = isShown ? 1 : 0
+  for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
+  // A retry must report the same outcome as the first attempt, so an idempotent write takes `created` from its token.
+  const created = version.token ? !version.token.replaces : !(hadLiveValue ?? !context.seen.isEmpty)
+  const stored: Stored = {
+    type: 'stored',
+    created,
+    // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
+    context: contextAfter(context, version, isGone ? null : result),
+    version: version.dot,
+    siblings,
+    // If the one live version is not this write, the ETag matches nothing and a later If-Match fails, as it should.
+    etag: siblings === 1 ? entityTag([version]) : null,
+    receipt,
+  }
+  if (!options.returnRepresentation) return explanation ? { ...stored, ...diagnostics } : stored
+  return read(deps, plan, DotSet.of(version.dot), explanation).then((now) => ({
+    ...stored,
+    ...diagnostics,
+    ...(now.type === 'read' && !isValueLost(now)
+      ? representationOf(now, stored.context)
+      : { representation: isShown && !isReferenced(version) ? [version] : [] }),
+  }))
+}
+
+function representationOf(
+  now: ReadResult,
+  context: CausalContext,
+): Pick<Stored, 'context' | 'siblings' | 'etag' | 'representation'> {
+  const versions = shown(now)
+  return {
+    context: contextOf(now.keyState, context),
+    siblings: versions.length,
+    etag: versions.length === 1 ? entityTag(versions) : null,
+    representation: versions,
+  }
+}
+
+export function deletedOutcome({ explanation }: Started, written: WrittenVersion, superseded: number): DeleteOutcome {
+  const { result, effectivePlan } = written
+  const { version } = written.attempt
+  const receipt = receiptOfVersion(written)
+  const explained = explanation && { explain: explanation.entries }
+  if (result.verdict.state === 'lost') return lost(effectivePlan, result, { receipt, ...explained })
+  return {
+    type: 'deleted',
+    version: version.dot,
+    context: contextAfter(written.context, version, result),
+    receipt: { ...receipt, superseded },
+    ...explained,
+  }
+}
+
+function isRefused(written: readonly Written[], { dot }: Version): boolean {
+  for (const { refused } of written) if (refused.some((other) => sameDot(other, dot))) return true
+  return false
+}
+
+function receiptOfVersion({ effectivePlan, result, isUnproven }: WrittenVersion): Receipt {
+  const receipt = writeReceipt(effectivePlan, result)
+  return isUnproven ? notStrict(receipt) : receipt
+}
+
+/** The context to return after a write. It includes the replicas' contexts if the result fits in a token. */
+function contextAfter(
+  context: CausalContext,
+  version: Version,
+  result: WrittenVersion['result'] | null,
+): CausalContext {
+  const full = answerContext(context, version, result)
+  return fits(full) ? full : answerContext(context, version, null)
+}

@@ -1,0 +1,250 @@
+// Decides which addresses to connect to, and when. They come from the seeds (`--join`), which are resolved repeatedly,
+// from the member table and from hellos. An address is only a guess: the handshake shows which node is there.
+// Invariant: each target has at most one attempt in progress, and failed attempts back off.
+
+import { reportIfBug } from '../../errors.ts'
+import type { Clock, Timer } from '../../support/ports/clock.ts'
+import type { Random } from '../../support/ports/random.ts'
+import { Backoff } from './backoff.ts'
+import { type JoinProblem, OWN_ADDRESS, UNRESOLVED } from './join-problems.ts'
+import type { LinkSettings } from './settings.ts'
+
+export type DialOutcome =
+  | { readonly kind: 'open'; readonly found: string }
+  | { readonly kind: 'self' }
+  | { readonly kind: 'failed'; readonly problem: JoinProblem | null }
+
+export interface DialingOptions {
+  readonly clock: Clock
+  readonly random: Random
+  readonly settings: LinkSettings
+  readonly seeds: readonly string[]
+  readonly resolve: (hostPort: string) => Promise<readonly string[]>
+  readonly self: () => string
+  readonly members: () => Iterable<{ readonly name: string; readonly peerAddress: string }>
+  readonly linked: (member: string) => boolean
+  readonly dial: (address: string, expected: string | null) => Promise<DialOutcome>
+  /** Called repeatedly while a seed is misconfigured, or has had a problem for `settings.seedIntervalMs`. */
+  readonly onPersistentProblem: (sentence: string, problem: JoinProblem) => void
+}
+
+/** How many addresses are remembered for a member whose address changes. */
+const LEARNED_MAX = 4
+/** How long a seed address that turned out to be this node's own is skipped. */
+const KNOWN_SEED_MS = 10_000
+
+interface Target {
+  readonly backoff: Backoff
+  addresses: string[]
+  attempt: number
+  busy: boolean
+  timer: Timer | null
+}
+
+interface Seed {
+  readonly backoff: Backoff
+  busy: boolean
+  /** The member that answered at this address; null for this node itself, undefined if unknown. */
+  owner: string | null | undefined
+  seenAt: number
+  notBefore: number
+}
+
+interface SeedProblem {
+  readonly sentence: string
+  readonly problem: JoinProblem
+  /** Monotonic time since which the address has had any problem. */
+  readonly since: number
+}
+
+export class Dialing {
+  readonly #options: DialingOptions
+  readonly #targets = new Map<string, Target>()
+  readonly #seeds = new Map<string, Seed>()
+  /** Keyed by address, or by the seed as configured if it does not resolve. */
+  readonly #problems = new Map<string, SeedProblem>()
+  #timer: Timer | null = null
+  #running = false
+  #resolving = false
+  /**
+   * The pause between passes over the seeds while some are not linked, so that DNS is not queried at full rate forever.
+   */
+  readonly #walks: Backoff
+
+  constructor(options: DialingOptions) {
+    this.#options = options
+    const { random, settings } = options
+    this.#walks = new Backoff(random, settings.backoffMinMs * 2, settings.backoffMaxMs)
+  }
+
+  start(): void {
+    this.#running = true
+    this.dialMissing()
+    if (this.#options.seeds.length > 0) void this.#walkSeeds()
+  }
+
+  stop(): void {
+    this.#running = false
+    this.#timer?.cancel()
+    for (const target of this.#targets.values()) target.timer?.cancel()
+  }
+
+  /** What went wrong in the last attempt at each seed; misconfigurations first. */
+  get problems(): readonly string[] {
+    const rank = ({ problem }: SeedProblem): number => (problem.isMisconfigured ? 0 : 1)
+    return [...this.#problems.values()].sort((a, b) => rank(a) - rank(b)).map(({ sentence }) => sentence)
+  }
+
+  /** Records the address that a member advertises. */
+  learn(member: string, address: string): void {
+    const target = this.#target(member)
+    target.backoff.reset()
+    target.attempt = 0
+    if (address !== '')
+      target.addresses = [address, ...target.addresses.filter((known) => known !== address)].slice(0, LEARNED_MAX)
+  }
+
+  /**
+   * Records the address at which a member was actually reached; the advertised one may work only on its own network.
+   */
+  #remember(member: string, address: string): void {
+    const target = this.#targets.get(member)
+    if (target !== undefined && !target.addresses.includes(address))
+      target.addresses = [...target.addresses.slice(0, LEARNED_MAX - 1), address]
+  }
+
+  /** Schedules an attempt for each unlinked member that has none pending. */
+  dialMissing(): void {
+    if (!this.#running) return
+    const self = this.#options.self()
+    const wanted = new Set<string>()
+    for (const { name, peerAddress } of this.#options.members()) {
+      if (name === self) continue
+      wanted.add(name)
+      const target = this.#target(name)
+      if (peerAddress !== '' && !target.addresses.includes(peerAddress)) {
+        target.addresses = [peerAddress, ...target.addresses].slice(0, LEARNED_MAX)
+      }
+      if (!this.#options.linked(name) && !target.busy && target.timer === null) this.#schedule(name, target)
+    }
+    for (const [name, target] of this.#targets) {
+      if (wanted.has(name) || target.busy || this.#options.linked(name)) continue
+      target.timer?.cancel()
+      this.#targets.delete(name)
+    }
+  }
+
+  #target(member: string): Target {
+    let target = this.#targets.get(member)
+    if (target === undefined) {
+      const { random, settings } = this.#options
+      const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
+      target = { backoff, addresses: [], attempt: 0, busy: false, timer: null }
+      this.#targets.set(member, target)
+    }
+    return target
+  }
+
+  #schedule(member: string, target: Target): void {
+    target.timer = this.#options.clock.after(target.backoff.nextMs(), () => {
+      target.timer = null
+      void this.#tryMember(member, target)
+    })
+  }
+
+  async #tryMember(member: string, target: Target): Promise<void> {
+    const address = target.addresses[target.attempt++ % Math.max(1, target.addresses.length)]
+    if (!this.#running || this.#options.linked(member) || target.busy) return
+    if (address !== undefined) {
+      target.busy = true
+      const outcome = await this.#options.dial(address, member)
+      target.busy = false
+      if (outcome.kind === 'open') target.backoff.reset()
+    }
+    this.dialMissing()
+  }
+
+  async #walkSeeds(): Promise<void> {
+    if (this.#resolving || !this.#running) return
+    this.#resolving = true
+    const { seeds, clock, settings, random } = this.#options
+    const present = new Set<string>()
+    // Resolve concurrently, so that one DNS timeout does not delay the other seeds.
+    const done = await Promise.all(seeds.map((seed) => this.#walkSeed(seed, present)))
+    for (const [address, seed] of this.#seeds) if (!present.has(address) && !seed.busy) this.#seeds.delete(address)
+    for (const address of this.#problems.keys()) if (!present.has(address)) this.#problems.delete(address)
+    this.#resolving = false
+    if (!this.#running) return
+    const isComplete = done.every(Boolean)
+    if (isComplete) this.#walks.reset()
+    const pauseMs = isComplete ? settings.seedIntervalMs * (0.5 + random.next() / 2) : this.#walks.nextMs()
+    this.#timer = clock.after(pauseMs, () => void this.#walkSeeds())
+  }
+
+  /** Resolves a seed and dials its addresses. Returns true if none of them needs an attempt. */
+  async #walkSeed(seed: string, present: Set<string>): Promise<boolean> {
+    let addresses: readonly string[] = []
+    try {
+      addresses = await this.#options.resolve(seed)
+    } catch (error) {
+      reportIfBug(error)
+      // A name that does not resolve yet is retried, like a seed that does not answer.
+    }
+    const now = this.#options.clock.monotonic()
+    let isComplete = addresses.length > 0
+    if (addresses.length === 0) {
+      present.add(seed)
+      this.#noteProblem(seed, seed, UNRESOLVED)
+    }
+    for (const address of addresses) {
+      present.add(address)
+      if (!this.#trySeed(seed, address, now)) isComplete = false
+    }
+    return isComplete
+  }
+
+  /** Dials the address if an attempt is due. Returns true if it needs none: it is linked, or is this node's own. */
+  #trySeed(given: string, address: string, now: number): boolean {
+    const { linked, settings, random } = this.#options
+    let seed = this.#seeds.get(address)
+    if (seed === undefined) {
+      const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
+      seed = { backoff, busy: false, owner: undefined, seenAt: 0, notBefore: 0 }
+      this.#seeds.set(address, seed)
+    }
+    const recent = now - seed.seenAt < KNOWN_SEED_MS
+    if (seed.owner === null ? recent : seed.owner !== undefined && linked(seed.owner)) return true
+    for (const [member, target] of this.#targets) {
+      if (!target.addresses.includes(address) || !linked(member)) continue
+      this.#problems.delete(address)
+      return true
+    }
+    if (!seed.busy && now >= seed.notBefore) void this.#dialSeed(given, address, seed)
+    return false
+  }
+
+  async #dialSeed(given: string, address: string, seed: Seed): Promise<void> {
+    seed.busy = true
+    const outcome = await this.#options.dial(address, null)
+    seed.busy = false
+    const now = this.#options.clock.monotonic()
+    seed.seenAt = now
+    seed.owner = outcome.kind === 'self' ? null : outcome.kind === 'open' ? outcome.found : undefined
+    if (outcome.kind !== 'failed') seed.backoff.reset()
+    if (outcome.kind === 'open') this.#remember(outcome.found, address)
+    seed.notBefore = now + seed.backoff.nextMs()
+    // A list of all nodes, or a DNS name for all of them, legitimately includes this node.
+    const isOnlySelf = outcome.kind === 'self' && this.#seeds.size === 1 && this.#options.seeds.length === 1
+    this.#noteProblem(given, address, outcome.kind === 'failed' ? outcome.problem : isOnlySelf ? OWN_ADDRESS : null)
+  }
+
+  #noteProblem(given: string, address: string, problem: JoinProblem | null): void {
+    if (problem === null) return void this.#problems.delete(address)
+    const { clock, settings, onPersistentProblem } = this.#options
+    const now = clock.monotonic()
+    const since = this.#problems.get(address)?.since ?? now
+    const sentence = `--join ${given}${given === address ? '' : ` (${address})`} ${problem.text}`
+    this.#problems.set(address, { sentence, problem, since })
+    if (problem.isMisconfigured || now - since >= settings.seedIntervalMs) onPersistentProblem(sentence, problem)
+  }
+}

@@ -1,0 +1,148 @@
+// Failure detection on one open link. It sends heartbeats, measures the round trip and clock offset from their echoes,
+// suspects the peer when a reply is unusually late, and gives up when nothing arrives at all. A link with no probe or
+// request outstanding runs no timer.
+// Invariant: a pause of this process is never mistaken for silence of the peer.
+
+import type { Timer } from '../../support/ports/clock.ts'
+import type { HeartbeatFrame } from '../../support/protocol/messages.ts'
+import type { AdaptiveTimeout } from './adaptive-timeout.ts'
+import type { LinkEnvironment } from './settings.ts'
+
+export interface HeartbeatEvents {
+  readonly send: (frame: HeartbeatFrame) => void
+  /** A reply is unusually late. Called repeatedly until the peer answers or times out. */
+  readonly suspect: () => void
+  readonly silent: () => void
+  /** Whether this side has stopped reading. */
+  readonly paused: () => boolean
+  /** Whether this node has requests waiting for replies. */
+  readonly waiting: () => boolean
+  /** The `slowness` to send, or 0. */
+  readonly slowness: () => number
+}
+
+export class Heartbeats {
+  /** The monotonic time at which anything was last received from the peer. */
+  heardAt: number
+  rttMs: number | null = null
+  offsetMs: number | null = null
+  readonly #environment: LinkEnvironment
+  readonly #events: HeartbeatEvents
+  #peer = ''
+  /** Null before the link is open. */
+  #adaptiveTimeout: AdaptiveTimeout | null = null
+  /** When the oldest unanswered probe was sent; null if there is none. */
+  #askedAt: number | null = null
+  #timer: Timer | null = null
+  /** When the timer should run. */
+  #dueAt = 0
+
+  constructor(environment: LinkEnvironment, events: HeartbeatEvents) {
+    this.#environment = environment
+    this.#events = events
+    this.heardAt = environment.clock.monotonic()
+  }
+
+  start(peer: string, adaptiveTimeout: AdaptiveTimeout): void {
+    this.#peer = peer
+    this.#adaptiveTimeout = adaptiveTimeout
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#adaptiveTimeout = null
+  }
+
+  /** Any received data shows that the peer is alive. */
+  noteActivity(): void {
+    this.heardAt = this.#environment.clock.monotonic()
+    this.#askedAt = null
+  }
+
+  /** Probes the peer, and repeats that until it sends something or times out. */
+  ask(): void {
+    if (this.#adaptiveTimeout === null) return
+    this.#askedAt ??= this.#environment.clock.monotonic()
+    this.beat(null)
+    this.watch()
+  }
+
+  /** Call after sending a request: if nothing is received for a heartbeat interval, the peer is probed. */
+  watch(): void {
+    if (this.#timer !== null || this.#adaptiveTimeout === null) return
+    const { clock, settings } = this.#environment
+    const now = clock.monotonic()
+    const leftMs = this.#askedAt === null ? Infinity : this.#askedAt + this.#adaptiveTimeout.maxMs - now
+    const delayMs = Math.min(settings.heartbeatMs, Math.max(1, leftMs))
+    this.#dueAt = now + delayMs
+    this.#timer = clock.after(delayMs, () => this.#check())
+  }
+
+  /** Whether a probe has gone unanswered for longer than the timeout. */
+  isOverdue(now: number): boolean {
+    return this.#askedAt !== null && this.#adaptiveTimeout !== null && now - this.#askedAt > this.#adaptiveTimeout.maxMs
+  }
+
+  /** Sends a heartbeat. `echo` is the `sentAt` of the heartbeat that it answers, or null for a probe. */
+  beat(echo: number | null): void {
+    const { clock, hooks } = this.#environment
+    const digests = hooks.digests()
+    const gossip = this.#adaptiveTimeout === null ? null : hooks.gossipFor(this.#peer, echo !== null)
+    const slowness = this.#events.slowness()
+    this.#events.send({
+      type: 'heartbeat',
+      sentAt: clock.monotonic(),
+      echo,
+      wall: clock.now(),
+      time: hooks.hybridTime(),
+      membersDigest: digests.members,
+      settingsDigest: digests.settings,
+      synced: hooks.synced(),
+      ...(gossip !== null && { gossip }),
+      ...(slowness !== 0 && { slowness }),
+    })
+  }
+
+  receive(frame: HeartbeatFrame): void {
+    const { hooks, clock, settings, slowMembers } = this.#environment
+    // Process the gossip first, so that the reply reflects it.
+    if (frame.gossip !== undefined) hooks.onGossip(this.#peer, frame.gossip)
+    hooks.onHeartbeatDigests(this.#peer, frame.membersDigest, frame.settingsDigest)
+    // The hooks may have closed the link.
+    if (this.#adaptiveTimeout === null) return
+    slowMembers.hear(this.#peer, frame.slowness ?? 0)
+    if (frame.echo === null) this.beat(frame.sentAt)
+    else {
+      const rttMs = clock.monotonic() - frame.echo
+      // An echo of something never sent would be a negative or absurd round trip.
+      if (rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4) {
+        this.rttMs = rttMs
+        this.offsetMs = frame.wall - (clock.now() - rttMs / 2)
+        this.#adaptiveTimeout.answered(rttMs)
+        slowMembers.sample(this.#peer, frame.echo, frame.echo + rttMs)
+        hooks.onClockSample(this.#peer, this.offsetMs, rttMs)
+      }
+    }
+  }
+
+  #check(): void {
+    this.#timer = null
+    const { clock, settings } = this.#environment
+    const now = clock.monotonic()
+    // While this side is not reading, silence says nothing about the peer.
+    if (this.#events.paused()) this.noteActivity()
+    if (this.#askedAt === null) {
+      if (!this.#events.waiting()) return
+      if (now - this.heardAt >= settings.heartbeatMs) this.ask()
+      else this.watch()
+      return
+    }
+    const { usualMs, maxMs } = this.#adaptiveTimeout as AdaptiveTimeout
+    // This process was paused and the peer's reply may still be unread, so allow one more heartbeat interval.
+    if (now - this.#dueAt > settings.heartbeatMs)
+      this.#askedAt = Math.max(this.#askedAt, now - maxMs + settings.heartbeatMs)
+    if (now - this.#askedAt >= maxMs) return this.#events.silent()
+    this.ask()
+    if (now - this.#askedAt >= usualMs) this.#events.suspect()
+  }
+}

@@ -1,0 +1,47 @@
+// Network fault injection for experiments on real clusters: cuts members off, and delays or drops frames. It is off in
+// production.
+// Invariant: a cut looks like silence, never like a refusal.
+
+import type { Clock } from '../../support/ports/clock.ts'
+import type { Random } from '../../support/ports/random.ts'
+import type { Frame } from '../../support/protocol/messages.ts'
+
+export class Impairment {
+  readonly #clock: Clock
+  readonly #random: Random
+  readonly #cut = new Set<string>()
+  #delayMs = 0
+  #dropRate = 0
+
+  constructor(clock: Clock, random: Random) {
+    this.#clock = clock
+    this.#random = random
+  }
+
+  /** Whether any fault is configured. */
+  get active(): boolean {
+    return this.#cut.size > 0 || this.#delayMs > 0 || this.#dropRate > 0
+  }
+
+  isCut(member: string): boolean {
+    return this.#cut.size > 0 && this.#cut.has(member)
+  }
+
+  setCut(member: string, cut: boolean): void {
+    if (cut) this.#cut.add(member)
+    else this.#cut.delete(member)
+  }
+
+  set(delayMs: number, dropRate: number): void {
+    this.#delayMs = delayMs
+    this.#dropRate = dropRate
+  }
+
+  /** Passes a frame on, delays it or drops it. Handshake frames do not go through here, so links still come up. */
+  pass(member: string, type: Frame['type'], go: () => void): void {
+    if (this.#cut.has(member)) return
+    if (type !== 'goodbye' && this.#dropRate > 0 && this.#random.next() < this.#dropRate) return
+    if (this.#delayMs > 0) this.#clock.after(this.#delayMs, go)
+    else go()
+  }
+}

@@ -1,0 +1,71 @@
+// Explains why an address given to --join leads to no member, and what to do about it.
+
+import { QuorateError } from '../../errors.ts'
+import type { EncryptionRefusal } from '../../support/ports/transport.ts'
+import type { HelloFrame } from '../../support/protocol/messages.ts'
+import { clusterNamesDiffer, PLAIN_TEXT_REFUSED, SECRETS_DIFFER } from './handshake.ts'
+import type { CloseReason } from './peer-link.ts'
+
+export interface JoinProblem {
+  /** The rest of a sentence that begins with the address. */
+  readonly text: string
+  /** Waiting will not help, unlike with a peer that has not started yet. */
+  readonly isMisconfigured: boolean
+}
+
+const temporary = (text: string): JoinProblem => ({ text, isMisconfigured: false })
+const misconfigured = (text: string): JoinProblem => ({ text, isMisconfigured: true })
+
+const USE_PEER_PORT = "use that node's peer port (its --peer-port, 7481 by default)"
+
+export const UNRESOLVED: JoinProblem = temporary('does not resolve to an address: check the host name and DNS')
+export const OWN_ADDRESS: JoinProblem = temporary("is this node's own address: name the peer port of another node")
+
+/** Null if `Transport.connect` rejected for another reason. */
+export function encryptionRefusalOf(error: unknown): EncryptionRefusal | null {
+  const cause = error instanceof QuorateError && error.code === 'refused' ? error.cause : null
+  return cause === 'secrets-differ' || cause === 'plain-text' ? cause : null
+}
+
+/**
+ * For a rejection of `Transport.connect`, whose message carries the error of the operating system or the HTTP client.
+ */
+export function connectProblem(error: unknown): JoinProblem {
+  const refusal = encryptionRefusalOf(error)
+  if (refusal === 'secrets-differ') return misconfigured(`refuses this node: ${SECRETS_DIFFER}`)
+  if (refusal === 'plain-text') return misconfigured(`is refused: ${PLAIN_TEXT_REFUSED}`)
+  const message = String(error)
+  if (message.includes('the upgrade was answered with status'))
+    return misconfigured(`answers HTTP like a client port and is not a peer port: ${USE_PEER_PORT}`)
+  if (message.includes('Parse Error')) return misconfigured(`is not a Quorate peer port: ${USE_PEER_PORT}`)
+  if (message.includes('ECONNREFUSED'))
+    return temporary('refuses the connection: check that a node runs there, and its --peer-host and --peer-port')
+  const code = /\bE[A-Z]{4,}\b/.exec(message)?.[0]
+  return temporary(`does not answer${code ? ` (${code})` : ''}: check the address, the network and firewalls`)
+}
+
+/**
+ * For a connection that closed during the handshake. Returns null if the member refused for a reason that is reported
+ * elsewhere.
+ */
+export function handshakeProblem(
+  reason: CloseReason | null,
+  mine: Pick<HelloFrame, 'name' | 'clusterName'>,
+  theirs: HelloFrame | null,
+): JoinProblem | null {
+  switch (reason) {
+    case 'bad-secret':
+      return misconfigured(`refuses this node: ${SECRETS_DIFFER}`)
+    case 'wrong-cluster':
+      return theirs !== null && theirs.clusterName !== mine.clusterName
+        ? misconfigured(`refuses this node: ${clusterNamesDiffer(mine, theirs)}`)
+        : misconfigured('belongs to another cluster of the same name: check the address and the data directory')
+    case 'protocol':
+      return misconfigured('speaks an incompatible peer protocol: check the versions of both nodes')
+    case 'broken':
+    case 'greeting-timeout':
+      return temporary('accepts the connection but does not complete the handshake: check the log of that node')
+    default:
+      return null
+  }
+}

@@ -1,0 +1,533 @@
+// All links of a node: keeps one long-lived connection to each peer and implements `Peers` for the modules above. The
+// `cluster` module decides through hooks which peers are admitted, and `dialing.ts` decides where to connect.
+// Invariant: at most one link per member carries new requests, and both ends choose the same one.
+
+import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
+import type { Connection, EncryptionRefusal, Listener, Transport } from '../../support/ports/transport.ts'
+import type { Clock, Timer } from '../../support/ports/clock.ts'
+import type { Random } from '../../support/ports/random.ts'
+import { NAME_BYTES_MAX } from '../../support/protocol/fields.ts'
+import type { GoodbyeFrame, HelloFrame, Request } from '../../support/protocol/messages.ts'
+import type { Logger } from '../../support/telemetry/log.ts'
+import { LinkCounters } from './counters.ts'
+import { Dialing, type DialOutcome } from './dialing.ts'
+import {
+  FRESH_BYTES,
+  incarnationOf,
+  isLater,
+  newIncarnation,
+  nonceOf,
+  type HelloMode,
+  PLAIN_TEXT_REFUSED,
+  printable,
+  SECRETS_DIFFER,
+} from './handshake.ts'
+import { Impairment } from './impairment.ts'
+import { connectProblem, encryptionRefusalOf, handshakeProblem } from './join-problems.ts'
+import { afterMicrotasks, type Schedule } from './outbox.ts'
+import { type CloseReason, PeerLink } from './peer-link.ts'
+import type { AnswerTo, Peers, RequestOptions } from './peers.ts'
+import { AdaptiveTimeout } from './adaptive-timeout.ts'
+import { isPreferred } from './duplicate-links.ts'
+import { ProbeOrder } from './probe-order.ts'
+import { LogRateLimiter } from './log-rate-limiter.ts'
+import { DEFAULT_LINK_SETTINGS, RENEWAL_LEVEL } from './settings.ts'
+import type { PeerAdmission, LinkEnvironment, LinkHooks, LinkSettings } from './settings.ts'
+import { PauseDetector } from './pause-detector.ts'
+import { SlowMembers } from './slow-members.ts'
+
+export interface PeerLinksOptions {
+  readonly clock: Clock
+  readonly transport: Transport
+  readonly random: Random
+  readonly logger: Logger
+  /** `host:port` to listen on. */
+  readonly listenAddress: string
+  /** The `--join` addresses; a DNS name may resolve to several nodes. */
+  readonly seeds: readonly string[]
+  /** The cluster secrets: the first signs, any of them verifies. If empty, peers are not authenticated. */
+  readonly secrets: readonly string[]
+  readonly settings?: Partial<LinkSettings>
+  /** When batched frames are flushed; by default in a microtask. */
+  readonly schedule?: Schedule
+}
+
+/** Close reasons that are intentional, and so not logged as warnings. */
+const EXPECTED_ENDS: ReadonlySet<CloseReason> = new Set(['closing', 'duplicate', 'replaced'])
+
+/** A probe interval is shortened by up to this fraction, or a member that stalls in step with it could go unnoticed. */
+const JITTER = 0.2
+
+/** One link as operators see it. */
+export interface LinkStatus {
+  readonly member: string
+  readonly storage: string
+  readonly remote: string
+  readonly initiatedHere: boolean
+  readonly encrypted: boolean
+  readonly slow: boolean
+  readonly heardAt: number
+  readonly rttMs: number | null
+  readonly offsetMs: number | null
+  readonly inFlight: number
+  readonly inbound: number
+  readonly pendingBytes: number
+}
+
+export class PeerLinks implements Peers {
+  readonly counters: LinkCounters = new LinkCounters()
+  readonly #transport: Transport
+  readonly #listenAddress: string
+  readonly #unattached: Omit<LinkEnvironment, 'hooks'>
+  #attached: LinkEnvironment | null = null
+  readonly #incarnation: Uint8Array
+  readonly #dialing: Dialing
+  /** Limits the logging of refusals, because a refused peer retries forever. */
+  readonly #refusals: LogRateLimiter
+  readonly #links = new Map<string, PeerLink>()
+  /** Every link that is not closed, in any stage. */
+  readonly #all = new Set<PeerLink>()
+  /** The links for which a successor is being dialed. */
+  readonly #renewing = new Set<PeerLink>()
+  readonly #heardAt = new Map<string, number>()
+  readonly #adaptiveTimeouts = new Map<string, AdaptiveTimeout>()
+  /** Members whose link timed out, with the incarnation at the other end. */
+  readonly #givenUp = new Map<string, string>()
+  readonly #probeOrder: ProbeOrder
+  readonly #watchOrder: ProbeOrder
+  #timer: Timer | null = null
+  /** What each member reported of itself when it was last linked. */
+  readonly #reported = new Map<string, { readonly software: string | null; readonly clientTls: boolean }>()
+  readonly #listeners = new Set<(member: string, reachable: boolean) => void>()
+  #listener: Listener | null = null
+  #greetings = 0
+  #nextConnection = 1
+  #closed = false
+
+  constructor(options: PeerLinksOptions) {
+    const { clock, random, logger } = options
+    const settings = { ...DEFAULT_LINK_SETTINGS, ...options.settings }
+    this.#transport = options.transport
+    this.#listenAddress = options.listenAddress
+    this.#incarnation = newIncarnation(clock.now(), random.bytes(2))
+    this.#refusals = new LogRateLimiter(() => clock.monotonic())
+    this.#unattached = {
+      clock,
+      random,
+      logger,
+      settings,
+      secrets: options.secrets,
+      counters: this.counters,
+      schedule: options.schedule ?? afterMicrotasks,
+      impairment: new Impairment(clock, random),
+      pauseDetector: new PauseDetector(settings.failureTimeoutMs, clock.monotonic()),
+      slowMembers: new SlowMembers(settings.heartbeatMs),
+      adaptiveTimeoutFor: (member) => this.#adaptiveTimeoutFor(member),
+    }
+    this.#probeOrder = new ProbeOrder(random)
+    this.#watchOrder = new ProbeOrder(random)
+    this.#dialing = new Dialing({
+      clock,
+      random,
+      settings,
+      seeds: options.seeds,
+      resolve: (hostPort) => options.transport.resolve(hostPort),
+      self: () => this.#environment.hooks.localHello().name,
+      members: () => this.#environment.hooks.members(),
+      linked: (member) => this.#links.has(member),
+      dial: (address, expected) => this.#dial(address, expected),
+      onPersistentProblem: (problem, { isMisconfigured }) => {
+        // Once this node is a member, a seed that is down is not worth a warning.
+        const matters = isMisconfigured || this.#environment.hooks.localHello().clusterId === null
+        if (matters && this.#refusals.isDue(problem)) logger.warn({}, problem)
+      },
+    })
+  }
+
+  /**
+   * Call once, before anything else. The hooks come after construction because the components behind them send over
+   * these links.
+   */
+  attach(hooks: LinkHooks): void {
+    invariant(this.#attached === null, 'link hooks are attached once')
+    const admit = (hello: HelloFrame): PeerAdmission => this.#refusalOfDuplicate(hello) ?? hooks.admit(hello)
+    this.#attached = { ...this.#unattached, hooks: { ...hooks, admit } }
+  }
+
+  get #environment(): LinkEnvironment {
+    invariant(this.#attached !== null, 'link hooks are attached before links are used')
+    return this.#attached
+  }
+
+  /** The listen address; after `start`, the one that was actually bound. */
+  get address(): string {
+    return this.#listener?.address ?? this.#listenAddress
+  }
+
+  /** Listens, then starts dialing. Rejects if the address cannot be bound. */
+  async start(): Promise<void> {
+    const listener = await this.#transport.listen(
+      this.#listenAddress,
+      (connection) => this.#accept(connection),
+      (remote, why) => this.#refusedByTransport(null, remote, why),
+    )
+    if (this.#closed) return listener.close()
+    this.#listener = listener
+    this.#dialing.start()
+    this.#probeNextMembers(this.#environment.hooks.localHello().name, [], Infinity)
+  }
+
+  /** Probes a member now, outside the probe order. */
+  probe(member: string): void {
+    this.#links.get(member)?.probe()
+  }
+
+  /** Closes the link to an unresponsive member without waiting for the timeout. */
+  giveUp(member: string): void {
+    this.#links.get(member)?.giveUp()
+  }
+
+  /** Call when the member table has changed, to dial new members immediately. */
+  membersChanged(): void {
+    this.#dialing.dialMissing()
+  }
+
+  request<R extends Request>(member: string, request: R, options: RequestOptions): Promise<AnswerTo<R>> {
+    return new Promise((resolve, reject) => {
+      this.ask(member, request, options, (answer) => {
+        if (answer instanceof QuorateError) reject(answer)
+        else resolve(answer)
+      })
+    })
+  }
+
+  ask<R extends Request>(
+    member: string,
+    request: R,
+    options: RequestOptions,
+    done: (answer: AnswerTo<R> | QuorateError) => void,
+  ): void {
+    const link = this.#links.get(member)
+    if (this.#closed) done(new QuorateError('closed', 'this node is shutting down'))
+    else if (link === undefined) done(new QuorateError('unreachable', `no link to ${member}`))
+    else link.ask(request, options, done)
+  }
+
+  /** Why addresses given to --join lead to no member, in sentences; misconfigurations first. */
+  get joinProblems(): readonly string[] {
+    return this.#dialing.problems
+  }
+
+  /** The peers that currently have a link. */
+  get members(): readonly string[] {
+    return [...this.#links.keys()]
+  }
+
+  reachable(member: string): boolean {
+    return this.#links.get(member)?.fresh ?? false
+  }
+
+  get slow(): ReadonlySet<string> {
+    return this.#unattached.slowMembers.peers
+  }
+
+  get declaredSlow(): ReadonlySet<string> {
+    return this.#unattached.slowMembers.declared
+  }
+
+  lastHeardAt(member: string): number | null {
+    return this.#links.get(member)?.heardAt ?? this.#heardAt.get(member) ?? null
+  }
+
+  /** The software version that the member last reported, or null. */
+  softwareOf(member: string): string | null {
+    return this.#reported.get(member)?.software ?? null
+  }
+
+  /** Whether the member last reported that it serves HTTPS, or null if it has never been linked. */
+  clientTlsOf(member: string): boolean | null {
+    return this.#reported.get(member)?.clientTls ?? null
+  }
+
+  /** Null without a link to the member. */
+  isEncrypted(member: string): boolean | null {
+    return this.#links.get(member)?.isEncrypted ?? null
+  }
+
+  /** The storage at the other end of the member's link, or null without one. */
+  storageOf(member: string): string | null {
+    return this.#links.get(member)?.peer?.storage ?? null
+  }
+
+  onChange(listener: (member: string, reachable: boolean) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Identifies this run of the process, as `incarnationOf` gives it to peers. */
+  get incarnation(): string {
+    return Buffer.from(this.#incarnation).toString('hex')
+  }
+
+  /** Closes the links to a storage that has been replaced, and sends the reason. */
+  dismiss(member: string, storage: string, detail: string): void {
+    for (const link of [...this.#all])
+      if (link.peer?.name === member && link.peer.storage === storage) link.close('replaced', detail)
+  }
+
+  /** Fault injection: silently drops all traffic to and from the member. */
+  cut(member: string, cut: boolean): void {
+    this.#environment.impairment.setCut(member, cut)
+  }
+
+  /** Fault injection: delays every frame, and drops it with probability `dropRate`. */
+  impair(delayMs: number, dropRate: number): void {
+    this.#environment.impairment.set(delayMs, dropRate)
+  }
+
+  status(): readonly LinkStatus[] {
+    return [...this.#links].map(([member, link]) => ({
+      member,
+      storage: link.peer?.storage ?? '',
+      remote: link.remote,
+      initiatedHere: link.role === 'initiator',
+      encrypted: link.isEncrypted,
+      slow: this.slow.has(member),
+      heardAt: link.heardAt,
+      rttMs: link.rttMs,
+      offsetMs: link.offsetMs,
+      inFlight: link.requests.count,
+      inbound: link.inbound,
+      pendingBytes: link.pendingBytes,
+    }))
+  }
+
+  /**
+   * Sends a goodbye on every link and rejects waiting requests with `closed`. Resolves once the address is released.
+   */
+  async close(): Promise<void> {
+    if (this.#closed) return
+    this.#closed = true
+    this.#dialing.stop()
+    this.#timer?.cancel()
+    for (const link of [...this.#all]) link.close('closing', 'this node is shutting down')
+    await this.#listener?.close()
+  }
+
+  #probeNextMembers(self: string, lastTurn: readonly string[], dueAt: number): void {
+    const { clock, random, settings, pauseDetector, slowMembers } = this.#environment
+    const now = clock.monotonic()
+    const present = new Set(this.#links.keys())
+    slowMembers.judge(self, present, lastTurn, Math.max(0, now - dueAt))
+    const turn = pauseDetector.isOver(now) ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
+    const watched = this.#watchOrder.next(slowMembers.watched, settings.probesPerInterval)
+    for (const member of new Set([...turn, ...watched])) this.probe(member)
+    for (const [member, link] of this.#links) if (link.records >= settings.recordsMax / 2) this.#renew(member, link)
+    const delayMs = settings.heartbeatMs * (1 - JITTER * random.next())
+    this.#timer = clock.after(delayMs, () => this.#probeNextMembers(self, turn, now + delayMs))
+  }
+
+  /**
+   * Gives a link new keys by dialing the peer again. The link serves until its successor is open. Only the side that
+   * dialed it does this, because only then do both ends prefer the successor.
+   */
+  #renew(member: string, link: PeerLink): void {
+    if (link.role !== 'initiator' || (link.peer?.featureLevel ?? 0) < RENEWAL_LEVEL) return
+    const { logger, settings } = this.#environment
+    if (link.records >= settings.recordsMax) {
+      logger.warn({ peer: member }, "the link has reached its keys' limit, and no new connection to the peer succeeded")
+      link.close('closing', "the link has reached its keys' limit")
+    } else if (!this.#renewing.has(link)) {
+      this.#renewing.add(link)
+      void this.#dial(link.remote, member).then(() => this.#renewing.delete(link))
+    }
+  }
+
+  #adaptiveTimeoutFor(member: string): AdaptiveTimeout {
+    const { heartbeatMs, failureTimeoutMs } = this.#environment.settings
+    let adaptiveTimeout = this.#adaptiveTimeouts.get(member)
+    if (adaptiveTimeout === undefined) {
+      // The member may already have been silent for one heartbeat interval before the probe.
+      adaptiveTimeout = new AdaptiveTimeout(failureTimeoutMs - heartbeatMs)
+      this.#adaptiveTimeouts.set(member, adaptiveTimeout)
+    }
+    return adaptiveTimeout
+  }
+
+  #accept(connection: Connection): void {
+    if (this.#closed || this.#greetings >= this.#environment.settings.greetingsMax) {
+      connection.close()
+      return
+    }
+    this.#greetings++
+    const helloMode = this.#environment.hooks.foreignPeers?.isUnestablished ? 'deferred' : 'open'
+    this.#add(connection, 'acceptor', null, helloMode, () => {
+      this.#greetings--
+    })
+  }
+
+  async #dial(address: string, expected: string | null, helloMode: HelloMode = 'open'): Promise<DialOutcome> {
+    this.counters.dials++
+    const { settings, logger, hooks } = this.#environment
+    let connection: Connection
+    try {
+      connection = await this.#transport.connect(address, settings.connectTimeoutMs)
+    } catch (error) {
+      reportIfBug(error)
+      logger.debug({ address, member: expected, error: String(error) }, 'peer not reached')
+      const refusal = encryptionRefusalOf(error)
+      if (refusal === 'secrets-differ') hooks.onGoodbye(expected, 'bad-secret', SECRETS_DIFFER)
+      else if (refusal !== null) this.#refusedByTransport(expected, address, refusal)
+      return { kind: 'failed', problem: connectProblem(error) }
+    }
+    if (this.#closed) {
+      connection.close()
+      return { kind: 'failed', problem: null }
+    }
+    return new Promise((resolve) => {
+      this.#add(connection, 'initiator', expected, helloMode, (link, reason) => {
+        const found = link.claimed?.name ?? null
+        if (reason === 'self') resolve({ kind: 'self' })
+        else if (link.isOpen && found !== null) resolve({ kind: 'open', found })
+        else if (helloMode === 'open' && reason === 'wrong-cluster' && this.#needsAuthentication(link.claimed))
+          resolve(this.#dial(address, null, 'anonymous'))
+        else resolve({ kind: 'failed', problem: handshakeProblem(reason, hooks.localHello(), link.claimed) })
+      })
+    })
+  }
+
+  /** Whether to call a peer of another cluster again, so that it proves the secret. */
+  #needsAuthentication(hello: HelloFrame | null): boolean {
+    const { foreignPeers, localHello } = this.#environment.hooks
+    return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.isUnestablished === true
+  }
+
+  /** `isDone` runs once: when the link opens, or when it closes without having opened. */
+  #add(
+    connection: Connection,
+    role: 'initiator' | 'acceptor',
+    expected: string | null,
+    helloMode: HelloMode,
+    isDone: (link: PeerLink, reason: CloseReason | null) => void,
+  ): void {
+    let pending = true
+    const complete = (link: PeerLink, reason: CloseReason | null): void => {
+      if (!pending) return
+      pending = false
+      isDone(link, reason)
+    }
+    const hello: HelloFrame = {
+      ...this.#environment.hooks.localHello(),
+      type: 'hello',
+      to: expected,
+      ...(connection.encryption !== undefined && { encryptsLinks: true }),
+      nonce: nonceOf(this.#incarnation, this.#nextConnection++, this.#environment.random.bytes(FRESH_BYTES)),
+    }
+    const link = new PeerLink(this.#environment, connection, role, expected, hello, helloMode, {
+      onOpen: (opened) => {
+        complete(opened, null)
+        this.#opened(opened)
+      },
+      onRefused: (refused, reason, detail) => this.#refused(refused, reason, detail),
+      onClosed: (closed, reason) => {
+        this.#all.delete(closed)
+        complete(closed, reason)
+        this.#lost(closed, reason)
+      },
+    })
+    this.#all.add(link)
+  }
+
+  /**
+   * Detects a clone, a second process with the same name and storage. The first process stays for as long as it is
+   * responsive.
+   */
+  #refusalOfDuplicate(hello: HelloFrame): PeerAdmission | null {
+    const link = this.#links.get(hello.name)
+    const before = link?.peer
+    if (!link?.fresh || !before || before.storage !== hello.storage || incarnationOf(hello) === incarnationOf(before))
+      return null
+    // A long-standing link wins regardless of the start times, because the clone's clock may be behind.
+    const { clock, settings } = this.#environment
+    const isEstablished = clock.monotonic() - link.openedAt > 2 * settings.failureTimeoutMs
+    if (!isEstablished && !isLater(hello, before)) return null
+    // If the old process is dead, the challenge soon closes its link and the new process is admitted on a retry.
+    link.challenge()
+    const detail = `${hello.name} is already running at ${link.remote}; this node's data directory must be a copy of that one's`
+    return { accept: false, reason: 'name-taken', detail }
+  }
+
+  #opened(link: PeerLink): void {
+    const { logger, hooks, settings, slowMembers } = this.#environment
+    const peer = link.peer
+    if (peer === null) return
+    this.#dialing.learn(peer.name, peer.peerAddress)
+    const software = peer.software ?? this.softwareOf(peer.name)
+    this.#reported.set(peer.name, { software, clientTls: peer.clientTls === true })
+    slowMembers.meet(peer.name, incarnationOf(peer))
+    if (this.#givenUp.get(peer.name) === incarnationOf(peer)) {
+      const silentMs = link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt)
+      this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(silentMs)
+      slowMembers.sample(peer.name, link.heardAt - Math.min(silentMs, settings.failureTimeoutMs / 2), link.heardAt)
+    }
+    this.#givenUp.delete(peer.name)
+    const duplicate = this.#links.get(peer.name)
+    if (duplicate !== undefined && duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name))
+      return this.#retire(link, 0)
+    this.#links.set(peer.name, link)
+    // Drain the old link only after a renewal. After a simultaneous dial the two ends may disagree on the winner, and
+    // each would keep the other's duplicate busy.
+    if (duplicate !== undefined) this.#retire(duplicate, duplicate.role === link.role ? settings.drainMsMax : 0)
+    else {
+      logger.info(
+        { peer: peer.name, storage: peer.storage, remote: link.remote, encrypted: link.isEncrypted },
+        'peer linked',
+      )
+      this.#announce(peer.name, true)
+    }
+  }
+
+  #refused(link: PeerLink, reason: GoodbyeFrame['reason'], detail: string): void {
+    const { logger, hooks } = this.#environment
+    const peer = link.claimed && printable(link.claimed.name, NAME_BYTES_MAX)
+    // Both ends send their hello at once, so either may refuse first. On a link that this node dialed, handle its own
+    // refusal as if the peer had sent it.
+    const isOurs = link.role === 'initiator' && (reason === 'wrong-cluster' || reason === 'bad-secret')
+    if (isOurs) hooks.onGoodbye(peer, reason, detail)
+    else if (this.#refusals.isDue(peer, reason))
+      logger.warn({ peer, remote: link.remote, reason, detail }, 'peer refused')
+  }
+
+  #refusedByTransport(peer: string | null, remote: string, why: EncryptionRefusal): void {
+    const [reason, detail] = why === 'plain-text' ? [why, PLAIN_TEXT_REFUSED] : ['bad-secret', SECRETS_DIFFER]
+    const host = remote.slice(0, remote.lastIndexOf(':'))
+    if (this.#refusals.isDue(peer ?? host, reason))
+      this.#environment.logger.warn({ peer, remote, reason, detail }, 'peer refused')
+  }
+
+  /** Closes a duplicate link after one failure timeout, or up to `drainMs` later if it still has requests. */
+  #retire(link: PeerLink, drainMs: number): void {
+    const { clock, settings } = this.#environment
+    clock.after(settings.failureTimeoutMs, () => {
+      if (link.isBusy && drainMs > 0) this.#retire(link, drainMs - settings.failureTimeoutMs)
+      else link.close('duplicate', 'another link of this pair is used')
+    })
+  }
+
+  #lost(link: PeerLink, reason: CloseReason): void {
+    const peer = link.peer
+    if (peer === null || this.#links.get(peer.name) !== link) return
+    this.#links.delete(peer.name)
+    this.#heardAt.set(peer.name, link.heardAt)
+    if (reason === 'silent') this.#givenUp.set(peer.name, incarnationOf(peer))
+    const { logger } = this.#environment
+    if (EXPECTED_ENDS.has(reason)) logger.info({ peer: peer.name, reason }, 'peer link lost')
+    else logger.warn({ peer: peer.name, reason }, 'peer link lost')
+    this.#announce(peer.name, false)
+    if (!this.#closed) this.#dialing.dialMissing()
+  }
+
+  #announce(member: string, reachable: boolean): void {
+    for (const listener of [...this.#listeners]) listener(member, reachable)
+  }
+}

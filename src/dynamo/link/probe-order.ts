@@ -1,0 +1,36 @@
+// Chooses which members to probe next: each one once per round, in a newly shuffled order (SWIM, section 4.3). The cost
+// per interval does not grow with the cluster, and every member is probed within two rounds.
+
+import type { Random } from '../../support/ports/random.ts'
+
+export class ProbeOrder {
+  readonly #random: Random
+  /** The members still to be probed in this round; the last one is next. */
+  #waiting: string[] = []
+
+  constructor(random: Random) {
+    this.#random = random
+  }
+
+  /** The next `count` of the members in `present`, or all of them if there are no more than that. */
+  next(present: ReadonlySet<string>, count: number): readonly string[] {
+    if (present.size <= count) return [...present]
+    const turn = new Set<string>()
+    while (turn.size < count) {
+      const member = this.#waiting.pop()
+      if (member === undefined) this.#waiting = this.#shuffled([...present].filter((name) => !turn.has(name)))
+      else if (present.has(member)) turn.add(member)
+    }
+    return [...turn]
+  }
+
+  #shuffled(names: string[]): string[] {
+    for (let last = names.length - 1; last > 0; last--) {
+      const other = Math.floor(this.#random.next() * (last + 1))
+      const name = names[last] as string
+      names[last] = names[other] as string
+      names[other] = name
+    }
+    return names
+  }
+}

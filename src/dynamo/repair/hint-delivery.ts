@@ -1,0 +1,119 @@
+// Hinted handoff: delivers stored hints to their target once it is reachable, at the rate that the target grants.
+//
+// Invariants: a hint is removed only after the target's current storage has acknowledged the exact revision that is
+// stored. A hint that cannot be delivered delays the others by at most one call of `deliver`.
+
+import { reportIfBug } from '../../errors.ts'
+import type { Peers } from '../link/peers.ts'
+import type { Hint } from '../storage/hint-store.ts'
+import { type Storage, tryToStore } from '../storage/storage.ts'
+
+export interface HintDeliveryDeps {
+  readonly self: string
+  readonly storage: Storage
+  readonly peers: Peers
+  /**
+   * Sends a hint to its target. Resolves to true once the target's current storage has acknowledged it with the
+   * bucket's durability.
+   */
+  readonly send: (hint: Hint, budgetMs: number) => Promise<boolean>
+  /** Called after a delivery, with the time since the hint was first stored. */
+  readonly onDelivered: (ageMs: number) => void
+  readonly now: () => number
+  readonly budgetMs: number
+  /** The maximum number of hints in flight to one member. */
+  readonly concurrency: number
+  /** Called when a reachable target did not accept a hint. The hint is retried in the next pass. */
+  readonly onSkipped?: (hint: Hint) => void
+}
+
+/** One pass through a target's hint queue. Skipped hints are retried after the pass ends. */
+interface Pass {
+  /** The queue position of the last hint tried. */
+  position: number
+  passedOver: boolean
+}
+
+/** The batch size for hints whose target is this node, which needs no grant. */
+const OWN_BYTES = 1 << 20
+
+export class HintDelivery {
+  readonly #deps: HintDeliveryDeps
+  readonly #passes = new Map<string, Pass>()
+  readonly #delivered = new Map<string, number>()
+
+  constructor(deps: HintDeliveryDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * Delivers as many hints as the target grants now. Resolves to true if the caller should call again at once, because
+   * delivery made progress and untried hints remain. Never rejects.
+   */
+  async deliver(target: string): Promise<boolean> {
+    const { self, storage, peers, budgetMs } = this.#deps
+    const pendingBytes = storage.hints.stats().perTarget.find((entry) => entry.target === target)?.bytes ?? 0
+    if (pendingBytes === 0 || !this.#isReachable(target)) return false
+    let granted = Math.min(pendingBytes, OWN_BYTES)
+    if (target !== self) {
+      const answer = await peers.request(target, { type: 'handoff', pendingBytes }, { budgetMs }).catch(reportIfBug)
+      granted = answer?.reply.type === 'handoff' ? answer.reply.bytesGranted : 0
+    }
+    // `hints.next` always returns at least one hint, so a grant of zero must be handled here.
+    if (granted === 0) return false
+    let pass = this.#passes.get(target) ?? begun()
+    if (storage.hints.next(target, 1, pass.position).length === 0) pass = begun()
+    this.#passes.set(target, pass)
+    for (const batch of batchesOf(storage.hints.next(target, granted, pass.position), this.#deps.concurrency)) {
+      const delivered = await Promise.all(batch.map((hint) => this.#deliverOne(hint)))
+      pass.position = (batch.at(-1) as Hint).position
+      if (!delivered.includes(false)) continue
+      pass.passedOver = true
+      // The target is unreachable, slow or refusing. Stop for now; the next call resumes after these hints.
+      if (!delivered.includes(true) || !this.#isReachable(target)) return false
+    }
+    if (storage.hints.next(target, 1, pass.position).length > 0) return true
+    this.#passes.delete(target)
+    // A hint that was updated while in flight is still stored, at a position that this pass has already visited.
+    return !pass.passedOver && storage.hints.next(target, 1).length > 0
+  }
+
+  /** The number of hints that the target has acknowledged since the last call. */
+  takeDelivered(target: string): number {
+    const delivered = this.#delivered.get(target) ?? 0
+    this.#delivered.delete(target)
+    return delivered
+  }
+
+  async #deliverOne(hint: Hint): Promise<boolean> {
+    const { send, budgetMs, onDelivered, onSkipped, now } = this.#deps
+    if (!(await send(hint, budgetMs))) {
+      if (this.#isReachable(hint.target)) onSkipped?.(hint)
+      return false
+    }
+    if (!this.#remove(hint)) return false
+    this.#delivered.set(hint.target, (this.#delivered.get(hint.target) ?? 0) + 1)
+    onDelivered(Math.max(0, now() - hint.sinceMs))
+    return true
+  }
+
+  #isReachable(target: string): boolean {
+    const { self, peers } = this.#deps
+    return target === self || peers.reachable(target)
+  }
+
+  /** Returns false if the storage has failed or is closing. The hint is then kept and delivered again later. */
+  #remove(hint: Hint): boolean {
+    return tryToStore(() => this.#deps.storage.hints.remove(hint))
+  }
+}
+
+function begun(): Pass {
+  return { position: 0, passedOver: false }
+}
+
+function batchesOf(hints: readonly Hint[], size: number): Hint[][] {
+  const batches: Hint[][] = []
+  for (let i = 0; i < hints.length; i += size) batches.push(hints.slice(i, i + size))
+  return batches
+}

@@ -1,0 +1,92 @@
+// Merges the pages of one partition's sync into the local replica, in time slices. It never joins a clock.
+
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { type Conflict, decodeKeyState, type KeyState } from '../../core/causality/key-state.ts'
+import { keyStateOf } from '../../core/causality/record.ts'
+import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { SyncReply } from '../../support/protocol/messages.ts'
+import type { Replica } from '../replica/replica.ts'
+import { bringsValue } from '../replica/write-limits.ts'
+import type { Storage } from '../storage/storage.ts'
+import { type PackedRecord, unpackRecords } from './packed-records.ts'
+import { type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+
+export interface PageMergeDeps {
+  readonly clock: Clock
+  readonly storage: Storage
+  readonly replica: Replica
+}
+
+/** The sync that a page belongs to. */
+export interface SyncInProgress {
+  readonly partition: PartitionId
+  /** The peer's partition clock, or undefined if the peer is bootstrapping. */
+  readonly peerClock: DotSet | undefined
+  readonly throttle: RepairThrottle
+  readonly skips: DiskSkips
+  /** Throws if the sync must not go on. Called after every yield. */
+  readonly assertStillOwned: () => void
+  /** Called for every record of the page, with its size. */
+  readonly noteReceived: (name: KeyName, bytes: number, isPacked: boolean) => void
+  /** Whether a record is one that this replica should store. */
+  readonly belongs: (name: KeyName) => boolean
+  readonly conflictOf: (bucket: string) => Conflict
+}
+
+/** What one round has left out for lack of disk space. */
+export class DiskSkips {
+  /** The partitions in which a record was skipped. */
+  readonly partitions: Set<PartitionId> = new Set()
+  /** The first partition in which a tombstone was skipped. No other may take space for tombstones. */
+  firstShort: PartitionId | null = null
+}
+
+/** Returns the number of records that changed. */
+export async function mergePage(deps: PageMergeDeps, sync: SyncInProgress, page: SyncReply): Promise<number> {
+  const { partition, throttle } = sync
+  const turns = new TimeSlicer(deps.clock)
+  const nextSlice = async (): Promise<void> => {
+    throttle.noteWork(turns.sliceMs)
+    await turns.next()
+    sync.assertStillOwned()
+  }
+  let changed = 0
+  sync.assertStillOwned()
+
+  for (const { bucket, key, keyState } of page.records) {
+    if (turns.isOver(WORK.merged)) await nextSlice()
+    const name = { partition, bucket, key }
+    sync.noteReceived(name, key.length + keyState.length, false)
+    if (sync.belongs(name) && mergeKeyState(deps, sync, name, decodeKeyState(keyState))) changed++
+  }
+
+  for (const packed of page.packed ? unpackRecords(page.packed) : []) {
+    if (turns.isOver(WORK.copied)) await nextSlice()
+    const name = { partition, bucket: packed.bucket, key: packed.key }
+    sync.noteReceived(name, packed.key.length + packed.bytes.length, true)
+    if (sync.belongs(name) && mergePacked(deps, sync, name, packed)) changed++
+  }
+
+  throttle.noteWork(turns.sliceMs)
+  return changed
+}
+
+function mergePacked(deps: PageMergeDeps, sync: SyncInProgress, name: KeyName, packed: PackedRecord): boolean {
+  const { replica, storage } = deps
+  if (replica.storeIfNew(name, packed.record, packed.bytes)) return true
+  // A write that arrived during the bootstrap is merged with the full context of the peer's record.
+  const hasRecord = storage.memtable.has(name.partition, name.bucket, name.key)
+  const contextClock = hasRecord ? sync.peerClock : undefined
+  return mergeKeyState(deps, sync, name, keyStateOf(packed.record, contextClock ?? DotSet.empty()))
+}
+
+function mergeKeyState({ replica }: PageMergeDeps, sync: SyncInProgress, name: KeyName, arriving: KeyState): boolean {
+  const { partition, skips } = sync
+  const mayUseReserve = !bringsValue(arriving) && (skips.firstShort ?? partition) === partition
+  const merged = replica.mergeSynced(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), mayUseReserve)
+  if (merged !== null) return merged.changed
+  if (mayUseReserve) skips.firstShort = partition
+  skips.partitions.add(partition)
+  return false
+}

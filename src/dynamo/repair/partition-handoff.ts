@@ -1,0 +1,133 @@
+// Cleans up after a membership change: drops partitions for which this node is no longer a primary replica, and
+// redirects hints whose target is no longer one.
+//
+// Invariant: once the drop of a partition has begun, the partition serves no request until the drop ends, even if the
+// ring assigns it to this node again. Its clock claims writes whose records are already gone.
+
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import type { BootstrapState } from '../replica/bootstrap-state.ts'
+import { loggedBytesOf } from '../replica/write-limits.ts'
+import type { Hint } from '../storage/hint-store.ts'
+import type { Storage } from '../storage/storage.ts'
+import type { SetAside } from './set-aside.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
+import { CLEANUP_SHARE_MIN, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+
+export interface PartitionHandoffDeps extends SyncServiceDeps {
+  readonly bootstrap: BootstrapState
+  readonly setAside: SetAside
+}
+
+const HINT_BYTES = 1 << 20
+
+export class PartitionHandoff {
+  readonly #deps: PartitionHandoffDeps
+  /** The number of partitions that remain to be dropped. */
+  left = 0
+
+  constructor(deps: PartitionHandoffDeps) {
+    this.#deps = deps
+  }
+
+  /** Brings the local data in line with the ring. There is usually nothing to do. */
+  async pass(signal: AbortSignal): Promise<void> {
+    const { clusterView, storage, bootstrap } = this.#deps
+    const now = clusterView()
+    if (!now) return
+    const turns = new TimeSlicer(this.#deps.clock)
+    for (const target of storage.hints.targets())
+      if (!now.participants.includes(target)) await this.#forwardAll(target, now, turns, signal)
+    // Check the ring again just before each drop. A partition that returns to this node before then is still intact.
+    const isStray = (partition: PartitionId): boolean => {
+      const { ring, self } = clusterView() ?? now
+      return bootstrap.leaving.has(partition) || !ring.isPrimary(partition, self)
+    }
+    const strays = new Set([...bootstrap.leaving, ...storage.partitions().filter(isStray)])
+    this.left = strays.size
+    const throttle = new RepairThrottle(this.#deps, CLEANUP_SHARE_MIN)
+    for (const partition of strays) {
+      if (this.#holdsUnsaved(partition)) continue
+      if (isStray(partition)) await this.#drop(partition, throttle, signal)
+      if (signal.aborted) return
+      this.left--
+    }
+  }
+
+  #holdsUnsaved(partition: PartitionId): boolean {
+    const { setAside, storage } = this.#deps
+    return setAside.pending.values().some((bucket) => storage.memtable.hashesOf(partition, bucket).length > 0)
+  }
+
+  /** Redirects all hints for a target that is no longer a member, or is being removed. */
+  async #forwardAll(target: string, clusterView: ClusterView, turns: TimeSlicer, signal: AbortSignal): Promise<void> {
+    const { storage } = this.#deps
+    for (;;) {
+      const page = storage.hints.next(target, HINT_BYTES)
+      if (page.length === 0) return
+      for (const hint of page) {
+        if (!forward(storage, clusterView, hint)) return
+        if (turns.isOver(WORK.merged)) await turns.next(signal)
+        if (signal.aborted) return
+      }
+    }
+  }
+
+  async #drop(partition: PartitionId, throttle: RepairThrottle, signal: AbortSignal): Promise<void> {
+    const { storage, indexes, bootstrap } = this.#deps
+    if (!bootstrap.leaving.has(partition)) await bootstrap.leave(partition)
+    const turns = new TimeSlicer(this.#deps.clock)
+    for (const { bucket, key } of storage.memtable.scan(partition, null)) {
+      storage.putRecord(partition, bucket, key, null, [])
+      if (turns.isOver(WORK.removed)) {
+        throttle.noteWork(turns.sliceMs)
+        await throttle.next(signal)
+        await storage.reclaimed()
+        await turns.next(signal)
+      }
+      if (signal.aborted) return
+    }
+    storage.forgetClock(partition)
+    indexes.forget(partition)
+    bootstrap.left(partition)
+    throttle.noteWork(turns.sliceMs)
+    await throttle.next(signal)
+    await storage.reclaimed()
+    // Without a disk, nothing else yields between small partitions.
+    await turns.next(signal)
+  }
+}
+
+/**
+ * Delivers a hint with `write`, or redirects it if its target is no longer a primary. Returns true if the hint is dealt
+ * with.
+ */
+export async function deliverToPrimaries(
+  { storage, clusterView }: { readonly storage: Storage; readonly clusterView: () => ClusterView },
+  hint: Hint,
+  write: (primary: string) => Promise<boolean>,
+): Promise<boolean> {
+  const { partition, target } = hint
+  if (!clusterView().ring.isPrimary(partition, target)) return forward(storage, clusterView(), hint)
+  if (!(await write(target))) return false
+  // If the target is giving up the partition, its successor may have streamed the data before this hint arrived.
+  return clusterView().ring.isStaying(partition, target) || forward(storage, clusterView(), hint)
+}
+
+/**
+ * Requeues a hint for the key's other primaries, which may lack it. Used when the target is no longer a primary, or has
+ * accepted the hint but is giving up the partition. Returns false if the original hint is still stored.
+ */
+function forward(storage: Storage, { ring, participants }: ClusterView, hint: Hint): boolean {
+  const { partition, target } = hint
+  const isTaken = ring.isPrimary(partition, target)
+  const primaries = ring
+    .primaries(partition)
+    .filter(
+      (primary) =>
+        primary !== target && participants.includes(primary) && (!isTaken || ring.isStaying(partition, primary)),
+    )
+  // The copies count as a removal, because only their delivery frees the space.
+  const bytes = primaries.length * loggedBytesOf(hint.keyState.versions)
+  return storage.fitsOnDisk(bytes, bytes, true) && storage.hints.readdress(hint, primaries)
+}

@@ -1,0 +1,38 @@
+// Answers the anti-entropy, hinted handoff and progress requests of peers.
+
+import type { ProgressReply } from '../../support/protocol/messages.ts'
+import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
+import type { Storage } from '../storage/storage.ts'
+import type { SyncService } from './sync-service.ts'
+
+export interface RepairHandlerDeps {
+  readonly syncService: SyncService
+  readonly storage: Storage
+  /** The most that one handoff request is granted. */
+  readonly handoffBytesMax: number
+  /** The highest ballot that this node knows, or 0 if the member could not read it. */
+  readonly ballotFor: (member: string) => number
+  readonly progressFor: (member: string) => Omit<ProgressReply, 'type'>
+}
+
+/**
+ * A full node still accepts tombstones, so it grants a fraction of the usual bytes. A sender of values then wastes
+ * little before it learns that they are refused.
+ */
+const FULL_GRANT_DIVISOR = 16
+
+export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandlerDeps): void {
+  const { syncService, storage, handoffBytesMax, progressFor, ballotFor } = deps
+  requests.registerGuarded('compare', async (from, request, budgetMs) => {
+    const reply = await syncService.compare(from, request, budgetMs)
+    const ballot = ballotFor(from.name)
+    return ballot > 0 ? { ...reply, ballot } : reply
+  })
+  requests.registerGuarded('exchange', (from, request, budgetMs) => syncService.sync(from, request, budgetMs))
+  requests.registerGuarded('tree', (from, request) => syncService.tree(from, request))
+  requests.registerGuarded('handoff', (_from, { pendingBytes }) => {
+    const bytesMax = storage.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax
+    return { type: 'handoff', bytesGranted: Math.min(pendingBytes, bytesMax) }
+  })
+  requests.register('progress', (from) => ({ type: 'progress', ...progressFor(from.name) }))
+}

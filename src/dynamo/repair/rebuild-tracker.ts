@@ -1,0 +1,167 @@
+// Determines when a bootstrapping partition is complete, from the results of its syncs with each other primary replica.
+//
+// Invariant: a partition is complete only after a sync with every other complete primary or, if none is complete, with
+// every other primary.
+
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { type PartitionId, partitionId, replicationOf } from '../../core/ring/partition.ts'
+import type { BootstrapState } from '../replica/bootstrap-state.ts'
+import type { Storage } from '../storage/storage.ts'
+import { BootstrapProgress } from './bootstrap-progress.ts'
+
+/**
+ * The result of syncing a partition with one peer.
+ * - `done`: the peer is complete and the sync finished.
+ * - `bootstrapping`: the peer is bootstrapping too.
+ * - `taken`: no other primary is complete either, and the peer's records were merged.
+ */
+type Status = 'done' | 'bootstrapping' | 'taken'
+
+export interface RebuildTrackerDeps {
+  readonly storage: Storage
+  readonly bootstrap: BootstrapState
+  readonly clusterView: () => ClusterView
+  /** Whether this node's clock agrees with its peers'. A joining node must not take over data until it does. */
+  readonly isClockRight: () => boolean
+  /** The members that are being removed, but may hold the only copies of writes (cluster/removed-members.ts). */
+  readonly awaitedRemoved: () => readonly string[]
+  /** Called during a membership change, once this node has all the data that the new ring layout assigns to it. */
+  readonly onHasAllData: (membersDigest: string) => Promise<void>
+}
+
+export class RebuildTracker {
+  readonly #deps: RebuildTrackerDeps
+  #syncId = ''
+  readonly #statuses = new Map<PartitionId, Map<string, Status>>()
+  /** Peers with which a full round has finished, each with its storage identity at the time. */
+  readonly #compared = new Map<string, string>()
+  readonly progress: BootstrapProgress = new BootstrapProgress()
+
+  constructor(deps: RebuildTrackerDeps) {
+    this.#deps = deps
+  }
+
+  /** Ties a sync to the bootstrap in which it began. */
+  get syncId(): string {
+    return this.#syncId
+  }
+
+  /** The partitions that some other primary has reported on. */
+  get partitions(): Iterable<PartitionId> {
+    return this.#statuses.keys()
+  }
+
+  /** Discards all results if a new bootstrap has begun, since results from an earlier one prove nothing. */
+  resetIfRestarted(): void {
+    const { bootstrap } = this.#deps
+    if (bootstrap.syncId === this.#syncId) return
+    this.#syncId = bootstrap.syncId
+    this.#statuses.clear()
+    this.#compared.clear()
+    if (bootstrap.isActive) this.progress.begin()
+  }
+
+  note(peer: string, partition: PartitionId, status: Status): void {
+    this.#of(partition).set(peer, status)
+    if (status !== 'bootstrapping') this.progress.arrived.add(partition)
+  }
+
+  #of(partition: PartitionId): Map<string, Status> {
+    let known = this.#statuses.get(partition)
+    if (!known) this.#statuses.set(partition, (known = new Map<string, Status>()))
+    return known
+  }
+
+  /** Records that a round with this peer has finished, and completes the partitions that are ready. */
+  async noteCompared(peer: string): Promise<void> {
+    const { bootstrap, clusterView } = this.#deps
+    // Ignore a round that began before the current bootstrap or membership change.
+    if (!bootstrap.isActive || bootstrap.syncId !== this.#syncId) return
+    this.#compared.set(peer, clusterView().storageOf(peer) ?? '')
+    await this.complete()
+  }
+
+  /**
+   * Whether to postpone syncing a partition with a peer that is itself still receiving it. That peer has only part of
+   * the data, and its records would be sent again by an established primary, which alone knows what they supersede. So
+   * an established primary goes first, as long as one is reachable.
+   */
+  shouldPostpone(partition: PartitionId, peer: string, inReach: (member: string) => boolean): boolean {
+    const { ring } = this.#deps.clusterView()
+    if (!ring.isArriving(partition, peer)) return false
+    // Track the partition, so that every primary is asked about it even if no other holds any of its data.
+    const statuses = this.#of(partition)
+    return this.#others(partition).some(
+      (primary) => !ring.isArriving(partition, primary) && !statuses.has(primary) && inReach(primary),
+    )
+  }
+
+  /** Whether every other primary is bootstrapping too. The union of their records is then all that exists. */
+  noReplicaIsComplete(partition: PartitionId): boolean {
+    return this.#others(partition).every((primary) => {
+      const status = this.#statuses.get(partition)?.get(primary)
+      return status === 'bootstrapping' || status === 'taken'
+    })
+  }
+
+  /** Marks the fully synced partitions as complete, and ends the bootstrap if none is left. */
+  async complete(): Promise<void> {
+    const { bootstrap, isClockRight, onHasAllData } = this.#deps
+    if (!bootstrap.isActive) return
+    // Write the markers concurrently, so that they share one fsync.
+    const markers: Promise<void>[] = []
+    for (const [partition, statuses] of this.#statuses) {
+      if (!bootstrap.isBootstrapping(partition)) continue
+      const others = this.#others(partition).map((primary) => statuses.get(primary))
+      const isStable = others.includes('done')
+        ? others.every((status) => status !== undefined)
+        : others.every((status) => status === 'taken')
+      if (isStable) markers.push(bootstrap.complete(partition))
+    }
+    await Promise.all(markers)
+    const clusterView = this.#deps.clusterView()
+    const { ring, self } = clusterView
+    const sources = [...clusterView.participants, ...this.#deps.awaitedRemoved()]
+    const peers = ring.members.filter((member) => member !== self && sources.includes(member))
+    if (!peers.every((peer) => this.#compared.get(peer) === clusterView.storageOf(peer))) return
+    // A partition that returns to this node while it is being dropped can be completed only after the drop.
+    const isRemoving = [...bootstrap.leaving].some((partition) => ring.isPrimary(partition, self))
+    if (this.openPartitions > 0 || isRemoving || bootstrap.syncId !== this.#syncId) return
+    if (clusterView.isStreaming && !isClockRight()) return
+    await bootstrap.finish()
+    this.progress.end()
+    if (clusterView.isStreaming) await onHasAllData(clusterView.membersDigest)
+  }
+
+  /** The number of this node's partitions that are still bootstrapping and are known to hold data on some replica. */
+  get openPartitions(): number {
+    const { bootstrap, storage, clusterView } = this.#deps
+    if (!bootstrap.isActive) return 0
+    const { ring, self } = clusterView()
+    const inUse = new Set([...this.#statuses.keys(), ...storage.partitions()])
+    return [...inUse].filter(
+      (partition) =>
+        ring.isPrimary(partition, self) && bootstrap.isBootstrapping(partition) && this.#others(partition).length > 0,
+    ).length
+  }
+
+  /** The number of partitions that may still arrive. One that a whole round with a primary did not mention is empty. */
+  get awaitedPartitions(): number {
+    const { bootstrap, clusterView } = this.#deps
+    const { ring, self } = clusterView()
+    const isAwaited = (partition: PartitionId): boolean =>
+      ring.isPrimary(partition, self) &&
+      bootstrap.isBootstrapping(partition) &&
+      !this.progress.arrived.has(partition) &&
+      (this.#statuses.has(partition) ||
+        !this.#others(partition).some((peer) => this.#compared.has(peer) && !ring.isArriving(partition, peer)))
+    return [...new Set(this.#statuses.keys().map(replicationOf))]
+      .flatMap((n) => Array.from({ length: ring.partitions }, (_, index) => partitionId(index, n)))
+      .filter(isAwaited).length
+  }
+
+  #others(partition: PartitionId): readonly string[] {
+    const { ring, self, participants } = this.#deps.clusterView()
+    return ring.primaries(partition).filter((primary) => primary !== self && participants.includes(primary))
+  }
+}

@@ -1,0 +1,90 @@
+// The partition clocks that other primary replicas have reported. A dot is stable when every primary of the partition
+// has reported it, from its current storage and while not bootstrapping. Purging tombstones and stripping records rely
+// on stability alone.
+//
+// Invariant: a reported clock is durable on its sender, and stops counting when the sender's storage is replaced.
+
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+
+interface Report {
+  readonly storage: string
+  readonly clock: DotSet
+}
+
+interface Pull extends Report {
+  readonly startedAtMs: number
+}
+
+/** What this node has pulled from all other primaries of a partition. */
+export interface Pulled {
+  /** The dots that each of them had when this node pulled from it. */
+  readonly stable: DotSet
+  /** This node has received everything that any other primary held at this wall time. */
+  readonly untilMs: number
+}
+
+export class ReportedClocks {
+  readonly #reports = new Map<PartitionId, Map<string, Report>>()
+  readonly #pulls = new Map<PartitionId, Map<string, Pull>>()
+
+  /** `clock` is kept, not copied. */
+  report(partition: PartitionId, member: string, storage: string, clock: DotSet): void {
+    let ofPartition = this.#reports.get(partition)
+    if (!ofPartition) this.#reports.set(partition, (ofPartition = new Map<string, Report>()))
+    ofPartition.set(member, { storage, clock })
+  }
+
+  /** Like `report`, after a sync that began at `startedAtMs` has brought everything in `clock` to this node. */
+  reportPulled(partition: PartitionId, member: string, storage: string, clock: DotSet, startedAtMs: number): void {
+    this.report(partition, member, storage, clock)
+    let ofPartition = this.#pulls.get(partition)
+    if (!ofPartition) this.#pulls.set(partition, (ofPartition = new Map<string, Pull>()))
+    ofPartition.set(member, { storage, clock, startedAtMs })
+  }
+
+  retract(partition: PartitionId, member: string): void {
+    this.#pulls.get(partition)?.delete(member)
+    this.#reports.get(partition)?.delete(member)
+  }
+
+  /** Returns the stable dots, or null if some primary has not reported yet. `own` is this node's durable clock. */
+  stable(partition: PartitionId, clusterView: ClusterView, own: DotSet): DotSet | null {
+    return this.#commonTo(clusterView.ring.primaries(partition), partition, clusterView, own)
+  }
+
+  /** Like `stable`, but `requester` need not have reported. */
+  stableWithout(requester: string, partition: PartitionId, clusterView: ClusterView, own: DotSet): DotSet | null {
+    const others = clusterView.ring.primaries(partition).filter((primary) => primary !== requester)
+    return this.#commonTo(others, partition, clusterView, own)
+  }
+
+  #commonTo(
+    primaries: readonly string[],
+    partition: PartitionId,
+    clusterView: ClusterView,
+    own: DotSet,
+  ): DotSet | null {
+    let stable = own
+    for (const primary of primaries) {
+      if (primary === clusterView.self) continue
+      const report = this.#reports.get(partition)?.get(primary)
+      if (!report || report.storage !== clusterView.storageOf(primary)) return null
+      stable = stable.intersect(report.clock)
+    }
+    return stable
+  }
+
+  /** Narrows the result of `stable` to what this node has pulled. Null if it has not pulled from some primary yet. */
+  pulled(partition: PartitionId, clusterView: ClusterView, stable: DotSet): Pulled | null {
+    let pulled = { stable, untilMs: Infinity }
+    for (const primary of clusterView.ring.primaries(partition)) {
+      if (primary === clusterView.self) continue
+      const pull = this.#pulls.get(partition)?.get(primary)
+      if (!pull || pull.storage !== clusterView.storageOf(primary)) return null
+      pulled = { stable: pulled.stable.intersect(pull.clock), untilMs: Math.min(pulled.untilMs, pull.startedAtMs) }
+    }
+    return pulled
+  }
+}

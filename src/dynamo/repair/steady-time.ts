@@ -1,0 +1,43 @@
+// Wall time for decisions that cannot be undone, such as purging expired values. A wall clock that steps forward may be
+// wrong and soon corrected, so the step is believed only after it has lasted for a while. A step back is believed at
+// once, because an earlier time purges less. Steps are found by comparing the wall clock with the monotonic clock.
+
+import type { Clock } from '../../support/ports/clock.ts'
+
+export class SteadyTime {
+  readonly #clock: Pick<Clock, 'now' | 'monotonic'>
+  readonly #toleranceMs: number
+  readonly #holdMs: number
+  /** Wall time minus monotonic time, as last believed. */
+  #offsetMs: number
+  /** The monotonic time at which the wall clock last agreed with that offset. */
+  #agreedAt: number
+  #peakMs = 0
+
+  /** A forward change of more than `toleranceMs` between two readings is a step; it is believed after `holdMs`. */
+  constructor(clock: Pick<Clock, 'now' | 'monotonic'>, toleranceMs: number, holdMs: number) {
+    this.#clock = clock
+    this.#toleranceMs = toleranceMs
+    this.#holdMs = holdMs
+    this.#agreedAt = clock.monotonic()
+    this.#offsetMs = clock.now() - this.#agreedAt
+  }
+
+  /** Never later than the wall clock. Call it regularly, so that slow drift is not mistaken for a step. */
+  now(): number {
+    const at = this.#clock.monotonic()
+    const offsetMs = this.#clock.now() - at
+    if (offsetMs <= this.#offsetMs + this.#toleranceMs || at - this.#agreedAt > this.#holdMs) {
+      this.#offsetMs = offsetMs
+      this.#agreedAt = at
+    }
+    const nowMs = at + this.#offsetMs
+    this.#peakMs = Math.max(this.#peakMs, nowMs)
+    return nowMs
+  }
+
+  /** The latest time that `now` has returned. It is later than `now` after a step back. */
+  get peakMs(): number {
+    return this.#peakMs
+  }
+}

@@ -1,0 +1,208 @@
+// Reads one page of a sync's reply from the memtable: the records of a partition that the requester needs, as key
+// states or, where the requester and the record allow it, packed (`packed-records.ts`).
+//
+// Invariant: the scan never yields between reading a record and reading its clock. A record is meaningful only with the
+// current clock, which may change during any yield.
+
+import { asCopies } from '../../core/atomic/register.ts'
+import { ByteReader, ByteWriter, kept, TAIL_BYTES_MIN } from '../../core/bytes.ts'
+import type { Dot } from '../../core/causality/dot.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { encodeKeyState } from '../../core/causality/key-state.ts'
+import { decodeRecord, encodeRecord, type KeyRecord, keyStateOf } from '../../core/causality/record.ts'
+import { HAS_REFS, steadyDotAt } from '../../core/causality/steady-record.ts'
+import { isReferenced, valueLengthOf } from '../../core/causality/value-ref.ts'
+import { type Hash64, hash64FromHex, hexOf } from '../../core/hash64.ts'
+import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { EVERY_HASH } from '../../core/ring/key-hash.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import { reportIfBug } from '../../errors.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { SyncReply, SyncRequest } from '../../support/protocol/messages.ts'
+import { type MemtableEntry, type RecordTest, type ScanPosition, SIFTED } from '../storage/memtable.ts'
+import type { Storage } from '../storage/storage.ts'
+import { hasStableContext, isPackable, PackedPage } from './packed-records.ts'
+import { TimeSlicer, WORK } from './throttle.ts'
+
+export interface SyncPageDeps {
+  readonly clock: Clock
+  readonly storage: Storage
+  readonly clusterView: () => ClusterView | null
+  /** Receives the duration of each slice. */
+  readonly noteWork: (ms: number) => void
+}
+
+/** Which records a page holds. */
+export interface Selection {
+  /** A quick test on a record's raw bytes, which may err only by including a record. */
+  readonly mayBeWanted: RecordTest
+  /** The exact test. It must agree with `mayBeWanted` on steady records. */
+  readonly isWanted: (record: KeyRecord, clock: DotSet, bucket: string) => boolean
+  /** The dots that every primary but the requester has reported by now. Null if no record may be packed. */
+  readonly stable: DotSet | null
+}
+
+export type Page = Pick<SyncReply, 'records' | 'packed' | 'next'>
+
+type SyncedRecord = SyncReply['records'][number]
+
+/** How a bucket's records are sent. An acceptor's vote must reach another replica as a mere copy. */
+type Form = 'as-stored' | 'as-copies' | 'not-at-all'
+
+export function readPage(deps: SyncPageDeps, request: SyncRequest, selection: Selection): Promise<Page> {
+  return new PageReader(deps, request, selection).read()
+}
+
+class PageReader {
+  readonly #deps: SyncPageDeps
+  readonly #request: SyncRequest
+  readonly #partition: PartitionId
+  readonly #selection: Selection
+  readonly #records: (SyncedRecord | Promise<SyncedRecord>)[] = []
+  readonly #packed = new PackedPage()
+  /** The size of `#records`. */
+  #recordBytes = 0
+  /** The work of packing that has not been charged to a slice yet. */
+  #packingWork = 0
+  /** Tests a dot against the clock of the current slice. Null if no record may be packed. */
+  #isStable: ((dot: Dot) => boolean) | null = null
+  /** The forms of the buckets met in the current slice. */
+  readonly #forms = new Map<string, Form>()
+
+  constructor(deps: SyncPageDeps, request: SyncRequest, selection: Selection) {
+    this.#deps = deps
+    this.#request = request
+    this.#partition = request.partition
+    this.#selection = selection
+  }
+
+  async read(): Promise<Page> {
+    const { storage, clock, noteWork } = this.#deps
+    const turns = new TimeSlicer(clock)
+    const cursor = this.#request.cursor && decodeCursor(this.#request.cursor)
+    const after = cursor?.after ?? null
+    const stableNow = this.#selection.stable
+    const stableAtFirst = cursor === null ? stableNow : cursor.stable
+    const stable = stableNow && stableAtFirst && stableNow.intersect(stableAtFirst)
+    let next: Buffer | null = null
+    this.#beginSlice(stable)
+    for (const entry of storage.memtable.scanMatching(this.#partition, EVERY_HASH, this.#needsDecoding, after)) {
+      if (entry !== null && this.#addIfWanted(entry) && this.#roomBytes <= 0) {
+        next = encodeCursor({ after: entry, stable })
+        break
+      }
+      const work = this.#packingWork + (entry === null ? WORK.passedOver * SIFTED : WORK.record)
+      this.#packingWork = 0
+      if (turns.isOver(work)) {
+        noteWork(turns.sliceMs)
+        await turns.next()
+        this.#beginSlice(stable)
+      }
+    }
+    noteWork(turns.sliceMs)
+    const records = await Promise.all(this.#records.map((one) => Promise.resolve(one)))
+    return this.#packed.bytes === 0 ? { records, next } : { records, next, packed: this.#packed.finish() }
+  }
+
+  #beginSlice(stable: DotSet | null): void {
+    this.#isStable = stable && hasStableContext(this.#deps.storage.clockOf(this.#partition), stable)
+    this.#forms.clear()
+  }
+
+  get #roomBytes(): number {
+    return this.#request.bytesMax - this.#recordBytes - this.#packed.bytes
+  }
+
+  /** Passes over or packs a steady record without decoding it. The record that fills the page is left to the scan. */
+  readonly #needsDecoding: RecordTest = (buffer, at, bytes, bucket, keyAt, hash, hasTail) => {
+    if (!this.#selection.mayBeWanted(buffer, at, bytes, bucket, keyAt, hash, hasTail)) return false
+    if (this.#isStable === null || hasTail || ((buffer[at] as number) & HAS_REFS) !== 0) return true
+    if (at + bytes - keyAt >= this.#roomBytes || this.#formOf(bucket) !== 'as-stored') return true
+    const dot = steadyDotAt(buffer, at)
+    if (dot === null || !this.#isStable(dot)) return true
+    this.#packed.addStored(bucket, buffer, keyAt, at, bytes)
+    this.#packingWork += WORK.packed
+    return false
+  }
+
+  #addIfWanted(entry: MemtableEntry): boolean {
+    const { bucket, key } = entry
+    const record = decodeRecord(entry.bytes)
+    const clock = this.#deps.storage.clockOf(this.#partition)
+    const form = this.#formOf(bucket)
+    if (form === 'not-at-all' || !this.#selection.isWanted(record, clock, bucket)) return false
+
+    if (record.versions.some(isReferenced)) {
+      this.#addFromDisk(entry, record, clock)
+    } else if (entry.bytes.length < TAIL_BYTES_MIN && this.#canPack(record)) {
+      this.#packed.add(bucket, key, encodeRecord(form === 'as-copies' ? asCopies(record) : record))
+    } else {
+      const held = keyStateOf(record, clock)
+      const keyState = encodeKeyState(form === 'as-copies' ? asCopies(held) : held)
+      this.#records.push({ bucket, key, keyState })
+      this.#recordBytes += key.length + keyState.length
+    }
+    return true
+  }
+
+  #canPack(record: KeyRecord): boolean {
+    const isStable = this.#isStable
+    return isStable !== null && isPackable(record) && record.versions.every(({ dot }) => isStable(dot))
+  }
+
+  /**
+   * A value that no replica supplies is sent as lost. Leaving it out would present it as deleted. During a membership
+   * change the sync waits for every primary instead, because one may be about to drop the last copy. It must not wait
+   * for a later version: a bootstrapping replica shares its own only after this sync.
+   */
+  #addFromDisk({ bucket, key, bytes }: MemtableEntry, record: KeyRecord, clock: DotSet): void {
+    const { storage, clusterView } = this.#deps
+    const held = keyStateOf(record, clock)
+    const recourse = clusterView()?.ring.pending ? 'exhaustive' : 'best-effort'
+    const name = { partition: this.#partition, bucket, key }
+    const loading = storage.load(name, decodeRecord(kept(bytes)).versions, recourse)
+    const loaded = loading.then((versions) => ({ bucket, key, keyState: encodeKeyState({ ...held, versions }) }))
+    loaded.catch(reportIfBug)
+    this.#records.push(loaded)
+    this.#recordBytes += key.length + bytes.length
+    for (const { content } of held.versions) this.#recordBytes += valueLengthOf(content)
+  }
+
+  #formOf(bucket: string): Form {
+    let form = this.#forms.get(bucket)
+    if (form === undefined) this.#forms.set(bucket, (form = formOf(this.#deps.clusterView(), bucket)))
+    return form
+  }
+}
+
+function formOf(clusterView: ClusterView | null, bucket: string): Form {
+  const inForce = clusterView?.settingsOf(bucket)
+  if (inForce?.isDeleted === true) return 'not-at-all'
+  const isAtomic = inForce?.settings.conflict === 'atomic' && inForce.version !== NOT_FINALIZED
+  return isAtomic ? 'as-copies' : 'as-stored'
+}
+
+/** Where the next page begins. The requester returns it unread. */
+interface Cursor {
+  readonly after: ScanPosition
+  /** Limits what later pages pack to dots of the first page's clock, which is the one that the requester joins. */
+  readonly stable: DotSet | null
+}
+
+function encodeCursor({ after, stable }: Cursor): Buffer {
+  const writer = new ByteWriter(64)
+  writer.hex(hexOf(after.hash), 8)
+  writer.text(after.key)
+  writer.text(after.bucket)
+  stable?.encode(writer)
+  return writer.finish()
+}
+
+function decodeCursor(bytes: Uint8Array): Cursor {
+  const reader = new ByteReader(bytes)
+  const hash = hash64FromHex(reader.hex(8)) as Hash64
+  const after = { hash, key: reader.text(), bucket: reader.text() }
+  const stable = reader.remaining > 0 ? DotSet.decode(reader) : null
+  reader.end()
+  return { after, stable }
+}

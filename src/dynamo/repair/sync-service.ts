@@ -1,0 +1,177 @@
+// The responding side of an anti-entropy sync: compares digests, sends the records that the peer's clock lacks, and
+// serves Merkle tree nodes. It changes nothing, apart from recording the clock that the peer reports.
+//
+// Invariant: the partition clock is sent once, on the first page. It is durable and was copied before any record was
+// read, so the records cover at least what the clock claims.
+
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
+import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
+import { steadyDotAt } from '../../core/causality/steady-record.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { childDigests } from '../../core/merkle/diff.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import { QuorateError } from '../../errors.ts'
+import type {
+  CompareReply,
+  CompareRequest,
+  SyncReply,
+  SyncRequest,
+  TreeReply,
+  TreeRequest,
+} from '../../support/protocol/messages.ts'
+import type { Sender } from '../../support/protocol/peer-requests.ts'
+import { WATCH_LEVEL } from '../../support/protocol/watch-messages.ts'
+import type { PartitionIndexes } from '../replica/partition-index.ts'
+import type { PurgeFloors } from '../replica/purge-floors.ts'
+import type { RecordTest } from '../storage/memtable.ts'
+import { ClientLoad } from './client-load.ts'
+import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
+import { BULK_SYNC_LEVEL } from './packed-records.ts'
+import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
+import { readPage } from './sync-page.ts'
+import type { ReportedClocks } from './reported-clocks.ts'
+import { buildTree, TimeSlicer } from './throttle.ts'
+
+export interface SyncServiceDeps extends EvictedWritesDeps {
+  readonly indexes: PartitionIndexes
+  readonly reported: ReportedClocks
+  readonly floors?: PurgeFloors
+}
+
+type Requester = Pick<Sender, 'name' | 'storage'>
+
+export class SyncService {
+  readonly #deps: SyncServiceDeps
+  readonly #levelOf: (member: string) => number
+  readonly #load: ClientLoad
+
+  constructor(deps: SyncServiceDeps, levelOf: (member: string) => number = () => Infinity) {
+    this.#deps = deps
+    this.#levelOf = levelOf
+    this.#load = new ClientLoad(deps)
+  }
+
+  async compare(from: Requester, request: CompareRequest, budgetMs?: number): Promise<CompareReply> {
+    const { storage, replica } = this.#deps
+    // The peer takes "equal" as proof of what this replica holds, so a bootstrapping partition is always reported as
+    // different.
+    const bootstrapping: PartitionId[] = []
+    const mine = await entriesFor(from.name, this.#clusterViewWith(from), this.#deps, (partition) => {
+      if (replica.isBootstrapping(partition)) bootstrapping.push(partition)
+    })
+    await replica.waits.synced(storage.lastLsn, null, budgetMs)
+    if (request.entries === null) {
+      return {
+        type: 'compare',
+        equal: bootstrapping.length === 0 && digestOf(mine) === request.digest,
+        differing: null,
+      }
+    }
+    const mismatched = new Set([...differing(mine, unpackEntries(request.entries)), ...bootstrapping])
+    return {
+      type: 'compare',
+      equal: mismatched.size === 0,
+      differing: packPartitions([...mismatched].sort((a, b) => a - b)),
+    }
+  }
+
+  async sync(from: Requester, request: SyncRequest, budgetMs?: number): Promise<SyncReply> {
+    const { storage, replica, indexes, reported } = this.#deps
+    const { partition } = request
+    this.#checkShared(partition, from)
+    await buildTree(indexes, partition, new TimeSlicer(this.#deps.clock))
+    this.#checkShared(partition, from)
+    const theirs = decodeDotSet(request.clock)
+    const bootstrapping = replica.isBootstrapping(partition)
+    const isFirst = request.cursor === null
+    if (isFirst) {
+      if (request.bootstrapping) reported.retract(partition, from.name)
+      else reported.report(partition, from.name, from.storage, theirs)
+    }
+    const clock = storage.clockOf(partition).clone()
+    const root = indexes.tree(partition).rootHex
+    const leaves = request.leaves && new Set(request.leaves)
+    // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
+    const skipsRecords = bootstrapping && !request.bootstrapping
+    const missed = (): Marks =>
+      leaves || bootstrapping || this.#levelOf(from.name) < 1
+        ? new Map()
+        : marksMissedBy(replica.evictor, partition, theirs, !request.bootstrapping)
+    // Send all records of these buckets, because the peer drops those that it does not receive (`evicted-writes.ts`).
+    const inDoubt = missed()
+    // Under write load most syncs find nothing to send, so nearly all records are passed over without being decoded.
+    const mayBeWanted: RecordTest = (buffer, at, _bytes, bucket, _keyAt, hi) => {
+      if (leaves) return leaves.has(indexes.leafOf({ hi, lo: 0 })) && indexes.isInTrees(bucket)
+      const dot = steadyDotAt(buffer, at)
+      return dot === null || !theirs.has(dot) || inDoubt.has(bucket)
+    }
+    const isWanted = (record: KeyRecord, live: DotSet, bucket: string): boolean =>
+      leaves !== null || inDoubt.has(bucket) || peerIsMissing(record, live, theirs, request.bootstrapping)
+    const knowsBulk = this.#levelOf(from.name) >= BULK_SYNC_LEVEL
+    const mayPack = knowsBulk && request.bootstrapping && !bootstrapping && leaves === null
+    const stable = mayPack ? reported.stableWithout(from.name, partition, this.#clusterViewWith(from), clock) : null
+    const noteWork = (ms: number): void => this.#load.noteRepair(ms)
+    const page = skipsRecords
+      ? { records: [], next: null }
+      : await readPage({ ...this.#deps, noteWork }, request, { mayBeWanted, isWanted, stable })
+    // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
+    const marks = page.next === null ? missed() : null
+    const floors = this.#levelOf(from.name) < WATCH_LEVEL ? undefined : this.#deps.floors?.encode(partition)
+    await replica.waits.synced(storage.lastLsn, null, budgetMs)
+    return {
+      type: 'exchange',
+      syncId: request.syncId,
+      ...page,
+      clock: isFirst ? encodeDotSet(clock) : null,
+      root: isFirst ? root : null,
+      bootstrapping,
+      ...(marks?.size ? { evicted: encodeMarks(marks) } : {}),
+      ...(floors && { floors }),
+      ...(knowsBulk && { load: { percent: Math.round(100 * this.#load.share) } }),
+    }
+  }
+
+  tree(from: Requester, request: TreeRequest): TreeReply {
+    this.#checkShared(request.partition, from)
+    return {
+      type: 'tree',
+      digests: childDigests(this.#deps.indexes.tree(request.partition), request.level, request.nodes),
+    }
+  }
+
+  /**
+   * Returns the cluster view, provided that it lists the requester's storage for that member. This node then refuses
+   * writes built on the member's previous storage. Otherwise an acknowledgement from that storage could form a quorum
+   * for a write that this snapshot does not include.
+   */
+  #clusterViewWith(from: Requester): ClusterView {
+    const clusterView = this.#deps.clusterView()
+    if (clusterView?.storageOf(from.name) !== from.storage) {
+      throw new QuorateError('refused', `${from.name} is not a member, or is known here with another storage`)
+    }
+    return clusterView
+  }
+
+  #checkShared(partition: PartitionId, from: Requester): void {
+    const { ring, self } = this.#clusterViewWith(from)
+    if (!ring.isPrimary(partition, self) || !ring.isPrimary(partition, from.name)) {
+      throw new QuorateError('refused', `partition ${partition} is not shared with ${from.name}`)
+    }
+  }
+}
+
+/**
+ * Whether a peer with the clock `theirs` needs this record.
+ *
+ * A dot can enter the clock without leaving a version, if a token tombstone rejected it. Only the record knows what
+ * that write superseded, so it must reach the peer before the clocks are joined. Clocks say nothing about token
+ * tombstones: a bootstrapping peer is sent the records that hold nothing else, and the Merkle trees find any remaining
+ * difference once both sides are complete.
+ */
+function peerIsMissing(record: KeyRecord, clock: DotSet, theirs: DotSet, bootstrapping: boolean): boolean {
+  if (record.versions.some((version) => !theirs.has(version.dot))) return true
+  if (record.versions.length > 0 && record.tokenTombstones.length === 0) return false
+  const context = contextOf(record, clock)
+  return (bootstrapping && context.isEmpty) || !context.isSubsetOf(theirs)
+}

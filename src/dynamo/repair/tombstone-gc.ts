@@ -1,0 +1,264 @@
+// Tombstone GC: purges the tombstones and expired versions that every primary replica has seen, and strips causal
+// metadata that the partition clock already implies. There is no grace period after which a purge is assumed to be
+// safe; it always needs proof from the other replicas.
+//
+// Invariant: nothing is removed until every primary has reported a clock that covers it, from its current storage and
+// while not bootstrapping. Until then an expired version keeps only its metadata (core/causality/expiry-marker.ts).
+//
+// In `lww` buckets a touch may sit on a single replica, and would revive its value on one that had purged the expired
+// version or the tombstone. So in those buckets a node purges only what it has also pulled from all other primaries,
+// which would have brought it such a touch. A replica accepts no touch once the value has expired or it has the
+// tombstone. In those buckets a purge also waits for the members' hints (`hint-horizon.ts`).
+
+import { IDEMPOTENCY_WINDOW_MS } from '../../core/causality/attempts.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import { decodeRecord } from '../../core/causality/record.ts'
+import { expiryOf } from '../../core/causality/steady-record.ts'
+import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { LEAVES } from '../../core/merkle/merkle-tree.ts'
+import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
+import { reportIfBug } from '../../errors.ts'
+import type { DueLeaves } from '../replica/due-leaves.ts'
+import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
+import type { PurgeFloors } from '../replica/purge-floors.ts'
+import type { MemtableEntry, RecordTest } from '../storage/memtable.ts'
+import type { HintHorizon } from './hint-horizon.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
+import { TimeSlicer, WORK } from './throttle.ts'
+
+export interface TombstoneGcDeps extends SyncServiceDeps {
+  readonly clockBoundMs: number
+  readonly hintHorizon?: HintHorizon
+  /** Whether this node's clock disagrees with its peers', so that a version that seems expired may still be live. */
+  readonly isClockOff: () => boolean
+  /** Wall time that does not follow a forward step at once. */
+  readonly steadyNow: () => number
+  /** Whether expired versions may become markers now. */
+  readonly mayMark: () => boolean
+  /** Called on every pass for each key of an atomic bucket that is deleted or has expired. */
+  readonly onExpiredRegister?: (name: KeyName) => void
+}
+
+/** The inputs to one pass over one partition. */
+interface Pass {
+  readonly due: DueLeaves
+  readonly criteria: Omit<PruneCriteria, 'mode'>
+  /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
+  readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
+  readonly clusterView: ClusterView
+  readonly floorOf: (bucket: string) => ReturnType<PurgeFloors['of']>
+  /** The rules of each bucket that the current slice has met. Settings may change during a pause. */
+  readonly rules: Map<string, BucketRules>
+}
+
+interface BucketRules extends PruneCriteria {
+  readonly hasRegisters: boolean
+  /** In a bucket with a purge floor, the earliest time at which the floor may rise. Waiting records are due then. */
+  readonly heldUntilMs: number | undefined
+}
+
+/** Starting a scan costs about as much as passing over this many records, so a small partition is scanned whole. */
+const RECORDS_PER_SCAN = 4
+/** How many partitions share one wait for the WAL. */
+const PARTITIONS_PER_SYNC = 32
+
+export class TombstoneGc {
+  readonly #deps: TombstoneGcDeps
+  #purged = 0
+  #last: Promise<void> = Promise.resolve()
+
+  constructor(deps: TombstoneGcDeps) {
+    this.#deps = deps
+  }
+
+  get purged(): number {
+    return this.#purged
+  }
+
+  /**
+   * Runs one pass over every partition for which this node is a primary. Passes are serialized, because a concurrent
+   * pass would skip leaves that the other had scanned with an older stable set.
+   */
+  pass(signal: AbortSignal): Promise<void> {
+    const passed = this.#last.then(() => this.#pass(signal))
+    this.#last = passed.catch(reportIfBug)
+    return passed
+  }
+
+  async #pass(signal: AbortSignal): Promise<void> {
+    const { storage, replica, hintHorizon } = this.#deps
+    await hintHorizon?.refresh()
+    const turns = new TimeSlicer(this.#deps.clock, replica)
+    const partitions = storage.partitions()
+    for (let at = 0; at < partitions.length && !signal.aborted; at += PARTITIONS_PER_SYNC) {
+      await this.#group(partitions.slice(at, at + PARTITIONS_PER_SYNC), turns, signal)
+      if (turns.isOver(WORK.record * PARTITIONS_PER_SYNC)) await turns.next(signal)
+    }
+  }
+
+  /**
+   * Copies the clocks of the partitions that are due, and waits once until all are durable. A clock only grows while the
+   * members stay the same, so an older copy makes fewer dots stable and can only postpone a purge.
+   */
+  async #group(partitions: readonly PartitionId[], turns: TimeSlicer, signal: AbortSignal): Promise<void> {
+    const { storage, clusterView } = this.#deps
+    const copiedIn = clusterView()
+    if (!copiedIn) return
+    const due = partitions.filter((partition) => this.#isDue(partition, copiedIn))
+    if (due.length === 0) return
+    const { membersDigest } = copiedIn
+    const clocks = new Map(due.map((partition) => [partition, storage.clockOf(partition).clone()]))
+    if (!storage.isSynced(storage.lastLsn)) {
+      await storage.synced(storage.lastLsn)
+      // The clients' writes of the same batch are acknowledged first.
+      await turns.next(signal)
+    }
+    for (const [partition, own] of clocks) {
+      if (turns.isOver(WORK.partition)) await turns.next(signal)
+      const current = clusterView()
+      if (current && !this.#isOutdated(partition, membersDigest, signal))
+        await this.#partition(partition, own, current, turns, signal)
+    }
+  }
+
+  #isDue(partition: PartitionId, { ring, self }: ClusterView): boolean {
+    const { replica, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
+    if (!ring.isPrimary(partition, self) || replica.isBootstrapping(partition)) return false
+    if (storage.memtable.count(partition) === 0 || isClockOff()) return false
+    const nowMs = steadyNow()
+    const due = indexes.dueLeaves(partition)
+    if (floors?.reschedule(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
+    return !due.isIdle(nowMs - 2 * clockBoundMs)
+  }
+
+  /**
+   * Scans only the leaves that are due: a record changed, an expiry passed, or a record was waiting and the stable set
+   * has changed. `own` is a durable copy of the partition clock.
+   */
+  async #partition(
+    partition: PartitionId,
+    own: DotSet,
+    clusterView: ClusterView,
+    turns: TimeSlicer,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { reported, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
+    if (isClockOff()) return
+    // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
+    // forward.
+    const nowMs = steadyNow()
+    const purgeBeforeMs = nowMs - 2 * clockBoundMs
+    const due = indexes.dueLeaves(partition)
+    const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
+    const floorOf: Pass['floorOf'] = (bucket) => floors?.advance(bucket, partition, stable, steadyNow())
+    const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
+    const afterPull = { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - 2 * clockBoundMs }
+    const mayMark = this.#deps.mayMark()
+    const dots = [stable, afterPull.stable].map((set) => encodeDotSet(set).toString('latin1'))
+    const news = `${mayMark} ${pulled.untilMs} ${dots.join()}`
+    const forgetTokensBeforeMs = nowMs - IDEMPOTENCY_WINDOW_MS
+    const criteria = { stable, purgeBeforeMs, forgetTokensBeforeMs, expiredBeforeMs: Infinity, mayMark }
+    const pass: Pass = { due, criteria, afterPull, clusterView, floorOf, rules: new Map() }
+    const leaves = due.due(purgeBeforeMs, news)
+    const isWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
+    for (const first of isWhole ? [0] : leaves) {
+      const last = isWhole ? LEAVES - 1 : first
+      // Reset before the scan, so that due times noted during the scan are kept.
+      due.reset(first, last, Infinity)
+      for (const work of this.#scan(partition, first, last, pass)) {
+        if (!turns.isOver(work)) continue
+        await turns.next(signal)
+        await storage.reclaimed()
+        pass.rules.clear()
+        if (this.#isOutdated(partition, clusterView.membersDigest, signal)) return due.reset(first, last, -Infinity)
+      }
+    }
+    due.completePass(news)
+  }
+
+  /**
+   * Prunes the records in a range of leaves and notes when each leaf is next due. Yields the amount of work done
+   * wherever the caller may pause.
+   */
+  *#scan(partition: PartitionId, first: number, last: number, pass: Pass): IterableIterator<number> {
+    const { replica, storage, indexes } = this.#deps
+    const { due, criteria } = pass
+    let passedOver = 0
+    let leaf = first
+    // Skip, without decoding it, any record that has no tombstone, no expired version and no metadata to strip.
+    const needsPruning: RecordTest = (buffer, at, _bytes, _bucket, _keyAt, hi) => {
+      const expiresAtMs = expiryOf(buffer, at)
+      if (expiresAtMs !== Infinity) leaf = indexes.leafOf({ hi, lo: 0 })
+      if (expiresAtMs < criteria.purgeBeforeMs) return true
+      due.note(leaf, expiresAtMs)
+      passedOver++
+      return false
+    }
+    const range = { from: indexes.rangeOf(partition, first).from, to: indexes.rangeOf(partition, last).to }
+    for (const entry of storage.memtable.scanMatching(partition, range, needsPruning)) {
+      if (entry !== null) {
+        let rules = pass.rules.get(entry.bucket)
+        if (!rules) pass.rules.set(entry.bucket, (rules = rulesOf(entry.bucket, pass, this.#deps)))
+        const pruned = rules.hasRegisters
+          ? this.#pruneRegister(entry, partition, rules)
+          : replica.prune(entry, partition, rules)
+        this.#purged += pruned.purged
+        const { heldUntilMs, stable } = rules
+        // Nothing is pruned until the peers report the actors that this node has retired, whatever the floor says.
+        const awaitsReports = heldUntilMs === undefined || stable.retired < storage.clockOf(partition).retired
+        if (pruned.isWaiting && awaitsReports) due.markWaiting(leaf)
+        if (pruned.isWaiting && heldUntilMs !== undefined) due.note(leaf, heldUntilMs - 2 * this.#deps.clockBoundMs)
+        due.note(leaf, pruned.againAtMs)
+      }
+      yield (entry === null ? 0 : WORK.pruned) + passedOver * WORK.passedOver
+      passedOver = 0
+    }
+    yield passedOver * WORK.passedOver
+  }
+
+  /**
+   * In an atomic bucket only tombstones are purged, regardless of their timestamp, which is a ballot. A deleted or
+   * expired register becomes a tombstone only through a Paxos round (atomic/sweeper.ts).
+   */
+  #pruneRegister(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
+    const { replica, onExpiredRegister } = this.#deps
+    const { bucket, key } = entry
+    const [version] = decodeRecord(entry.bytes).versions
+    const prune = (purgeBeforeMs: number): Pruned =>
+      replica.prune(entry, partition, { ...criteria, purgeBeforeMs, expiredBeforeMs: Infinity, mayMark: false })
+    if (!version?.content) return prune(Infinity)
+    const { isWaiting } = prune(-Infinity)
+    const expiresAtMs = version.expiresAtMs ?? Infinity
+    if (expiresAtMs < criteria.purgeBeforeMs) onExpiredRegister?.({ partition, bucket, key })
+    return { purged: 0, isWaiting, againAtMs: expiresAtMs }
+  }
+
+  /** Whether the pass must stop after a pause, because it was aborted or its stable set may no longer be valid. */
+  #isOutdated(partition: PartitionId, membersDigest: string, signal: AbortSignal): boolean {
+    const isSame = this.#deps.clusterView()?.membersDigest === membersDigest
+    return signal.aborted || !isSame || this.#deps.replica.isBootstrapping(partition)
+  }
+}
+
+function rulesOf(
+  bucket: string,
+  { criteria, afterPull, clusterView, floorOf }: Pass,
+  { hintHorizon, clockBoundMs }: TombstoneGcDeps,
+): BucketRules {
+  const { settings, version } = clusterView.settingsOf(bucket)
+  const policy = policyOf(settings)
+  const isFinalized = version !== NOT_FINALIZED
+  const held = floorOf(bucket)
+  return {
+    ...criteria,
+    ...(policy.purgesAfterPull && afterPull),
+    heldFromMs: (hintHorizon?.heldFromMs(settings) ?? Infinity) - 2 * clockBoundMs,
+    floor: held?.floor,
+    heldUntilMs: held?.nextAtMs,
+    mode: settings.conflict,
+    mayMark: criteria.mayMark && isFinalized,
+    hasRegisters: policy.servedBy === 'registers' && isFinalized,
+  }
+}

@@ -1,0 +1,47 @@
+// Asks the other primary replicas for a value that this node cannot read from its own disk. They answer from their own
+// copies only, so that two damaged replicas do not wait for each other.
+
+import { type Dot, sameDot } from '../../core/causality/dot.ts'
+import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
+import { isReferenced } from '../../core/causality/value-ref.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import { race } from '../../errors.ts'
+import { isValueOf } from '../storage/value-files.ts'
+import type { Fetched, Located } from '../storage/value-reader.ts'
+
+export interface ValueFetchDeps {
+  readonly clusterView: () => ClusterView | null
+  /** Resolves with the member's key state and whether it has seen the dot, or with null if it does not answer. */
+  readonly read: (
+    member: string,
+    name: KeyName,
+    dot: Dot,
+  ) => Promise<{ readonly keyState: KeyState | null; readonly hasSeen: boolean } | null>
+}
+
+/** Resolves with the first intact copy. */
+export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, dot, ref }: Located): Promise<Fetched> {
+  const view = clusterView()
+  if (view === null) return 'unknown'
+  const ask = async (member: string): Promise<Fetched> => {
+    const answer = await read(member, name, dot)
+    const version = answer?.keyState?.versions.find((one) => sameDot(one.dot, dot))
+    if (version === undefined) return answer === null ? 'unknown' : answer.hasSeen ? 'replaced' : 'lost'
+    if (isExpiryMarker(version)) return 'expired'
+    const bytes = isReferenced(version) ? undefined : version.content?.bytes
+    return bytes && isValueOf(ref, bytes) ? bytes : 'lost'
+  }
+  const asked = view.ring
+    .primaries(name.partition)
+    .filter((member) => member !== view.self && view.participants.includes(member))
+    .map(ask)
+  const all = Promise.all(asked).then(
+    (answers) =>
+      answers.find((one) => typeof one !== 'string') ??
+      (['expired', 'unknown', 'replaced'] as const).find((one) => answers.includes(one)) ??
+      'lost',
+  )
+  return await race(asked.map(async (one) => (typeof (await one) === 'string' ? all : one)).concat(all))
+}

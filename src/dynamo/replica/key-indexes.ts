@@ -1,0 +1,79 @@
+// The keys of this node's records in byte order, for each bucket that is `ordered`. An index is not stored: it is built
+// in the background at startup and when the setting is turned on, while it already follows the changes.
+//
+// Invariant: only a complete index is handed out.
+
+import { EVERY_HASH } from '../../core/ring/key-hash.ts'
+import { type PartitionId, replicationOf } from '../../core/ring/partition.ts'
+import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { Memtable, RecordTest } from '../storage/memtable.ts'
+import { SortedKeys } from '../storage/sorted-keys.ts'
+
+interface Index {
+  readonly keys: SortedKeys
+  /** The bucket's replication factor. Records stored under another one are leftovers, and are not listed. */
+  readonly n: number
+  isComplete: boolean
+}
+
+const KEYS_PER_TURN = 512
+
+export class KeyIndexes {
+  readonly #memtable: Memtable
+  readonly #clock: Clock
+  readonly #signal: AbortSignal
+  readonly #indexes = new Map<string, Index>()
+
+  constructor(memtable: Memtable, clock: Clock, signal: AbortSignal) {
+    this.#memtable = memtable
+    this.#clock = clock
+    this.#signal = signal
+  }
+
+  /** Sets the ordered buckets, by stored name, each with its replication factor. */
+  follow(buckets: ReadonlyMap<string, { readonly n: number }>): void {
+    for (const [bucket, { n }] of this.#indexes) if (buckets.get(bucket)?.n !== n) this.#indexes.delete(bucket)
+    for (const [bucket, { n }] of buckets) {
+      if (this.#indexes.has(bucket)) continue
+      const index = { keys: new SortedKeys(), n, isComplete: false }
+      this.#indexes.set(bucket, index)
+      void this.#build(bucket, index)
+    }
+  }
+
+  /** Undefined if the bucket is not ordered, and null while its index is being built. */
+  of(bucket: string): SortedKeys | null | undefined {
+    const index = this.#indexes.get(bucket)
+    return index && (index.isComplete ? index.keys : null)
+  }
+
+  /** Call when a record is created or removed. */
+  update(partition: PartitionId, bucket: string, key: string, exists: boolean): void {
+    const index = this.#indexes.size === 0 ? undefined : this.#indexes.get(bucket)
+    if (index?.n !== replicationOf(partition)) return
+    if (exists) index.keys.add(Buffer.from(key))
+    else index.keys.delete(Buffer.from(key))
+  }
+
+  async #build(bucket: string, index: Index): Promise<void> {
+    const memtable = this.#memtable
+    let examined = 0
+    const add: RecordTest = (buffer, at, _bytes, bucketOfRecord, keyAt) => {
+      examined++
+      if (bucketOfRecord === bucket) index.keys.add(buffer.subarray(keyAt, at))
+      return false
+    }
+    const partitions = memtable.usageOf(bucket).keys === 0 ? [] : memtable.partitions()
+    for (const partition of partitions.filter((one) => replicationOf(one) === index.n)) {
+      const steps = memtable.scanMatching(partition, EVERY_HASH, add)
+      for (let isDone = false; !isDone;) {
+        isDone = steps.next().done === true
+        if (examined < KEYS_PER_TURN) continue
+        examined = 0
+        await sleep(this.#clock, 0)
+        if (this.#signal.aborted || this.#indexes.get(bucket) !== index) return
+      }
+    }
+    index.isComplete = true
+  }
+}

@@ -1,0 +1,114 @@
+// Answers the write, read and list requests of peers: decodes their binary fields, calls the replica service and
+// encodes its result.
+
+import { MalformedBytes } from '../../core/bytes.ts'
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
+import { decodeKeyState, splitKeyState, type KeyState } from '../../core/causality/key-state.ts'
+import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from '../../support/protocol/key-messages.ts'
+import type { ScanRequest } from '../../support/protocol/listing-messages.ts'
+import { PREDATES_MOVE_SINCE, type Refusal } from '../../support/protocol/messages.ts'
+import { type PeerRequests, refusalFor } from '../../support/protocol/peer-requests.ts'
+import { registerBatchHandlers } from './batch-handlers.ts'
+import type { ScanResult } from './list.ts'
+import type { WriteResult } from './replica.ts'
+import type { HintResult, LocalReadResult, ReplicaService } from './replica-service.ts'
+import { acknowledgementOf, bootstrappingFor, digestOfRead } from './replies.ts'
+
+export interface ReplicaHandlerDeps {
+  readonly service: ReplicaService
+  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanResult>
+  readonly knowsResync: (member: string) => boolean
+}
+
+export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHandlerDeps): void {
+  const { service, listHere, knowsResync } = deps
+  registerBatchHandlers(requests, service, knowsResync)
+
+  requests.registerDirect('write', (from, request, budgetMs) => {
+    const { intent, durable, hintFor, relaxesLimits } = request
+    const keyState = decodeKeyState(request.keyState)
+    const options = { intent, durable, budgetMs, relaxesLimits, mergedAway: mergedAwayOf(request, keyState) }
+    // A rejected promise must not become a refusal, because the merge has already happened. The link sends no reply.
+    if (hintFor !== null)
+      return service.hint(request, keyState, request, hintFor, options).then((held) => hintReply(requests, held))
+    const result = service.write(from.name, request, keyState, request, options)
+    const knows = (): boolean => knowsResync(from.name)
+    return result instanceof Promise
+      ? result.then((done) => writeReply(requests, done, knows))
+      : writeReply(requests, result, knows)
+  })
+
+  requests.registerDirect('read', ({ name, version }, request, budgetMs) => {
+    const mustInclude = request.mustInclude === null ? null : decodeDotSet(request.mustInclude)
+    const localRead = request.fallback
+      ? service.readHints(request, request, mustInclude, budgetMs)
+      : service.localRead(request, request, mustInclude, budgetMs, request)
+    const knows = (): boolean => knowsResync(name)
+    if (!(localRead instanceof Promise)) return readReply(requests, version, request, localRead, knows)
+    return localRead.then((seen) => readReply(requests, version, request, seen, knows)).catch(refusalFor)
+  })
+
+  requests.registerGuarded('scan', async (_from, request, budgetMs) => {
+    const page = await listHere(request, budgetMs)
+    return page.type === 'refused' ? requests.refuse(page.reason) : page
+  })
+
+  requests.registerGuarded('list', async (from, { partition, ...request }, budgetMs) => {
+    const page = await listHere({ ...request, type: 'scan', partitions: [partition] }, budgetMs)
+    if (page.type === 'refused') return requests.refuse(page.reason)
+    const state = { bootstrapping: page.bootstrapping.length > 0, resyncing: page.resyncing.length > 0 }
+    const bootstrapping = bootstrappingFor(state, () => knowsResync(from.name))
+    return { type: 'list', bootstrapping, keys: page.keys, more: page.end !== null }
+  })
+}
+
+function hintReply(requests: PeerRequests, held: HintResult): WriteReply | Refusal {
+  if (held.type === 'refused') return requests.refuse(held.reason)
+  return {
+    type: 'write',
+    outcome: 'hinted',
+    durable: held.durable,
+    hadLiveValue: held.hadLiveValue,
+    siblings: held.siblings,
+    context: null,
+    refusedDots: null,
+    bootstrapping: false,
+  }
+}
+
+function writeReply(requests: PeerRequests, result: WriteResult, knowsResync: () => boolean): WriteReply | Refusal {
+  return result.type === 'refused' ? requests.refuse(result.reason) : acknowledgementOf(result, knowsResync)
+}
+
+/** `version` is the protocol version of the requester. */
+function readReply(
+  requests: PeerRequests,
+  version: number,
+  request: ReadRequest,
+  localRead: LocalReadResult,
+  knowsResync: () => boolean,
+): ReadReply | Refusal {
+  if (localRead.type === 'refused') return requests.refuse(localRead.reason)
+  const { keyState, missing } = localRead
+  const digest = digestOfRead(localRead)
+  return {
+    type: 'read',
+    digest,
+    keyState: keyState === null || digest === request.expectDigest ? null : splitKeyState(keyState),
+    missing: missing.isEmpty ? null : encodeDotSet(missing),
+    bootstrapping: bootstrappingFor(localRead, knowsResync),
+    predatesMove: localRead.predatesMove && version >= PREDATES_MOVE_SINCE,
+  }
+}
+
+/**
+ * Only a primary replica accepts `mergedAway` dots, and only those that the key state has seen: the partition clock
+ * must not claim dots that nothing has superseded.
+ */
+function mergedAwayOf({ mergedAway, hintFor }: WriteRequest, { seen }: KeyState): DotSet | undefined {
+  if (mergedAway === undefined) return undefined
+  const dots = decodeDotSet(mergedAway)
+  if (hintFor !== null || !dots.isSubsetOf(seen)) throw new MalformedBytes('dots that cannot have been merged away')
+  return dots
+}

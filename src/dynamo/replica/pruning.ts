@@ -1,0 +1,147 @@
+// Prunes one record: purges tombstones and expired versions, leaves markers for expired versions that must wait, and
+// strips causal metadata that all primary replicas have seen. The rules are in `core/causality`; this pure function
+// applies them and works out when the record needs another visit.
+
+import { isLockedVersion } from '../../core/atomic/register.ts'
+import { withoutDuplicateAttempts } from '../../core/causality/attempts.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import type { ConflictMode } from '../../core/causality/merge-policy.ts'
+import { purge, type KeyRecord, strip } from '../../core/causality/record.ts'
+import type { Version } from '../../core/causality/version.ts'
+import { hasRemovals, MARKER_RETENTION_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
+import { withExpiryMarkers } from '../../core/data-types/expiry.ts'
+
+export interface PruneCriteria {
+  /** The dots that every primary has reported. */
+  readonly stable: DotSet
+  /** In a bucket with a change feed, a dot is pruned only if this floor also covers it (`purge-floors.ts`). */
+  readonly floor?: DotSet | undefined
+  /** A version may be purged if its `purgeTimeMs` is before this. */
+  readonly purgeBeforeMs: number
+  /** A version that was written at this time or later stays, because a hint may hold an older write (`repair/hint-horizon.ts`). */
+  readonly heldFromMs?: number
+  readonly forgetTokensBeforeMs: number
+  /** An expired version is purged only if its expiry, and the retention of its removals, also ended before this. */
+  readonly expiredBeforeMs: number
+  readonly mode: ConflictMode
+  /** Whether a version that expired before `purgeBeforeMs` and cannot be purged may become an expiry marker. */
+  readonly mayMark: boolean
+}
+
+export interface Pruned {
+  /** The number of versions purged. */
+  readonly purged: number
+  /** More can be pruned once more dots are stable. */
+  readonly isWaiting: boolean
+  /**
+   * The next expiry of a version or token tombstone, on the same scale as `purgeBeforeMs`. Infinity if there is none.
+   */
+  readonly againAtMs: number
+}
+
+/** A held version is visited again after this share of the hold's length so far, so that a long hold costs few scans. */
+const HOLD_BACKOFF = 1 / 16
+
+/** `next` is the same object if nothing changed, and null if nothing is left of the record. */
+export function pruneRecord(
+  record: KeyRecord,
+  clock: DotSet,
+  given: PruneCriteria,
+): Pruned & { readonly next: KeyRecord | null } {
+  const criteria = given.floor ? { ...given, stable: belowFloor(record, given.stable, given.floor) } : given
+  // Fast path: most records hold one version without expiry, and only need their causal metadata stripped.
+  if (
+    record.tokenTombstones.length === 0 &&
+    record.versions.length === 1 &&
+    neverExpires(record.versions[0] as Version)
+  )
+    return stripRecord(record, clock, criteria)
+  // A locked register only looks expired. It must survive even if this node has not learned its bucket's mode yet.
+  if (record.versions.some(isLockedVersion)) return { ...stripRecord(record, clock, criteria), againAtMs: 0 }
+  const {
+    stable,
+    purgeBeforeMs,
+    forgetTokensBeforeMs,
+    expiredBeforeMs,
+    mode,
+    mayMark,
+    heldFromMs = Infinity,
+  } = criteria
+  const retryAtMs = purgeBeforeMs + Math.max(0, purgeBeforeMs - heldFromMs) * HOLD_BACKOFF
+  const dueAtMs = (version: Version): number =>
+    Math.max(purgeTimeMs(version), msFromHybrid(version.timestamp) < heldFromMs ? -Infinity : retryAtMs)
+  const isPurgeable = (version: Version): boolean => dueAtMs(version) < purgeBeforeMs
+  // A version's removals apply to its siblings, so it must stay for as long as they do.
+  const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
+  // Another replica may receive a sibling at any time during which removals are retained.
+  const isOver = (version: Version): boolean =>
+    isPurgeable(version) &&
+    (hasRemovals(version) ? purgeTimeMs(version) : (writtenExpiryOf(version) ?? -Infinity)) < expiredBeforeMs
+  const isFinal = (version: Version): boolean => isOver(version) && !isNeeded(version)
+  const kept = purge(record, clock, stable, isFinal)
+  const next = kept && strip(kept, clock, stable, forgetTokensBeforeMs)
+  const purged = record.versions.length - (next?.versions.length ?? 0)
+  if (next === null) return { next, purged, isWaiting: false, againAtMs: Infinity }
+  const writes = withoutDuplicateAttempts(next.versions)
+  const times = [
+    ...writes.map(dueAtMs),
+    // The end of each token tombstone's idempotency window, shifted to the scale of `purgeBeforeMs`.
+    ...next.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
+  ]
+  const ahead = times.filter((timeMs) => timeMs >= purgeBeforeMs)
+  const isClean = next.span === null && next.past.isEmpty && ahead.length === times.length
+  // Each version becomes a marker at its own expiry, which may be long before it is purged.
+  const expiries = next.versions.map((v) => v.expiresAtMs ?? Infinity).filter((atMs) => atMs >= purgeBeforeMs)
+  const versions = withExpiryMarkers(next.versions, mode, purgeBeforeMs)
+  const hasMarkers = versions !== next.versions
+  return {
+    next: hasMarkers && mayMark ? { ...next, versions } : next,
+    purged,
+    isWaiting: !isClean || (hasMarkers && !mayMark),
+    againAtMs: Math.min(...ahead, ...expiries),
+  }
+}
+
+/** Like `pruneRecord`, for a bucket with eviction. It purges nothing, because the evictor removes expired records. */
+export function stripRecord(
+  record: KeyRecord,
+  clock: DotSet,
+  { stable, forgetTokensBeforeMs }: PruneCriteria,
+): Pruned & { readonly next: KeyRecord } {
+  const next = strip(record, clock, stable, forgetTokensBeforeMs) ?? record
+  return { next, purged: 0, isWaiting: next.span !== null || !next.past.isEmpty, againAtMs: Infinity }
+}
+
+/**
+ * Whether pruning took nothing but causal metadata that the clocks imply. Such a change needs no WAL entry: the Merkle
+ * digest is the same, no other change depends on it, and a record that loses it in a crash is just not stripped yet.
+ */
+export function isOnlyStripped(before: KeyRecord, after: KeyRecord): boolean {
+  return after.versions === before.versions && after.tokenTombstones.length === before.tokenTombstones.length
+}
+
+/**
+ * The stable dots that the floor covers. Retired actors are exempt: every context includes all of them, and the floor
+ * lags behind, so otherwise nothing would be pruned while actors keep retiring.
+ */
+function belowFloor({ versions }: KeyRecord, stable: DotSet, floor: DotSet): DotSet {
+  if (!versions.every(({ dot }) => floor.has(dot))) return DotSet.empty()
+  return stable.intersect(floor.union(DotSet.retiredUpTo(stable.retired)))
+}
+
+function neverExpires(version: Version): boolean {
+  return version.expiresAtMs === null && version.content !== null
+}
+
+/**
+ * From when a tombstone or an expired version may be purged. It stays until the clock has passed its timestamp:
+ * replicas purge at different moments, and a later write with a smaller timestamp would win on those that have purged
+ * and lose on the others.
+ */
+function purgeTimeMs(version: Version): number {
+  const writtenAtMs = msFromHybrid(version.timestamp)
+  if (version.content === null) return writtenAtMs
+  return Math.max(writtenAtMs, writtenExpiryOf(version) ?? Infinity, removedAtMsOf(version) + MARKER_RETENTION_MS)
+}

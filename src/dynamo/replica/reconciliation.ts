@@ -1,0 +1,59 @@
+// Tells a lost version from a purged one, when two complete replicas with equal clocks hold different records. A lost
+// version is restored from the peer; a purged one is dropped there too.
+
+import { isLockedVersion } from '../../core/atomic/register.ts'
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
+import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
+import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
+import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
+
+/** Whether some replica may have purged a version. */
+export type MayBePurged = (version: Version) => boolean
+
+/**
+ * Tombstones may have been purged, and so may versions that expire by `expiredByMs`. So may a value with a TTL whose
+ * timestamp is after `writtenAfterMs`, a time in the future: the clocks have stepped back since it was written, and it
+ * may have expired before that step.
+ */
+export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
+  return (version) => {
+    if (!isLive(version, expiredByMs)) return !isLockedVersion(version)
+    const writtenAtMs = msFromHybrid(version.timestamp)
+    // An expiry before the timestamp means that the write came after the step and inherited a future timestamp.
+    return version.expiresAtMs !== null && version.expiresAtMs > writtenAtMs && writtenAtMs > writtenAfterMs
+  }
+}
+
+/**
+ * Whether the peer's version was lost here: this replica has neither the version nor evidence that it was superseded.
+ */
+export function isLostHere(
+  record: KeyRecord | undefined,
+  clock: DotSet,
+  version: Version,
+  conflict: Conflict,
+  mayBePurged: MayBePurged,
+): boolean {
+  // Trust an existing record, because the peer may run on an older disk. The exception is `lww`, where each of two
+  // replicas may have dropped the version that the other holds.
+  if (record && !MERGE_POLICIES[conflict].ordersByTimestamp) return false
+  const held = record?.versions[0]
+  // If this replica once received a purgeable version and no longer has it, it purged it, and `held` came later.
+  if (held) return compareByTimestamp(version, held) > 0 && !(mayBePurged(version) && clock.has(version.dot))
+  return !mayBePurged(version) && !(record && contextOf(record, clock).has(version.dot))
+}
+
+/** In `lww`: the peer purged the version held here, and then accepted a write with a smaller timestamp. */
+export function isPurgedAtPeer(
+  record: KeyRecord | undefined,
+  keyState: KeyState,
+  peerClock: DotSet,
+  mayBePurged: MayBePurged,
+): boolean {
+  const held = record?.versions[0]
+  const [theirs] = keyState.versions
+  if (!held || !theirs || !mayBePurged(held)) return false
+  return peerClock.has(held.dot) && compareByTimestamp(theirs, held) < 0
+}

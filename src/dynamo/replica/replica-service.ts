@@ -1,0 +1,375 @@
+// The entry point to a replica for local and remote callers alike. It checks that a request was built on the same
+// member table and bucket settings as this node's, and routes it to the records or the hints.
+//
+// Invariants: a refused request changes nothing, and no new dot is acknowledged for an actor whose epoch no longer
+// admits it (core/membership/actor-epochs.ts).
+
+import type { Dot } from '../../core/causality/dot.ts'
+import { NONE_RETIRED } from '../../core/causality/actor.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../core/causality/key-state.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import { isForeign } from '../../core/data-types/data-type.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { type KeyName, type PartitionId, replicationOf } from '../../core/ring/partition.ts'
+import { QuorateError } from '../../errors.ts'
+import type { RefusalReason } from '../../support/protocol/messages.ts'
+import type { Storage } from '../storage/storage.ts'
+import type {
+  LoadOptions,
+  LocalRead,
+  Peeked,
+  PeekOptions,
+  Refused,
+  Replica,
+  WriteOptions,
+  WriteResult,
+} from './replica.ts'
+import { bringsValue } from './write-limits.ts'
+import type { PriorState, Written } from './written.ts'
+
+/** The member table and bucket settings that a request was built on. */
+export interface ConfigVersion {
+  readonly membersDigest: string
+  readonly settingsVersion: number
+}
+
+/** `budgetMs` is how long the caller will wait for the fsync. */
+type AdmissionOptions = Pick<WriteOptions, 'intent' | 'durable' | 'budgetMs' | 'relaxesLimits'>
+
+export interface Hinted extends PriorState {
+  readonly type: 'hinted'
+  readonly durable: boolean
+}
+
+interface Admitted {
+  readonly type: 'admitted'
+  readonly clusterView: ClusterView
+  readonly settings: BucketSettings
+}
+
+export type ReaderOptions = Omit<PeekOptions, 'durable'>
+export type Reader = (name: KeyName, expected: Dot | string | null) => Peeked
+
+export type HintResult = Hinted | Refused
+
+export type LocalReadResult =
+  | ({
+      readonly type: 'local-read'
+      /** The part of the required context that this replica has not seen. */
+      readonly missing: DotSet
+      readonly resyncing: boolean
+    } & LocalRead)
+  | Refused
+
+// Shared between answers, which are never mutated.
+const NO_PRIOR_STATE: PriorState = { hadLiveValue: false, siblings: 0 }
+const NOTHING_MISSING: DotSet = DotSet.empty()
+
+export class ReplicaService {
+  readonly #clusterView: () => ClusterView | null
+  readonly #replica: Replica
+  readonly #storage: Storage
+  readonly #serving: () => boolean
+  readonly #isResyncing: (partition: PartitionId) => boolean
+  readonly #mayMissRollover: () => boolean
+
+  constructor(deps: {
+    clusterView: () => ClusterView | null
+    replica: Replica
+    storage: Storage
+    serving: () => boolean
+    isResyncing?: (partition: PartitionId) => boolean
+    /** Whether a lost storage of this member may have agreed to end a generation that this one still serves. */
+    mayMissRollover?: () => boolean
+  }) {
+    this.#clusterView = deps.clusterView
+    this.#replica = deps.replica
+    this.#storage = deps.storage
+    this.#serving = deps.serving
+    this.#isResyncing = deps.isResyncing ?? (() => false)
+    this.#mayMissRollover = deps.mayMissRollover ?? (() => false)
+  }
+
+  /** Whether this replica may lack writes to such a bucket that it has acknowledged (`resync-state.ts`). */
+  isResyncing(partition: PartitionId, { durability }: BucketSettings): boolean {
+    return durability === 'memory' && this.#isResyncing(partition)
+  }
+
+  get isFull(): boolean {
+    return this.#storage.isFull
+  }
+
+  /**
+   * `asker` is the requesting member. If it is another primary for the key, it has its own context, so none is
+   * returned.
+   */
+  write(
+    asker: string,
+    name: KeyName,
+    keyState: KeyState,
+    configVersion: ConfigVersion,
+    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway'>,
+  ): WriteResult | Promise<WriteResult> {
+    const admitted = this.#admit(name, configVersion)
+    return admitted.type === 'refused' ? admitted : this.#write(admitted, asker, name, keyState, options)
+  }
+
+  #write(
+    admitted: Admitted,
+    asker: string,
+    name: KeyName,
+    keyState: KeyState,
+    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'batch'>,
+  ): WriteResult | Promise<WriteResult> {
+    const { intent, durable, budgetMs = Infinity, mergedAway, batch } = options
+    const { settings, clusterView } = admitted
+    const primaries = clusterView.ring.primaries(name.partition)
+    if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
+    if (isOfOtherMode(settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
+    if (this.#isTooLate(name, keyState, intent, clusterView)) return { type: 'refused', reason: 'too-late' }
+    const result = this.#replica.write(name, keyState, {
+      intent,
+      durable: durable && settings.durability === 'durable',
+      budgetMs,
+      conflict: policyOf(settings).rule,
+      mode: settings.conflict,
+      mergedAway,
+      relaxesLimits: options.relaxesLimits,
+      returnContext: asker === clusterView.self || !primaries.includes(asker),
+      isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
+      batch,
+    })
+    if (this.#mayMissRollover() && keyState.versions.length > 0)
+      return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
+    if (!this.isResyncing(name.partition, settings)) return result
+    return result instanceof Promise ? result.then(asResyncing) : asResyncing(result)
+  }
+
+  /**
+   * Applies clients' writes to one bucket, and waits for one fsync. A result is null where a write was refused. A full
+   * storage applies none of them: its fsync may stall, which would delay the refusals.
+   */
+  writeAll(
+    asker: string,
+    writes: readonly { readonly name: KeyName; readonly keyState: KeyState }[],
+    configVersion: ConfigVersion,
+    { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
+  ): (Written | null)[] | Promise<(Written | null)[]> {
+    const bucket = writes[0]?.name.bucket ?? ''
+    const admitted = this.#admitBucket(bucket, configVersion, false)
+    const batch = this.#replica.moment()
+    if (admitted.type === 'refused' || batch.isFull) return writes.map(() => null)
+    const options = { intent: 'client', durable, budgetMs, batch } as const
+    const results = writes.map(({ name, keyState }) => {
+      try {
+        if (this.#whyNotKey(admitted, name) !== null) return null
+        const result = this.#write(admitted, asker, name, keyState, options)
+        return 'stored' in result ? result : null
+      } catch (error) {
+        // Nothing changed for this key. Throwing would refuse the whole batch, including the keys already written.
+        if (error instanceof QuorateError) return null
+        throw error
+      }
+    })
+    if (results.every((result) => result === null)) return results
+    const isDurable = results.some((result) => result?.durable)
+    return this.#replica.whenWritten(bucket, this.#storage.lastLsn, results, { durable: isDurable, budgetMs })
+  }
+
+  /** Stores a hint for the primary `target`. A client's write is subject to the same limits as on the primary. */
+  async hint(
+    name: KeyName,
+    keyState: KeyState,
+    configVersion: ConfigVersion,
+    target: string,
+    { intent, durable, budgetMs, relaxesLimits }: AdmissionOptions,
+  ): Promise<HintResult> {
+    const admitted = this.#admit(name, configVersion)
+    if (admitted.type === 'refused') return admitted
+    if (!admitted.clusterView.ring.isPrimary(name.partition, target)) return { type: 'refused', reason: 'not-home' }
+    if (isOfOtherMode(admitted.settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
+    // For repair writes, only the primary's clock can show whether the dots are new. It checks that when the hint is
+    // delivered.
+    if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
+      return { type: 'refused', reason: 'too-late' }
+    if (this.#storage.isFull && bringsValue(keyState)) return { type: 'refused', reason: 'storage-full' }
+    const reason = this.#replica.whyNoHint(name, keyState)
+    if (reason !== null) return { type: 'refused', reason }
+    const { hints } = this.#storage
+    const conflict = policyOf(admitted.settings).rule
+    let found = NO_PRIOR_STATE
+    if (intent === 'client') {
+      const held = hints.get(name).find((hint) => hint.target === target)?.keyState ?? EMPTY_KEY_STATE
+      const beside = this.#replica.checkAgainstHint(held, keyState, conflict, relaxesLimits)
+      if (typeof beside === 'string') return { type: 'refused', reason: beside }
+      found = beside
+    }
+    const added = hints.add(
+      target,
+      name,
+      conflict,
+      keyState,
+      intent === 'client' ? Infinity : this.#replica.hintBytesMax,
+    )
+    if (!added.held) return { type: 'refused', reason: 'hints-full' }
+    const result: HintResult = { type: 'hinted', durable: durable && this.#storage.durable, ...found }
+    return durable ? this.#replica.waits.synced(added.lsn, result, budgetMs) : result
+  }
+
+  /** Reads the key's record, as a primary replica. */
+  localRead(
+    name: KeyName,
+    configVersion: ConfigVersion,
+    mustInclude: DotSet | null,
+    budgetMs?: number,
+    load?: LoadOptions,
+  ): LocalReadResult | Promise<LocalReadResult> {
+    const admitted = this.#admit(name, configVersion)
+    if (admitted.type === 'refused') return admitted
+    if (!admitted.clusterView.ring.isPrimary(name.partition, admitted.clusterView.self))
+      return { type: 'refused', reason: 'not-home' }
+    const localRead = this.#replica.localRead(name, admitted.settings.durability === 'durable', budgetMs, load)
+    // Compute this before waiting for the fsync, so that it describes the same moment as the key state.
+    const missing = mustInclude === null ? NOTHING_MISSING : this.#replica.missing(name, mustInclude)
+    const resyncing = this.isResyncing(name.partition, admitted.settings)
+    return localRead instanceof Promise
+      ? localRead.then((seen) => localReadResult(seen, missing, resyncing))
+      : localReadResult(localRead, missing, resyncing)
+  }
+
+  /** Returns a reader that uses `Replica.peek`, valid until anything is awaited. Any refusal also yields null. */
+  reader(
+    bucket: string,
+    configVersion: ConfigVersion,
+    { ofVotes, withSeen, copies, loadBytesLeft }: ReaderOptions,
+  ): Reader | null {
+    const admitted = this.#admitBucket(bucket, configVersion, ofVotes)
+    if (admitted.type === 'refused') return null
+    const { clusterView, settings } = admitted
+    const how = { ofVotes, withSeen, copies, loadBytesLeft, durable: ofVotes || settings.durability === 'durable' }
+    return (name, expected) =>
+      this.#whyNotKey(admitted, name) === null &&
+      clusterView.ring.isPrimary(name.partition, clusterView.self) &&
+      !this.isResyncing(name.partition, settings)
+        ? this.#replica.peek(name, how, expected)
+        : null
+  }
+
+  /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */
+  admitAtomic(name: KeyName, configVersion: ConfigVersion, isAtomic: boolean): RefusalReason | null {
+    const admitted = this.#admit(name, configVersion, isAtomic)
+    if (admitted.type === 'refused') return admitted.reason
+    const { ring, self } = admitted.clusterView
+    return ring.isPrimary(name.partition, self) ? null : 'not-home'
+  }
+
+  /** Whether a client's write belongs to an actor that is being retired. */
+  isTooLate(name: KeyName, keyState: KeyState): boolean {
+    const clusterView = this.#clusterView()
+    return clusterView !== null && this.#isTooLate(name, keyState, 'client', clusterView)
+  }
+
+  /** Resolves with `found` once everything written so far is durable. */
+  synced<T>(found: T, budgetMs: number): Promise<T> {
+    return this.#replica.waits.synced(this.#storage.lastLsn, found, budgetMs)
+  }
+
+  /** Reads as a fallback. The key state is the union of the hints for the key, or null if there are none. */
+  async readHints(
+    name: KeyName,
+    configVersion: ConfigVersion,
+    mustInclude: DotSet | null,
+    budgetMs?: number,
+  ): Promise<LocalReadResult> {
+    const admitted = this.#admit(name, configVersion)
+    if (admitted.type === 'refused') return admitted
+    const hints = this.#storage.hints.get(name)
+    if (hints.length === 0) return localReadResult(NO_HINTS, mustInclude ?? NOTHING_MISSING)
+    const keyState = hints.reduce((union, hint) => mergeKeyStates(union, hint.keyState, hint.conflict), EMPTY_KEY_STATE)
+    const localRead = localReadResult(
+      { ...NO_HINTS, keyState },
+      mustInclude?.subtract(keyState.seen) ?? NOTHING_MISSING,
+    )
+    if (admitted.settings.durability !== 'durable') return localRead
+    return this.#replica.waits.synced(this.#storage.lastLsn, localRead, budgetMs)
+  }
+
+  /**
+   * Whether a write belongs to an actor that is being retired. A client's write under such an actor was delayed in
+   * transit and its coordinator has given up on it. Repair writes are still accepted, except for dots that are new to
+   * this replica while the primaries are establishing that they all have the actor's writes. A bootstrapping replica
+   * takes those too, because no sync with it counts for that before it is complete.
+   */
+  #isTooLate(
+    { partition }: KeyName,
+    { versions }: KeyState,
+    intent: WriteOptions['intent'],
+    { epochBounds }: ClusterView,
+  ): boolean {
+    for (const { dot } of versions) {
+      if (epochBounds.written === NONE_RETIRED || dot.actor > epochBounds.written) continue
+      if (intent === 'client') return true
+      const isStabilizing = dot.actor <= epochBounds.delivered && dot.actor > epochBounds.retired
+      const isUnseen = isStabilizing && !this.#storage.clockOf(partition).has(dot)
+      if (isUnseen && !this.#replica.isBootstrapping(partition)) return true
+    }
+    return false
+  }
+
+  #admit(name: KeyName, configVersion: ConfigVersion, isAtomic = false): Admitted | Refused {
+    const admitted = this.#admitBucket(name.bucket, configVersion, isAtomic)
+    const reason = admitted.type === 'refused' ? null : this.#whyNotKey(admitted, name)
+    return reason === null ? admitted : { type: 'refused', reason }
+  }
+
+  #admitBucket(bucket: string, configVersion: ConfigVersion, isAtomic: boolean): Admitted | Refused {
+    const clusterView = this.#clusterView()
+    // The caller learned of this node's membership first. The refusal triggers a member table sync and a retry.
+    if (!clusterView) return { type: 'refused', reason: 'stale-members' }
+    if (!this.#serving()) return { type: 'refused', reason: 'not-serving' }
+    if (configVersion.membersDigest !== clusterView.membersDigest) return { type: 'refused', reason: 'stale-members' }
+    const { settings, version } = clusterView.settingsOf(bucket)
+    // An atomic bucket takes no plain reads, writes or hints. Their sender planned them before the bucket was
+    // configured.
+    if (
+      version === NOT_FINALIZED ||
+      configVersion.settingsVersion !== version ||
+      (settings.conflict === 'atomic') !== isAtomic
+    )
+      return { type: 'refused', reason: 'stale-settings' }
+    return { type: 'admitted', clusterView, settings }
+  }
+
+  #whyNotKey({ clusterView, settings }: Admitted, { partition, bucket, key }: KeyName): RefusalReason | null {
+    if (this.#replica.isLeaving(partition)) return 'not-serving'
+    if (settings.n !== replicationOf(partition)) return 'stale-settings'
+    // This also rejects partitions that do not exist.
+    return clusterView.ring.partitionIdOf(bucket, key, settings.n) === partition ? null : 'not-home'
+  }
+}
+
+/** Detects a plain PUT to a counter, set or map bucket, which was planned before the bucket was configured. */
+function isOfOtherMode(settings: BucketSettings, { versions }: KeyState, intent: WriteOptions['intent']): boolean {
+  return intent === 'client' && policyOf(settings).servedBy === 'data-types' && versions.some(isForeign)
+}
+
+function asResyncing(result: WriteResult): WriteResult {
+  return result.type === 'written' ? { ...result, resyncing: true } : result
+}
+
+/** A reply names only one of the two states, and only `resyncing` keeps it from counting towards a strict receipt. */
+function asNotStrict(result: WriteResult): WriteResult {
+  return result.type === 'written' ? { ...result, bootstrapping: false, resyncing: true } : result
+}
+
+const NO_HINTS: LocalRead = { keyState: null, bootstrapping: false, predatesMove: false }
+
+function localReadResult(
+  { keyState, bootstrapping, predatesMove, evictedUpTo }: LocalRead,
+  missing: DotSet,
+  resyncing = false,
+): LocalReadResult {
+  return { type: 'local-read', keyState, bootstrapping, predatesMove, evictedUpTo, missing, resyncing }
+}

@@ -1,0 +1,37 @@
+// The parts of a replica's replies that single requests and batches have in common.
+
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
+import { evictedDigest, keyStateDigest } from '../../core/causality/key-state-digest.ts'
+import type { Bootstrapping, WriteReply } from '../../support/protocol/key-messages.ts'
+import type { LocalRead } from './replica.ts'
+import type { Written } from './written.ts'
+
+export function digestOfRead({ keyState, evictedUpTo }: LocalRead): string {
+  return evictedUpTo === undefined ? keyStateDigest(keyState) : evictedDigest(evictedUpTo)
+}
+
+/**
+ * `knowsResync` says whether the requester understands the resyncing state. An older one is told that the replica is
+ * bootstrapping instead, so that it does not count the replica towards a strict receipt.
+ */
+export function bootstrappingFor(
+  { bootstrapping, resyncing }: { readonly bootstrapping: boolean; readonly resyncing?: boolean | undefined },
+  knowsResync: () => boolean,
+): Bootstrapping {
+  if (bootstrapping || !resyncing) return bootstrapping
+  return knowsResync() ? 'resyncing' : true
+}
+
+export function acknowledgementOf(written: Written, knowsResync: () => boolean): WriteReply {
+  return {
+    type: 'write',
+    outcome: written.stored ? 'stored' : 'already',
+    durable: written.durable,
+    hadLiveValue: written.hadLiveValue,
+    siblings: written.siblings,
+    context: written.context && encodeDotSet(written.context),
+    refusedDots: written.refused.length > 0 ? encodeDotSet(DotSet.of(...written.refused)) : null,
+    bootstrapping: bootstrappingFor(written, knowsResync),
+  }
+}

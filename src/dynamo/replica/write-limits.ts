@@ -1,0 +1,130 @@
+// The limits on which a replica refuses a client's write: storage quota, clock skew, idempotency conflicts, the
+// number and size of siblings, touches of values that are gone, and lease writes that a later write has overtaken.
+//
+// Invariant: a write that the replica has already seen is never refused.
+
+import { isSameKey, liveOf, tokenUseOf } from '../../core/causality/attempts.ts'
+import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
+import { isLeaseWrite } from '../../core/causality/lease-write.ts'
+import {
+  expiryTimestampOf,
+  hybridFromMs,
+  type HybridTime,
+  msFromHybrid,
+  timestampAfter,
+} from '../../core/causality/hybrid-clock.ts'
+import { type KeyRecord, type Merged, splitRecord } from '../../core/causality/record.ts'
+import { isReferenced, valueLengthOf } from '../../core/causality/value-ref.ts'
+import { compareOrigins, greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
+import { hasRemovals, isMarker } from '../../core/data-types/data-type.ts'
+import { GROWTH_MAX } from '../../support/protocol/bounds.ts'
+import type { RefusalReason } from '../../support/protocol/messages.ts'
+
+export interface ReplicaLimits {
+  readonly siblingsMax: number
+  readonly siblingBytesMax: number
+  /** The maximum clock skew between nodes, and so how far a timestamp may be ahead of this node's time. */
+  readonly clockBoundMs: number
+}
+
+/** The record before and after the proposed merge of `keyState`. */
+export interface Proposed {
+  readonly before: KeyRecord | undefined
+  readonly merged: Merged
+  readonly keyState: KeyState
+  /** The partition's eviction mark, in a bucket with eviction. */
+  readonly evictedUpTo?: HybridTime | undefined
+  /** The write copies a key whose siblings were accepted by different replicas, and may exceed the limits together. */
+  readonly relaxesLimits?: boolean | undefined
+}
+
+/** With `relaxesLimits`, a key may have this multiple of `siblingsMax`. Frames limit its bytes to a lower multiple. */
+const RELAXED_SIBLINGS_FACTOR = 16
+
+export function reasonToRefuse(
+  limits: ReplicaLimits,
+  isFull: boolean,
+  { before, merged, keyState, evictedUpTo = 0, relaxesLimits }: Proposed,
+  { wallMs, time }: { readonly wallMs: number; readonly time: HybridTime },
+): RefusalReason | null {
+  if (!merged.stored) return null
+  if (isFull && bringsValue(keyState)) return 'storage-full'
+  const had = before?.versions ?? NO_VERSIONS
+  const nowMs = msFromHybrid(time)
+  const [arriving] = keyState.versions
+  // A touch that finds a later live value is accepted and loses to it, as if the touch had arrived just before.
+  if (arriving?.touch && !had.some((held) => isLive(held, nowMs) && compareOrigins(held, arriving) >= 0))
+    return 'not-live'
+  if (arriving && isLeaseWrite(arriving) && arriving.timestamp <= (before ? greatestTimestamp(had) : evictedUpTo))
+    return 'lease-lost'
+  // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
+  const stored = Math.max(greatestTimestamp(had), evictedUpTo)
+  const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(stored))
+  for (const { timestamp } of keyState.versions) if (timestamp > latest) return 'clock-ahead'
+  // A token tombstone with a future timestamp would never be forgotten.
+  for (const { timestamp } of keyState.tokenTombstones) if (timestamp > latest) return 'clock-ahead'
+  for (const version of keyState.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
+  const after = merged.record?.versions ?? NO_VERSIONS
+  const bytesMax = limits.siblingBytesMax * (relaxesLimits ? GROWTH_MAX : 1)
+  // Check the size even if no sibling is added, because the siblings could be replaced by large ones one at a time.
+  if (after.length > 1 && bytesOf(after) > Math.max(bytesMax, bytesOf(had))) return 'too-many-siblings'
+  if (after.length <= had.length) return null
+  const shown = liveOf(after, nowMs).length
+  if (shown > limits.siblingsMax * (relaxesLimits ? RELAXED_SIBLINGS_FACTOR : 1)) return 'too-many-siblings'
+  // Hidden versions (tombstones, expired versions and duplicate attempts) accumulate until they are purged, so bound
+  // them too.
+  return after.length - shown > 4 * limits.siblingsMax ? 'too-many-siblings' : null
+}
+
+/** False for tombstones and markers, which a full storage still accepts because they free memory. */
+export function bringsValue({ versions }: KeyState): boolean {
+  return versions.some((version) => version.content !== null && !isMarker(version) && !isExpiryMarker(version))
+}
+
+/**
+ * Whether a hint would make the record too large to replicate. Hints may exceed the sibling limits, but only so far
+ * that the merged records of replicas with different contents still fit in one frame.
+ */
+export function outgrowsFrames(
+  { siblingBytesMax }: ReplicaLimits,
+  before: KeyRecord | undefined,
+  merged: Merged,
+): boolean {
+  const after = merged.record?.versions ?? NO_VERSIONS
+  const size = bytesOf(after)
+  return after.length > 1 && size > GROWTH_MAX * siblingBytesMax && size > bytesOf(before?.versions ?? NO_VERSIONS)
+}
+
+/** Whether a write adds the version that records the expiry of a stored version. */
+export function recordsExpiry({ before, merged, keyState }: Proposed): boolean {
+  if (!merged.stored || !before?.versions.some(({ expiresAtMs }) => expiresAtMs !== null)) return false
+  const timestamps = before.versions.map((v) => expiryTimestampOf(v.timestamp))
+  return keyState.versions.some((v) => (v.content === null || hasRemovals(v)) && timestamps.includes(v.timestamp))
+}
+
+/** The size of the values that are logged with these versions, which leaves out those in value files. */
+export function loggedBytesOf(versions: readonly Version[] = NO_VERSIONS): number {
+  let bytes = 0
+  for (const version of versions) if (!isReferenced(version)) bytes += valueLengthOf(version.content)
+  return bytes
+}
+
+/** The size of a record, including its values in files. */
+export function storedBytesOf(record: KeyRecord): number {
+  return splitRecord(record).length + bytesOf(record.versions) - loggedBytesOf(record.versions)
+}
+
+function bytesOf(versions: readonly Version[]): number {
+  return versions.reduce((sum, v) => sum + valueLengthOf(v.content), 0)
+}
+
+const NO_VERSIONS: readonly Version[] = []
+
+/** Whether a stored attempt or a token tombstone used the same idempotency key with a different body. */
+function isOfAnotherBody(version: Version, { versions, tokenTombstones }: KeyRecord): boolean {
+  const used = tokenUseOf(version)
+  if (used === null) return false
+  const attempts = [...versions.map(tokenUseOf), ...tokenTombstones]
+  return attempts.some((other) => other && other.fingerprint !== used.fingerprint && isSameKey(used, other))
+}

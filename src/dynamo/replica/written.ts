@@ -1,0 +1,102 @@
+// Builds a primary replica's acknowledgement of a merged write.
+//
+// Invariant: the returned context never covers a live sibling that the writer has not seen.
+
+import {
+  areDuplicateAttempts,
+  liveOf,
+  sameTokenTombstones,
+  uniteTokenTombstones,
+} from '../../core/causality/attempts.ts'
+import { type Dot, sameDot } from '../../core/causality/dot.ts'
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import { contextOf, type KeyRecord, type Merged } from '../../core/causality/record.ts'
+import type { Version } from '../../core/causality/version.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
+
+/** What a write found on a replica. */
+export interface PriorState {
+  /** The replica held a live version other than this write and its duplicate attempts. */
+  readonly hadLiveValue: boolean
+  /** The number of live versions after the write. */
+  readonly siblings: number
+}
+
+export interface Written extends PriorState {
+  readonly type: 'written'
+  /** False if the replica had already seen the whole key state. */
+  readonly stored: boolean
+  readonly durable: boolean
+  /**
+   * Present only if it was requested, the replica is not bootstrapping, and it now holds exactly the one version
+   * written.
+   */
+  readonly context: DotSet | null
+  /** Dots in the key state that this replica dropped as superseded. */
+  readonly refused: readonly Dot[]
+  readonly bootstrapping: boolean
+  /** See `resync-state.ts`. */
+  readonly resyncing?: boolean | undefined
+}
+
+interface Facts {
+  readonly before: KeyRecord | undefined
+  readonly merged: Merged
+  readonly keyState: KeyState
+  /** The partition clock before the merge. */
+  readonly clock: DotSet
+  readonly nowMs: number
+  readonly bootstrapping: boolean
+}
+
+export function writtenOf(
+  { before, merged, keyState, clock, nowMs, bootstrapping }: Facts,
+  { durable, returnContext }: { readonly durable: boolean; readonly returnContext: boolean },
+): Written {
+  const { record } = merged
+  const versions = record?.versions ?? NO_VERSIONS
+  const only = versions.length === 1 && keyState.versions.length === 1 && merged.refused.length === 0
+  // The context is also withheld if it would cover superseded versions whose token tombstones the writer lacks.
+  const reports = returnContext && only && !bootstrapping && record && !hasOtherTokenTombstones(record, keyState)
+  const { hadLiveValue, siblings } = priorStateOf({ before, merged, keyState, nowMs })
+  return {
+    type: 'written',
+    stored: merged.stored,
+    durable,
+    hadLiveValue,
+    siblings,
+    context: reports ? contextOf(record, clock) : null,
+    refused: merged.refused,
+    bootstrapping,
+  }
+}
+
+export function priorStateOf({
+  before,
+  merged,
+  keyState,
+  nowMs,
+}: Pick<Facts, 'before' | 'merged' | 'keyState' | 'nowMs'>): PriorState {
+  return {
+    hadLiveValue: before !== undefined && hasOtherLiveVersion(before, keyState, nowMs),
+    siblings: liveOf(merged.record?.versions ?? NO_VERSIONS, nowMs).length,
+  }
+}
+
+const NO_VERSIONS: readonly Version[] = []
+
+function hasOtherTokenTombstones({ tokenTombstones }: KeyRecord, keyState: KeyState): boolean {
+  return (
+    tokenTombstones.length > 0 &&
+    !sameTokenTombstones(uniteTokenTombstones(keyState.tokenTombstones, tokenTombstones), keyState.tokenTombstones)
+  )
+}
+
+/** Whether the record had a live version other than this write and its duplicate attempts. */
+function hasOtherLiveVersion(before: KeyRecord, keyState: KeyState, nowMs: number): boolean {
+  for (const version of liveOf(before.versions, nowMs)) {
+    if (!keyState.versions.some((other) => sameDot(version.dot, other.dot) || areDuplicateAttempts(version, other)))
+      return true
+  }
+  return false
+}

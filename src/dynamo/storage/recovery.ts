@@ -1,0 +1,333 @@
+// Rebuilds the state from a data directory by loading the checkpoints and replaying the WAL. It distinguishes a torn
+// tail, which is truncated, from corruption, which is reported and kept. README.md has the rules.
+// Invariants: a gap inside the WAL is never mistaken for its end, and no file is removed while it may still hold needed
+// data.
+
+import { invariant, messageOf, QuorateError, reportIfBug } from '../../errors.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { Disk, DiskFile } from '../../support/ports/disk.ts'
+import type { Random } from '../../support/ports/random.ts'
+import type { Logger } from '../../support/telemetry/log.ts'
+import { type Loaded, loadCheckpoints, ReplayFilter } from './checkpoint-loader.ts'
+import type { Fault } from './checkpoint-reader.ts'
+import {
+  type FileHeader,
+  FORMAT_VERSION,
+  HEADER_BYTES,
+  MANIFEST,
+  newKeys,
+  segmentName,
+  type StorageKeys,
+} from './file-header.ts'
+import { saltChecksum, sealFrame } from './frames.ts'
+import {
+  highestOf,
+  isForeign,
+  removeOrQuarantine,
+  markCorrupted,
+  ownOnly,
+  placesOf,
+  type StoredFile,
+  takeInventory,
+  type CorruptionListener,
+} from './inventory.ts'
+import type { Lsn } from './entries.ts'
+import { isUnusedSegment, WalReader } from './wal-reader.ts'
+import { RecoveryProgress } from './recovery-progress.ts'
+import type { WalStart } from './segments.ts'
+import type { StorageState } from './storage-state.ts'
+import { firstNeeded } from './units.ts'
+
+/** How far LSNs skip ahead after corruption. */
+const LSN_SKIP = 1 << 20
+
+export type Corruption = Fault & { readonly file: string }
+
+export interface Recovered {
+  readonly keys: StorageKeys
+  readonly state: StorageState
+  /** The directory held no storage, so this one starts empty with a new identity. */
+  readonly isNew: boolean
+  readonly wasClean: boolean
+  /** If not empty, synced data was lost. The corrupt files stay in place until `Storage.quarantineDone`. */
+  readonly corrupted: readonly Corruption[]
+  /** If corruption was found, the files to quarantine: those found corrupt now or marked by an earlier recovery. */
+  readonly toQuarantine: ReadonlySet<string>
+  /** Bytes truncated from a last batch that was being written at the crash and was never acknowledged. */
+  readonly tornBytes: number
+  readonly start: WalStart
+  /** The last batch, to be written again (see `WalOptions.repeat`). */
+  readonly repeat: Uint8Array | null
+  /** Where that batch is, unless its segment has been removed. */
+  readonly repeatAt: { readonly name: string; readonly offset: number } | null
+  /** The segments and checkpoints that remain on disk, whether usable or not. */
+  readonly files: readonly StoredFile[]
+}
+
+export interface RecoveryWork {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly newState: () => StorageState
+}
+
+/**
+ * Rejects with `storage-failed` if the directory cannot be used at all, and with `config` if its format is not
+ * supported.
+ */
+export async function recover(work: RecoveryWork): Promise<Recovered> {
+  try {
+    return await new Recovery(work).run()
+  } catch (error) {
+    if (error instanceof QuorateError) throw error
+    reportIfBug(error)
+    throw new QuorateError('storage-failed', `cannot read the data directory: ${messageOf(error)}`, { cause: error })
+  }
+}
+
+class Recovery {
+  readonly #disk: Disk
+  readonly #work: RecoveryWork
+  readonly #corrupted: Corruption[] = []
+  readonly #progress: RecoveryProgress
+  #tornBytes = 0
+
+  constructor(work: RecoveryWork) {
+    this.#work = work
+    this.#disk = work.disk
+    this.#progress = new RecoveryProgress(work.clock, work.logger)
+  }
+
+  async run(): Promise<Recovered> {
+    const { manifest, keys: known, files, marked } = await takeInventory(this.#disk, this.#corruption)
+    const keys = known ?? newKeys(this.#work.random)
+    const mine = (kind: StoredFile['kind'], from: number): StoredFile[] => {
+      const own = ownOnly(
+        // Report foreign files whatever their number, so that they are not removed as obsolete files of this storage.
+        files.filter((file) => file.kind === kind && (file.number >= from || isForeign(file.header, keys))),
+        keys,
+        this.#corruption,
+      )
+      return own.sort((a, b) => a.number - b.number)
+    }
+    this.#progress.bytesTotal = files.reduce((sum, { bytes }) => sum + bytes, 0)
+    const unusedSegment = await this.#findUnusedSegment(files, keys, manifest)
+    // The unused segment is about to be removed, so it must not make any other obsolete. If it counted as the first
+    // needed segment, the one that the manifest names would be removed too.
+    const places = placesOf(
+      files.filter((file) => file !== unusedSegment),
+      keys,
+    )
+    const loaded = await loadCheckpoints({
+      disk: this.#disk,
+      saltCrc: saltChecksum(keys),
+      files: mine('checkpoint', 0),
+      walFrom: Math.min(...places.map(({ batch }) => batch)),
+      newState: this.#work.newState,
+      onCorruption: this.#corruption,
+      progress: (bytes, state) => this.#progress.read(bytes, state),
+    })
+    const { state } = loaded
+    const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
+    const wal = await this.#readWal(mine('segment', from), unusedSegment, loaded, keys, manifest)
+
+    const { nextBatch, nextLsn, replayLsn } = wal.position
+    const corrupted = this.#corrupted.length > 0
+    const wasClean = wal.wasClosed && !corrupted && manifest?.batch === nextBatch - 1
+    const toQuarantine = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
+    if (corrupted) await markCorrupted(this.#disk, toQuarantine)
+    // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
+    // power loss.
+    const removed = unusedSegment && (unusedSegment.header === null || !corrupted) ? unusedSegment : null
+    if (removed) await this.#removeTorn(removed)
+    // Obsolete files remain if a crash came between publishing a checkpoint and removing what it replaced.
+    const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
+    const outdatedNames = outdated.map(({ name }) => name)
+    if (!corrupted && outdated.length + marked.size > 0) {
+      // The previous process may have been killed before it synced the rename of their replacement. Sync first, so that
+      // a power loss cannot take both.
+      await this.#disk.syncDirectory()
+      await removeOrQuarantine(this.#disk, outdatedNames, marked)
+    }
+    const { last } = wal
+    invariant(replayLsn <= nextLsn, 'the LSN of a replayed change is not used again')
+    invariant(last === null || last.frame.sequence < nextBatch, 'the number of a replayed batch is not used again')
+    const repeat = wasClean || !last ? null : sealFrame('batch', saltChecksum(keys), last.frame, [last.frame.body])
+    const kept = files.filter((file) => file !== removed && !outdated.includes(file))
+    state.hints.sort()
+    const newest = Math.max(manifest?.number ?? 0, highestOf(files, 'segment'))
+    const hasRefs = manifest?.format === FORMAT_VERSION || state.memtable.references.byFile.size > 0
+    return {
+      keys: hasRefs ? { ...keys, format: FORMAT_VERSION } : keys,
+      state,
+      isNew: known === null,
+      wasClean,
+      corrupted: this.#corrupted,
+      toQuarantine,
+      tornBytes: this.#tornBytes,
+      start: {
+        segment: newest + 1,
+        // Skip one batch number. The gap makes every later recovery report the corruption, until checkpoints replace
+        // this WAL.
+        batch: corrupted ? Math.max(nextBatch, loaded.reaches.batch) + 1 : nextBatch,
+        // Skip LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer
+        // changes.
+        lsn: corrupted ? Math.max(nextLsn, loaded.reaches.lsn, loaded.lastLsn) + LSN_SKIP : nextLsn,
+      },
+      repeat: repeat && Buffer.concat(repeat),
+      repeatAt:
+        last && kept.some(({ name }) => name === last.name) ? { name: last.name, offset: last.frame.offset } : null,
+      files: kept,
+    }
+  }
+
+  /**
+   * Finds an unused last segment: one that the manifest does not name, and that holds only its header and perhaps a
+   * repeated batch.
+   */
+  async #findUnusedSegment(
+    files: readonly StoredFile[],
+    keys: StorageKeys,
+    manifest: FileHeader | null,
+  ): Promise<StoredFile | null> {
+    const own = files.filter(({ kind, header }) => kind === 'segment' && !isForeign(header, keys))
+    const last = own.sort((a, b) => a.number - b.number).at(-1)
+    if (!last || (manifest ? manifest.number >= last.number : last.bytes > HEADER_BYTES)) return null
+    // Check the contents too: a manifest that was rolled back may fail to name a segment that is in use.
+    return (await isUnusedSegment(this.#disk, saltChecksum(keys), last.name, last.header)) ? last : null
+  }
+
+  async #readWal(
+    files: readonly StoredFile[],
+    unusedSegment: StoredFile | null,
+    loaded: Loaded,
+    keys: StorageKeys,
+    manifest: FileHeader | null,
+  ): Promise<WalReader> {
+    const { state, layers, batch, isWhole } = loaded
+    const segments = files.filter((file) => file !== unusedSegment)
+    // The first segment may start before the first needed batch. The WAL must be contiguous from the start of that
+    // segment.
+    const first = segments[0]?.header?.batch ?? (isWhole ? batch : 0)
+    const lsns = layers.map(({ by }) => by.lsn)
+    const start = {
+      nextBatch: Math.min(batch, first),
+      nextLsn: Math.max(...lsns),
+      replayLsn: Math.min(...lsns),
+      // With a corrupt checkpoint, some records may come from an older checkpoint that the WAL does not reach back to.
+      mayHaveGapBeforeFirstBatch: !isWhole,
+    }
+    const target = new ReplayFilter(state, layers)
+    // Do not trust the clock of a partition whose checkpoint may extend into the gap. It would cover changes that are
+    // missing from records that replay has since set back to an older state.
+    const onLoss = (from: Lsn, to: Lsn): void =>
+      state.noteLoss(to - 1, (partition) => loaded.throughOf(partition) < Math.max(from, loaded.lsnOf(partition)))
+    const deps = { disk: this.#disk, saltCrc: saltChecksum(keys), target, onCorruption: this.#corruption, onLoss }
+    const wal = new WalReader(deps, start)
+    const gap = await this.#readSegments(segments, wal, state)
+    if (unusedSegment) await this.#readUnusedSegment(unusedSegment, wal, state)
+    const corruptions = this.#corrupted.length
+    await this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
+    const { replayLsn, mayHaveGapBeforeFirstBatch } = wal.position
+    if (this.#corrupted.length > corruptions || mayHaveGapBeforeFirstBatch) onLoss(replayLsn, Infinity)
+    return wal
+  }
+
+  readonly #corruption: CorruptionListener = (file, offset, bytes, what) => {
+    this.#corrupted.push({ file, offset, bytes, what })
+    this.#work.logger.error({ file, offset, bytes, what }, 'corruption in the data directory')
+  }
+
+  /**
+   * Returns the offset of the trailing bytes of the last segment that hold no intact batch, or −1 if there are none.
+   */
+  async #readSegments(files: readonly StoredFile[], wal: WalReader, state: StorageState): Promise<number> {
+    let gap = -1
+    for (const { name, header, bytes } of files) {
+      gap = await wal.read(name, header)
+      this.#progress.read(bytes, state)
+    }
+    return gap
+  }
+
+  /**
+   * Replays the unused segment, whose repeated batch may be the only copy. That batch was not known to be durable, so
+   * if both copies are lost it is a torn tail. Every other batch before the segment was synced and must be present.
+   */
+  async #readUnusedSegment({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
+    await wal.read(name, header, header ? header.batch - Number(header.repeats) : 0)
+    this.#progress.read(bytes, state)
+  }
+
+  /**
+   * Checks whether the WAL has lost its end, and truncates a torn tail. `files` are the segments that were replayed.
+   */
+  async #judgeEnd(
+    files: readonly StoredFile[],
+    wal: WalReader,
+    manifest: FileHeader | null,
+    gap: number,
+    reaches: Loaded['reaches'],
+  ): Promise<void> {
+    const { nextBatch, nextLsn } = wal.position
+    const last = files.at(-1)
+    if (manifest && manifest.number > (last?.number ?? 0)) {
+      this.#corruption(segmentName(manifest.number), 0, 0, 'the newest segment is missing')
+    }
+    // The WAL was closed at this batch. If replay did not reach it, the file was truncated or its end is corrupt.
+    const closedAt = manifest?.batch ?? 0
+    if (closedAt >= nextBatch) this.#endMissing(last, `batches up to ${closedAt}`)
+    else if (reaches.batch > nextBatch) this.#endMissing(last, `batches up to ${reaches.batch - 1}`)
+    else if (reaches.lsn > nextLsn) this.#endMissing(last, `changes up to ${reaches.lsn - 1}`)
+    for (const { name, header } of files) {
+      if (header === null) this.#corruption(name, 0, HEADER_BYTES, 'the header is corrupt')
+    }
+    if (!last || gap < 0 || this.#corrupted.some(({ file }) => file === last.name)) return
+    invariant(
+      wal.last?.name !== last.name || wal.last.frame.offset < gap,
+      'no replayed batch is cut off as a torn tail',
+    )
+    await this.#cut(last, gap)
+  }
+
+  #endMissing(last: StoredFile | undefined, what: string): void {
+    this.#corruption(last?.name ?? MANIFEST, last?.bytes ?? 0, 0, `${what} are missing at the end`)
+  }
+
+  async #cut(segment: StoredFile, offset: number): Promise<void> {
+    const file = await this.#disk.open(segment.name, 'existing')
+    const bytes = (await endOfContent(file, offset)) - offset
+    await file.truncate(offset)
+    await file.sync()
+    await file.close()
+    // Only preallocated zeros were removed, so there is nothing to report.
+    if (bytes === 0) return
+    this.#tornBytes += bytes
+    this.#work.logger.warn({ file: segment.name, offset, bytes }, 'truncated an incomplete last batch of the WAL')
+  }
+
+  async #removeTorn(segment: StoredFile): Promise<void> {
+    await this.#disk.remove(segment.name)
+    await this.#disk.syncDirectory()
+    this.#tornBytes += segment.bytes
+    this.#work.logger.warn({ file: segment.name, bytes: segment.bytes }, 'removed a WAL segment that was never used')
+  }
+}
+
+function isOutdated(file: StoredFile, firstSegment: number, { effective }: Loaded): boolean {
+  return file.kind === 'segment' ? file.number < firstSegment : !effective.has(file.name)
+}
+
+/** The offset after the last non-zero byte, or `offset` if only zeros follow it. */
+async function endOfContent(file: DiskFile, offset: number): Promise<number> {
+  const STEP = 1 << 20
+  let end = offset
+  for (let at = offset; at < file.size; at += STEP) {
+    // Unreadable bytes count as content. They are truncated too.
+    const bytes = await file.read(at, STEP).catch(reportIfBug)
+    const last = bytes?.findLastIndex((byte) => byte !== 0) ?? STEP - 1
+    if (last >= 0) end = Math.min(at + last + 1, file.size)
+  }
+  return end
+}

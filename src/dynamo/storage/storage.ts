@@ -1,0 +1,653 @@
+// The storage of one node, and the entry point of this module. All state is in memory, except for values that have
+// moved to files. Every change that must survive goes to the write-ahead log (WAL), and checkpoints bound its size.
+// Invariants: a change is visible immediately, and is durable once `synced` resolves for its LSN. After a failed write
+// or sync, no change is accepted or reported durable again.
+
+import type { Split } from '../../core/bytes.ts'
+import type { Dot } from '../../core/causality/dot.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import type { Version } from '../../core/causality/version.ts'
+import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
+import { codeOf, invariant, messageOf, QuorateError, reportIfBug } from '../../errors.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { Disk } from '../../support/ports/disk.ts'
+import type { Random } from '../../support/ports/random.ts'
+import type { Logger } from '../../support/telemetry/log.ts'
+import { Checkpoints } from './checkpoints.ts'
+import { DiskBudget } from './disk-budget.ts'
+import {
+  checkDots,
+  encodeCatalogEntry,
+  encodeClockEntry,
+  encodeHintEntry,
+  encodeHintRemovedEntry,
+  encodeHintsDroppedEntry,
+  encodeRecordEntry,
+  type EntrySink,
+  type Lsn,
+} from './entries.ts'
+import { newKeys } from './file-header.ts'
+import { HintStore } from './hint-store.ts'
+import { INDEX_BYTES_PER_KEY } from './index-page.ts'
+import { WriteAheadLog } from './wal.ts'
+import { GarbageAllowance } from './garbage-allowance.ts'
+import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
+import type { Memtable, MemtableEntry } from './memtable.ts'
+import { MeteredDisk } from './metered-disk.ts'
+import { recover, type Recovered } from './recovery.ts'
+import { Capacity, type CapacityMetrics } from './capacity.ts'
+import { StorageState } from './storage-state.ts'
+import { statsOf, type StorageStats } from './storage-stats.ts'
+import type { Recourse } from './value-reader.ts'
+import { DEFAULT_VALUE_LIMITS, NO_VALUE_STATS, type ValueLimits, type ValueStats, ValueStore } from './value-store.ts'
+
+export type { Lsn } from './entries.ts'
+
+export interface StorageOptions extends Partial<ValueLimits> {
+  /** Null for an in-memory storage, in which every change counts as synced immediately and `durable` is false. */
+  readonly disk: Disk | null
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  /** The maximum size of a WAL segment. Segments are smaller while the WAL's target size is small. */
+  readonly segmentBytesMax: number
+  /**
+   * The WAL may grow to this size, or to a fraction of the checkpoints' size if that is larger, before a checkpoint is
+   * due.
+   */
+  readonly checkpointBytesMin: number
+  /** Bytes of overwritten records that may always stay in memory, capped by `DEAD_SHARE_MAX`. Defaults to 0. */
+  readonly deadBytesMin?: number
+  readonly hintBytesMax: number
+  /** The budget for the process's resident memory. Without `processMemory` it covers only keys, records and hints. */
+  readonly bytesMax: number
+  /** The budget for the data directory. If null or omitted, only the file system limits it. */
+  readonly diskBytesMax?: number | null
+  /** How many storages share the file system, as the processes of a node do. Defaults to 1. */
+  readonly diskSharers?: number
+  /** Samples the process's memory use. */
+  readonly processMemory?: (() => ProcessMemory) | undefined
+  /** Forces a garbage collection. */
+  readonly collectGarbage?: (() => void) | undefined
+  /** Sets how much garbage may gather between major collections. */
+  readonly allowGarbage?: ((bytes: number, heapBytes: number) => void) | undefined
+}
+
+export type RecordListener = (
+  partition: PartitionId,
+  bucket: string,
+  key: string,
+  change: 'created' | 'replaced' | 'removed',
+  received: readonly Dot[],
+) => void
+
+export interface RecoveryReport extends Pick<Recovered, 'isNew' | 'wasClean' | 'corrupted' | 'tornBytes'> {
+  readonly keys: number
+  readonly hints: number
+  readonly elapsedMs: number
+}
+
+/** Caps `deadBytesMin` at this fraction of the memory budget. */
+const DEAD_SHARE_MAX = 1 / 32
+/** Caps `checkpointBytesMin` at this fraction of the disk, so that the WAL cannot fill a small one. */
+const WAL_SHARE_MAX = 1 / 16
+
+/** The memory allocated per byte of live items, including their share of dead items. */
+const ALLOCATED_PER_BYTE = 1.1
+/** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
+const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
+
+/** What a removal may add to a record or hint, for its causal context and its idempotency token. */
+export const REMOVAL_BYTES_MAX = 1024
+
+const BACKLOG_BYTES = 8 << 20
+/**
+ * Hints stay in memory, so a node with values on disk limits them to the share `beside` of its budget. Up to the share
+ * `sampled`, they count among the process's other buffers.
+ */
+const HINT_SHARE = { beside: 1 / 16, sampled: 1 / 8 }
+
+export class Storage {
+  /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
+  readonly identity: string
+  readonly recovery: RecoveryReport
+  /** Called after `putRecord`. A value that moves to or from disk is no change. */
+  onRecord: RecordListener = () => {}
+  readonly #options: StorageOptions
+  readonly #state: StorageState
+  readonly #listeners: ((error: Error) => void)[] = []
+  /** These four are null for an in-memory storage. */
+  directory: Disk | null = null
+  values: ValueStore | null = null
+  #wal: WriteAheadLog | null = null
+  #checkpoints: Checkpoints | null = null
+  #memoryLsn: Lsn = 0
+  #closing: Promise<void> | null = null
+  readonly #capacity: Capacity
+  readonly #memory: MemoryBudget
+  readonly #disk: DiskBudget | null
+
+  private constructor(
+    options: StorageOptions,
+    identity: string,
+    state: StorageState,
+    recovery: RecoveryReport,
+    memory: MemoryBudget,
+    disk: DiskBudget | null,
+  ) {
+    this.#options = options
+    this.#memory = memory
+    this.#disk = disk
+    this.#capacity = new Capacity({
+      ...{ clock: options.clock, logger: options.logger, memory, disk },
+      isExhausted: () => state.memtable.addressesUsed >= 1,
+      wal: () => this.#wal ?? NO_WAL,
+      isStarved: () => this.#checkpoints?.starved === true,
+      // Stale files may need a checkpoint to free them even though nothing is being written.
+      onChecked: () => this.#checkpoints?.consider(),
+    })
+    this.identity = identity
+    this.#state = state
+    this.recovery = recovery
+    const nextLsn = (): Lsn => this.lastLsn + 1
+    state.hints.attach({
+      get nextLsn() {
+        return nextLsn()
+      },
+      clockOf: (partition) => state.clockOf(partition),
+      hint: (hint) => this.#logged((sink) => encodeHintEntry(sink, hint)),
+      hintRemoved: (target, address) => this.#logged((sink) => encodeHintRemovedEntry(sink, target, address)),
+      hintsDropped: (target) => this.#logged((sink) => encodeHintsDroppedEntry(sink, target)),
+    })
+  }
+
+  /**
+   * Opens and recovers the storage. Rejects with `storage-failed`, `storage-full` or `config`. Corruption does not
+   * reject; it is reported in `recovery`.
+   */
+  static async open(options: StorageOptions): Promise<Storage> {
+    const { clock, random, logger } = options
+    const from = clock.monotonic()
+    const deadBytesMin = Math.min(options.deadBytesMin ?? 0, options.bytesMax * DEAD_SHARE_MAX)
+    const limits = { ...DEFAULT_VALUE_LIMITS, ...options }
+    const largeBytes = options.disk === null ? Infinity : limits.diskValueBytesMin
+    const newState = (): StorageState =>
+      new StorageState(new HintStore(options.hintBytesMax, () => clock.now()), deadBytesMin, largeBytes)
+    if (options.disk === null) {
+      const nothing = { isNew: true, wasClean: true, corrupted: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
+      const state = newState()
+      const inMemory = new Storage(
+        options,
+        newKeys(random).identity,
+        state,
+        nothing,
+        memoryBudget(options, state),
+        null,
+      )
+      inMemory.#capacity.begin()
+      return inMemory
+    }
+    const disk = new MeteredDisk(options.disk)
+    const recovered = await recover({ disk, clock, random, logger, newState })
+    const { state, keys, isNew, wasClean, corrupted, tornBytes } = recovered
+    const report = {
+      isNew,
+      wasClean,
+      corrupted,
+      tornBytes,
+      keys: state.memtable.totalKeys,
+      hints: state.hints.count,
+      elapsedMs: clock.monotonic() - from,
+    }
+    const budget: DiskBudget = new DiskBudget({
+      ...{ disk, clock, bytesMax: options.diskBytesMax ?? null, sharers: options.diskSharers },
+      owedBytes: () => storage.#checkpoints?.owedBytes ?? 0,
+      rangeBytes: () => Math.max(storage.#checkpoints?.rangeBytes ?? 0, storage.values?.fileBytes ?? 0),
+      pendingBytes: () => storage.#pendingBytes,
+    })
+    const memory = memoryBudget(options, state)
+    const storage: Storage = new Storage(options, keys.identity, state, report, memory, budget)
+    try {
+      await disk.measureRest()
+      await budget.ask()
+      let { repeat } = recovered
+      // A full disk has no space to spare for a second copy of the last batch, so the first is made durable instead.
+      if (repeat && recovered.repeatAt && options.disk.rewrite && !budget.hasRoomForRemoval(repeat.length)) {
+        await options.disk.rewrite(recovered.repeatAt.name, recovered.repeatAt.offset, repeat)
+        repeat = null
+      }
+      storage.#wal = await WriteAheadLog.start({
+        disk,
+        clock,
+        keys,
+        segmentBytes: () => storage.#checkpoints?.segmentBytes ?? options.segmentBytesMax,
+        start: recovered.start,
+        repeat,
+        onSynced: (bytes) => {
+          storage.#checkpoints?.synced(bytes)
+          storage.values?.noteWritten(bytes)
+          storage.#capacity.check()
+        },
+        onFailed: (error) => storage.#failed(error),
+        onOutOfSpace: () => {
+          storage.#checkpoints?.noteWalOutOfSpace()
+          storage.#capacity.check()
+        },
+      })
+    } catch (error) {
+      throw asStorageError(error)
+    }
+    storage.#checkpoints = new Checkpoints({
+      disk,
+      clock,
+      state,
+      logger,
+      wal: storage.#wal,
+      files: recovered.files,
+      corruptedFiles: recovered.toQuarantine,
+      segmentBytesMax: options.segmentBytesMax,
+      checkpointBytesMin: Math.min(options.checkpointBytesMin, budget.size * WAL_SHARE_MAX),
+      memoryBytesMax: options.bytesMax,
+      budget,
+      onSpace: () => storage.#capacity.check(),
+    })
+    storage.#openValues(disk, budget, storage.#wal, limits)
+    storage.#checkpoints.consider()
+    storage.#capacity.begin()
+    return storage
+  }
+
+  #openValues(directory: MeteredDisk, disk: DiskBudget, wal: WriteAheadLog, limits: ValueLimits): void {
+    this.directory = directory
+    const { clock, random, logger, bytesMax } = this.#options
+    const [state, memory] = [this.#state, this.#memory]
+    const hintBytes = (): number =>
+      memory.isSampled ? Math.max(0, state.hints.bytes - bytesMax * HINT_SHARE.sampled) : 0
+    const values = new ValueStore({
+      ...{ clock, random, logger, state, memory, directory, disk, wal, limits },
+      liveBytes: () => this.#liveBytes + hintBytes(),
+      targetBytes: () => this.#targetBytes,
+      rewrite: ({ partition, bucket, key }, record, seen, durableAt) =>
+        void this.#putRecord(partition, bucket, key, record, [], seen, durableAt ?? this.lastLsn + 1),
+    })
+    this.values = values
+    memory.canSpill = () => values.spiller.makesRoom
+    state.hints.cap = () => (state.memtable.references.count > 0 ? bytesMax * HINT_SHARE.beside : Infinity)
+  }
+
+  get durable(): boolean {
+    return this.#options.disk !== null
+  }
+
+  get memtable(): Memtable {
+    return this.#state.memtable
+  }
+
+  get hints(): HintStore {
+    return this.#state.hints
+  }
+
+  /**
+   * The partition's live clock, which is empty for an unknown partition. The caller must not mutate it. `replaceClock`
+   * swaps in a new object.
+   */
+  clockOf(partition: PartitionId): DotSet {
+    return this.#state.clockOf(partition)
+  }
+
+  /** The partitions that have a clock or records, in ascending order. */
+  partitions(): readonly PartitionId[] {
+    return this.#state.partitions()
+  }
+
+  /**
+   * The clock that supplies the causal context of a record last written at `lsn`. It is `clock`, the current one,
+   * except after corruption (see `clocks-at-loss.ts`).
+   */
+  clockFor(partition: PartitionId, lsn: Lsn, clock: DotSet): DotSet {
+    return this.#state.clockFor(partition, lsn, clock)
+  }
+
+  /**
+   * Stores a record, or removes it if `record` is null, and adds `received` to the partition's clock, as one atomic
+   * change. The storage takes ownership of the record's bytes. `seen` is the causal context that the record leaves to
+   * the clock; it goes only to the WAL and is read only after corruption. `isDeferred` is for a change that nobody
+   * waits for (see `WriteAheadLog.added`).
+   *
+   * Throws `storage-failed`, `closed` or `storage-full` (the arena is out of address space), and then nothing has
+   * changed.
+   */
+  putRecord(
+    partition: PartitionId,
+    bucket: string,
+    key: string,
+    record: Buffer | Split | null,
+    received: readonly Dot[],
+    seen: DotSet | null = null,
+    isDeferred = false,
+  ): Lsn {
+    const { memtable } = this.#state
+    const keys = memtable.totalKeys
+    const lsn = this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1, isDeferred)
+    this.onRecord(
+      partition,
+      bucket,
+      key,
+      record === null ? 'removed' : memtable.totalKeys > keys ? 'created' : 'replaced',
+      received,
+    )
+    return lsn
+  }
+
+  /** A read of the record waits until `durableAt` is synced. */
+  #putRecord(
+    partition: PartitionId,
+    bucket: string,
+    key: string,
+    record: Buffer | Split | null,
+    received: readonly Dot[],
+    seen: DotSet | null,
+    durableAt: Lsn,
+    isDeferred = false,
+  ): Lsn {
+    if (record !== null) this.#checkAddressSpace()
+    checkDots(received)
+    const sink = this.#sink()
+    // Update memory first, so that a failed allocation leaves nothing in the WAL.
+    const kept = this.#state.putRecord(partition, bucket, key, record, received, durableAt)
+    if (this.#state.memtable.references.byFile.size > 0) this.#wal?.raiseFormat()
+    // The WAL references a large value until it is written, so encode `kept`, whose tail is immutable.
+    if (sink) encodeRecordEntry(sink, partition, bucket, key, kept, received, seen)
+    return this.#added(isDeferred)
+  }
+
+  /**
+   * Replaces a stored record with an equivalent one, in memory only. The record keeps its LSN, and a restart brings the
+   * earlier form back unless a checkpoint has the new one. Throws `storage-full` as `putRecord` does.
+   */
+  replaceUnlogged(partition: PartitionId, { bucket, key, lsn }: MemtableEntry, record: Buffer | Split): void {
+    this.#checkAddressSpace()
+    this.#state.memtable.put(partition, bucket, key, record, lsn)
+  }
+
+  #checkAddressSpace(): void {
+    if (this.#state.memtable.isExhausted)
+      throw new QuorateError('storage-full', 'the in-memory record table has run out of address space')
+  }
+
+  joinClock(partition: PartitionId, clock: DotSet): Lsn {
+    const lsn = this.#logged((sink) => encodeClockEntry(sink, partition, clock, false))
+    this.#state.joinClock(partition, clock)
+    return lsn
+  }
+
+  /** Resets the clock of a partition that holds no records, as if it had never received anything. */
+  forgetClock(partition: PartitionId): Lsn {
+    invariant(this.#state.memtable.count(partition) === 0, 'only an empty partition forgets its clock')
+    const lsn = this.#logged((sink) => encodeClockEntry(sink, partition, DotSet.empty(), true))
+    this.#state.replaceClock(partition, DotSet.empty())
+    return lsn
+  }
+
+  /**
+   * Replaces a partition's clock and rewrites its records after corruption; `rewrite` returns null to drop one. The
+   * changes are not logged, so neither the disk nor the WAL queue needs space for all the data at once. The checkpoints
+   * of `quarantineDone` persist them. After an earlier crash, recovery finds the corruption again and the rebuild
+   * starts over.
+   */
+  rebuild(partition: PartitionId, clock: DotSet, rewrite: (entry: MemtableEntry) => Buffer | Split | null): void {
+    invariant(this.recovery.corrupted.length > 0, 'a partition clock is only rebuilt after corruption')
+    this.#state.replaceClock(partition, clock)
+    for (const entry of this.#state.memtable.scan(partition, null))
+      this.#state.putRecord(partition, entry.bucket, entry.key, rewrite(entry), [], entry.lsn)
+  }
+
+  catalog(name: string): Uint8Array | undefined {
+    return this.#state.catalog.get(name)
+  }
+
+  catalogText(name: string): string | undefined {
+    const bytes = this.catalog(name)
+    return bytes && Buffer.from(bytes).toString()
+  }
+
+  /** The catalog names with this prefix, sorted. */
+  catalogNames(prefix: string): string[] {
+    return [...this.#state.catalog.keys()].filter((name) => name.startsWith(prefix)).sort()
+  }
+
+  /**
+   * Sets a catalog entry, or removes it if `bytes` is null. The catalog holds small durable metadata such as members
+   * and settings.
+   */
+  setCatalog(name: string, bytes: Uint8Array | null): Lsn {
+    const kept = bytes && Buffer.from(bytes)
+    const lsn = this.#logged((sink) => encodeCatalogEntry(sink, name, kept))
+    this.#state.setCatalog(name, kept)
+    return lsn
+  }
+
+  get lastLsn(): Lsn {
+    return this.#wal ? this.#wal.lastLsn : this.#memoryLsn
+  }
+
+  get syncedLsn(): Lsn {
+    return this.#wal ? this.#wal.syncedLsn : this.#memoryLsn
+  }
+
+  /** Whether `synced` would resolve immediately. For hot paths, where a promise per change costs too much. */
+  isSynced(lsn: Lsn): boolean {
+    return this.#wal === null || (this.#wal.failed === null && lsn <= this.#wal.syncedLsn)
+  }
+
+  /** Resolves when the change is durable. After a failed write or sync it always rejects with `storage-failed`. */
+  synced(lsn: Lsn): Promise<void> {
+    return this.#wal ? this.#wal.synced(lsn) : Promise.resolve()
+  }
+
+  /**
+   * Calls `listener` once when a write or sync fails, or immediately if one already has. The node must then stop
+   * serving.
+   */
+  onFailed(listener: (error: Error) => void): void {
+    if (this.#wal?.failed) listener(this.#wal.failed)
+    else this.#listeners.push(listener)
+  }
+
+  /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
+  get isFull(): boolean {
+    return this.#capacity.check()
+  }
+
+  /** The most new data that the disk can take. Unlike `isFull` it binds every writer, repair included. */
+  get diskRoomBytes(): number {
+    return this.#disk?.roomBytes ?? Infinity
+  }
+
+  /**
+   * Whether the disk can take a record or hint that holds `bytes` of values in place of `heldBytes`, which is null if
+   * it frees nothing. Values in files count for neither. A delete that frees something always fits.
+   */
+  fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isSynced: boolean = false): boolean {
+    const disk = this.#disk
+    // The check also renews what is known of the free space.
+    disk?.isFullAt(this.#options.clock.monotonic())
+    if (disk === null || bytes <= disk.roomBytes) return true
+    if (heldBytes !== null && bytes === 0) return true
+    if (bytes >= (heldBytes ?? 0) + (isRemoval ? REMOVAL_BYTES_MAX : 0)) {
+      disk.noteRefused(bytes)
+      return false
+    }
+    return (heldBytes !== null && bytes < REMOVAL_BYTES_MAX) || disk.hasRoomForRemoval(bytes, isSynced)
+  }
+
+  /** Whether checkpoints need all that is left of the reserve. */
+  get isReserveSpent(): boolean {
+    return this.#checkpoints?.isBusy === true && this.#disk?.hasRoomForRemoval(0, true) === false
+  }
+
+  /** Null unless changes outrun the checkpoints of a nearly full disk. Writers should then wait for the promise. */
+  get checkpointLag(): Promise<void> | null {
+    return this.#checkpoints?.lag ?? null
+  }
+
+  /** Work that removes records in bulk waits here between its slices, so that its WAL entries cannot fill the disk. */
+  async reclaimed(): Promise<void> {
+    if (this.diskRoomBytes < 0) await this.synced(this.lastLsn)
+    while (this.checkpointLag) await this.checkpointLag
+  }
+
+  /**
+   * How much the data may grow before eviction has to make room; negative if it is too large already. It follows the
+   * live data, since allocated memory shrinks only some time after a removal.
+   */
+  get spareBytes(): number {
+    return this.#targetBytes - this.#liveBytes
+  }
+
+  get #targetBytes(): number {
+    return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX)
+  }
+
+  get #liveBytes(): number {
+    const { memtable, hints } = this.#state
+    return this.#memory.isSampled
+      ? memtable.totalBytes * ALLOCATED_PER_BYTE + memtable.totalKeys * INDEX_BYTES_PER_KEY
+      : memtable.totalBytes + hints.bytes
+  }
+
+  /** Null unless values arrive faster than they move to disk. Writers should then wait for the promise. */
+  get spillLag(): Promise<void> | null {
+    return this.values?.spiller.lag ?? null
+  }
+
+  /**
+   * Loads the values of a stored record's versions from disk; one that cannot be loaded is marked as lost. Call it in
+   * the same event loop turn in which the record was read.
+   */
+  load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<readonly Version[]> {
+    return this.values?.reader.load(name, versions, recourse) ?? Promise.resolve(versions)
+  }
+
+  /** Whether the WAL lags so far that even writes without an fsync must wait, or they would fill its queue. */
+  get isBacklogged(): boolean {
+    return this.#pendingBytes > BACKLOG_BYTES
+  }
+
+  /** While `canEvict` holds, memory does not make the storage full, and the caller must keep `spareBytes` positive. */
+  allowEviction(canEvict: () => boolean): void {
+    this.#memory.canEvict = canEvict
+  }
+
+  /** The usage of each budget, and which limits are exceeded. */
+  get capacity(): CapacityMetrics {
+    return this.#capacity.metrics
+  }
+
+  get #pendingBytes(): number {
+    return this.#wal?.pendingBytes ?? 0
+  }
+
+  get valueStats(): ValueStats {
+    return this.values?.stats ?? NO_VALUE_STATS
+  }
+
+  get stats(): StorageStats {
+    return statsOf(this.#state, this.#wal, this.#checkpoints)
+  }
+
+  /**
+   * Call once the partitions affected by corruption are rebuilt or marked as bootstrapping. Writes checkpoints that
+   * supersede all older files, then renames the corrupt ones to `quarantine-*`. Until then every start reports the
+   * corruption again.
+   */
+  async quarantineDone(): Promise<void> {
+    await this.#checkpoints?.replaceCorrupted()
+    this.#state.forgetLosses()
+  }
+
+  /** Call after removing much data. Starts the checkpoints that give its disk space back, if they would free enough. */
+  reclaimDisk(): void {
+    this.#checkpoints?.reclaim()
+  }
+
+  /** Syncs everything and records a clean shutdown. A storage that has failed writes nothing more. */
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
+    this.#capacity.stop()
+    await Promise.all([this.#checkpoints?.stop(), this.values?.stop()])
+    if (!this.#wal || this.#wal.failed || (await this.#wal.close())) return
+    this.#options.logger.warn(
+      {},
+      'the disk is full, so the clean shutdown was not recorded. No data is lost; free disk space before the next start',
+    )
+  }
+
+  /** The sink for the next entry, or null for an in-memory storage. */
+  #sink(): EntrySink | null {
+    if (this.#wal) return this.#wal.sink
+    if (this.#closing) throw new QuorateError('closed', 'the storage is closed')
+    return null
+  }
+
+  #logged(encode: (sink: EntrySink) => void): Lsn {
+    const sink = this.#sink()
+    if (sink) encode(sink)
+    return this.#added()
+  }
+
+  #added(isDeferred = false): Lsn {
+    return this.#wal ? this.#wal.added(isDeferred) : ++this.#memoryLsn
+  }
+
+  #failed(error: QuorateError): void {
+    this.#checkpoints?.failed()
+    this.#options.logger.error({ error: error.message }, 'the storage failed and accepts no more changes')
+    for (const listener of this.#listeners.splice(0)) listener(error)
+  }
+}
+
+/**
+ * For a change whose caller must not throw, such as a link hook. Returns false if the storage is closing or has failed.
+ * A failure needs no handling here, because it stops the node through `onFailed`.
+ */
+export function tryToStore(change: () => void): boolean {
+  try {
+    change()
+    return true
+  } catch (error) {
+    if (error instanceof QuorateError) return false
+    throw error
+  }
+}
+
+const NO_WAL = { pendingBytes: 0, isOutOfSpace: false }
+
+function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState): MemoryBudget {
+  const { bytesMax, clock, logger, processMemory = null, collectGarbage = null, allowGarbage } = options
+  // With process sampling, everything outside the memtable is overhead, including hints. Without it, live data and
+  // hints are counted.
+  const dataBytes = processMemory ? (): number => memtable.memoryBytes : (): number => memtable.totalBytes + hints.bytes
+  const allowance = new GarbageAllowance(bytesMax)
+  const onSample = (now: number, { resident, heap }: ProcessMemory): void =>
+    allowGarbage?.(allowance.next(now, memtable.tailBytesStored, resident), heap)
+  const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collectGarbage, onSample })
+  budget.isFullAt(clock.monotonic())
+  if (budget.isTooSmall)
+    logger.warn(
+      { ...budget.metrics, dataBytesMax: budget.floorBytes },
+      'the memory budget is too small for the process itself: data still gets a minimum, so the node will exceed the budget',
+    )
+  return budget
+}
+
+function asStorageError(error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error
+  reportIfBug(error)
+  const full = codeOf(error) === 'ENOSPC'
+  const what = full ? 'the disk is full, free space and start again' : 'cannot open the WAL'
+  return new QuorateError(full ? 'storage-full' : 'storage-failed', `${what}: ${messageOf(error)}`, { cause: error })
+}

@@ -1,0 +1,310 @@
+// The coordinator's operations in atomic buckets. Each becomes a command of one step (`key-operations.ts`), or a
+// `Transaction`. R, W, `sloppy` and contexts have no effect here.
+
+import { emptyResult } from '../../dynamo/coordinator/answers.ts'
+import type { RequestBatch } from '../../dynamo/coordinator/batch.ts'
+import { type Call, optionsAt } from '../../dynamo/coordinator/calls.ts'
+import { answer, type Item, type Receiver } from '../../core/receiver.ts'
+import type { FastPath } from '../../dynamo/coordinator/fast-path.ts'
+import { ReadFastPath } from '../../dynamo/coordinator/fast-read.ts'
+import type { ReadingDeps } from '../../dynamo/coordinator/reading.ts'
+import { noReplica } from '../../dynamo/coordinator/salvage.ts'
+import { decodeRegister } from '../../core/atomic/register.ts'
+import type {
+  DeleteOptions,
+  DeleteOutcome,
+  Failure,
+  GetOptions,
+  GetOutcome,
+  IncrementOptions,
+  IncrementOutcome,
+  KeyOperation,
+  KeyOptions,
+  PutOptions,
+  PutOutcome,
+  Receipt,
+  RetryOptions,
+  TouchOptions,
+  TouchOutcome,
+  TransactOptions,
+  TransactOutcome,
+} from '../../dynamo/coordinator/operations.ts'
+import { heldSince, heldUpRefusal } from '../../dynamo/coordinator/held-up.ts'
+import type { Pauses } from '../../dynamo/coordinator/pauses.ts'
+import { idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import { type KeyPlan, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
+import { TRANSACTION_LEVEL } from '../../core/atomic/lock.ts'
+import { majorityOf, newestOf } from '../../core/atomic/paxos.ts'
+import { isReadOnly } from '../../core/atomic/proposal.ts'
+import { PROGRAM_LEVEL, type Step, type StepResult } from '../../core/atomic/steps.ts'
+import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { type Content, type IdempotencyToken, NO_META } from '../../core/causality/version.ts'
+import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import { type Diagnostics, etagOf, type Op, outcomeOf, type OutcomeOf, stepOf, versionOf } from './key-operations.ts'
+import type { Router } from './router.ts'
+import { bodyOf } from './transaction-body.ts'
+import { Transaction, type TransactionDeps } from './transaction.ts'
+
+export interface AtomicCoordinatorDeps extends ReadingDeps, TransactionDeps {
+  readonly notServing: () => string | null
+  readonly olderMembers: (level: number) => readonly string[]
+  readonly pauses: Pauses
+  readonly router: Router
+  /** Configures a bucket whose mode is only reserved so far. It is called with the stored name before each write. */
+  readonly claim: (bucket: string) => void
+}
+
+/** The results of a command, one for each step. */
+export interface Executed {
+  readonly type: 'executed'
+  readonly results: readonly StepResult[]
+  readonly diagnostics: Diagnostics
+}
+
+const NOBODY: readonly string[] = []
+
+export class AtomicCoordinator {
+  readonly #deps: AtomicCoordinatorDeps
+
+  constructor(deps: AtomicCoordinatorDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * Returns a fast path for the call's reads, which answers when a majority reports the same vote, since that proposal
+   * is chosen. Returns null if the reads must take the general path.
+   */
+  readFastPath(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null {
+    const { options } = call
+    const plan = options.explain ? null : batch.plan(options)
+    if (plan === null || 'type' in plan) return null
+    const quorum = majorityOf(plan.n)
+    const receipt = receiptOf(plan, quorum, { replied: quorum, hinted: 0, durable: 0, guarantee: 'linearizable' })
+    return new ReadFastPath(this.#deps, batch, plan, call, {
+      quorum,
+      ofVotes: true,
+      conclude: (at, { versions }, nowMs) => {
+        const bytes = versions[0]?.content?.bytes
+        const { value = null, revision = 0, lock = null } = bytes ? decodeRegister(bytes) : {}
+        if (lock !== null) return false
+        if (value === null) call.resolve({ type: 'not-found', context: null, receipt }, at)
+        else if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return false
+        else {
+          const [etag, shown] = [options.ignoresContext ? '' : etagOf(value), versionOf(value, value.content)]
+          call.resolve({ type: 'found', versions: [shown], context: EMPTY_CONTEXT, etag, revision, receipt }, at)
+        }
+        return true
+      },
+      inFull: (at) => {
+        const timeoutMs = plan.deadlineAt - this.#deps.clock.monotonic()
+        answer(call, this.get({ ...optionsAt(call, at), asksAll: true, timeoutMs }), at)
+      },
+    })
+  }
+
+  get(options: GetOptions): Promise<GetOutcome> {
+    return options.salvage ? this.#salvage(options) : this.#one('get', options)
+  }
+
+  /** Shows the newest proposal within reach, which may be outdated, or may never be chosen. */
+  async #salvage(options: GetOptions): Promise<GetOutcome> {
+    const { router, hybrid, clock } = this.#deps
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    const reports = await router.salvage(plan)
+    if (reports.length === 0) return noReplica(plan)
+    const { register } = newestOf(reports)
+    const { value = null, revision = 0 } = register ? decodeRegister(register) : {}
+    const receipt = receiptOf(plan, 1, { replied: reports.length, hinted: 0, durable: 0, guarantee: 'eventual' })
+    if (value === null || (value.expiresAtMs ?? Infinity) <= msFromHybrid(hybrid.read(clock.now())))
+      return { type: 'not-found', context: null, receipt }
+    const versions = [versionOf(value, value.content)]
+    return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(value), revision, receipt }
+  }
+
+  /** The call's writes share its plan, and each is answered without a promise. */
+  writeFastPath(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null {
+    const plan = batch.plan(call.options)
+    if ('type' in plan) return null
+    const { ring, settings, name } = plan
+    const { bucket } = name
+    return {
+      tryStart: (item, at) => {
+        const { key } = item
+        const own = key === name.key ? name : { partition: ring.partitionIdOf(bucket, key, settings.n), bucket, key }
+        const { precondition, expiresAtMs, ignoresContext, returnRepresentation } = call.options
+        const { content, ttlMs } = item
+        const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation }
+        this.#startOne(plan, own, 'put', fields, call, at)
+        return true
+      },
+    }
+  }
+
+  put(options: PutOptions): Promise<PutOutcome> {
+    return this.#one('put', options)
+  }
+
+  delete(options: DeleteOptions): Promise<DeleteOutcome> {
+    return this.#one('delete', options)
+  }
+
+  touch(options: TouchOptions): Promise<TouchOutcome> {
+    return this.#one('touch', options)
+  }
+
+  increment(options: IncrementOptions): Promise<IncrementOutcome> {
+    return this.#one('increment', options)
+  }
+
+  async transact(options: TransactOptions): Promise<TransactOutcome> {
+    const { random, claim } = this.#deps
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    const members = this.#deps.olderMembers(TRANSACTION_LEVEL)
+    if (members.length > 0)
+      return { type: 'upgrade-required', feature: 'a transaction', members, ...emptyResult(plan, majorityOf(plan.n)) }
+    const body = bodyOf(options, plan.settings, random)
+    const operation = body.mayWrite ? 'write' : 'read'
+    if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
+    if (body.mayWrite) claim(options.bucket)
+    const end = await new Transaction(this.#deps, plan, body).run()
+    if (end.type === 'transaction-too-large') return end
+    const diagnostics = diagnosticsOf(plan, end.reply)
+    return end.type === 'failed'
+      ? this.#failureOf(plan, operation, body.ageMs, end.reply, diagnostics)
+      : body.outcomeOf(end.verdict, end.type === 'replayed', diagnostics)
+  }
+
+  /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single plain step can have an idempotency key. */
+  execute(call: Call<'execute'>, batch: RequestBatch): void {
+    const plan = batch.plan(call.options)
+    if ('type' in plan) call.resolve(plan)
+    else this.#start(plan, plan.name, call.options.steps, call, 0, (executed) => executed)
+  }
+
+  /** `plan` may be that of another key with the same options. */
+  #start<Outcome>(
+    plan: KeyPlan,
+    name: KeyName,
+    steps: readonly Step[],
+    receiver: Receiver<Outcome | Failure>,
+    at: number,
+    conclude: (executed: Executed) => Outcome | Failure,
+  ): void {
+    const options: KeyOptions & RetryOptions = plan.options
+    const isNew = plan.settings.eviction || steps.some(needsProgramLevel)
+    const members = isNew ? this.#deps.olderMembers(PROGRAM_LEVEL) : NOBODY
+    if (members.length > 0) {
+      const nothing = emptyResult(plan, majorityOf(plan.n))
+      return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)
+    }
+    const token = steps.length === 1 && !isNew ? tokenOf(name, options, steps[0] as Step) : null
+    const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
+    const operation = isReadOnly(command) ? 'read' : 'write'
+    if (plan.settingsVersion === NOT_FINALIZED) return receiver.resolve(notFinalized(plan, operation), at)
+    if (operation === 'write') this.#deps.claim(name.bucket)
+    this.#deps.router.execute(plan, name, command, {
+      resolve: (reply) => {
+        const diagnostics = diagnosticsOf(plan, reply)
+        const outcome =
+          reply.verdict === 'done'
+            ? conclude({ type: 'executed', results: reply.results, diagnostics })
+            : this.#failureOf(plan, operation, command.ageMs, reply, diagnostics)
+        receiver.resolve(outcome, at)
+      },
+      reject: (error) => receiver.reject(error, at),
+    })
+  }
+
+  #failureOf(
+    plan: KeyPlan,
+    operation: 'read' | 'write',
+    ageMs: number,
+    reply: CommandReply,
+    diagnostics: Diagnostics,
+  ): Failure {
+    const options: KeyOptions & RetryOptions = plan.options
+    const { verdict, mayApply, granted, answers } = reply
+    const outcome = mayApply ? 'unknown' : 'not-applied'
+    if (verdict === 'mismatch') return { type: 'idempotency-mismatch', ...diagnostics }
+    if (verdict === 'storage-full') return { type: 'storage-full', outcome, ...diagnostics }
+    if (verdict === 'too-old') {
+      const isHeldUp = ageMs === 0 && !mayApply && heldSince(this.#deps.pauses, options) !== null
+      return isHeldUp ? heldUpRefusal(plan) : { type: 'retry-too-old', ...diagnostics }
+    }
+    const votes =
+      verdict === 'locked'
+        ? ({ acknowledged: 0, replicas: [], isLocked: true } as const)
+        : { acknowledged: granted, replicas: answers }
+    return {
+      type: 'quorum-not-met',
+      operation,
+      required: diagnostics.receipt.required,
+      ...votes,
+      outcome,
+      ...diagnostics,
+    }
+  }
+
+  #one<Of extends Op>(op: Of, options: KeyOptions & RetryOptions): Promise<OutcomeOf<Of>> {
+    return new Promise((resolve, reject) => {
+      const plan = startPlan(this.#deps, options)
+      if ('type' in plan) resolve(plan)
+      else this.#startOne(plan, plan.name, op, options, { resolve, reject }, 0)
+    })
+  }
+
+  #startOne<Of extends Op>(
+    plan: KeyPlan,
+    name: KeyName,
+    op: Of,
+    fields: Omit<KeyOperation, 'op'>,
+    receiver: Receiver<OutcomeOf<Of>>,
+    at: number,
+  ): void {
+    const step = stepOf(op, fields, plan.settings, this.#deps.random)
+    this.#start(plan, name, [step], receiver, at, ({ results, diagnostics }) =>
+      outcomeOf(op, fields, results[0] as StepResult, diagnostics),
+    )
+  }
+}
+
+function needsProgramLevel({ op, condition }: Step): boolean {
+  return op === 'program' || condition === 'revision'
+}
+
+const NO_CONTENT: Content = { contentType: '', meta: NO_META, bytes: Buffer.alloc(0) }
+
+/** The fingerprint covers the operation and its operand. As in other buckets, it leaves out the TTL and the condition. */
+function tokenOf({ bucket, key }: KeyName, { idempotencyKey }: RetryOptions, step: Step): IdempotencyToken | null {
+  if (idempotencyKey === undefined) return null
+  const content = step.content ?? NO_CONTENT
+  const contentType = `${step.op} ${step.by ?? ''} ${content.contentType}`
+  return idempotencyTokenOf(bucket, key, idempotencyKey, { ...content, contentType })
+}
+
+function diagnosticsOf(plan: KeyPlan, { verdict, granted, durable, answers }: CommandReply): Diagnostics {
+  const guarantee = verdict === 'done' || verdict === 'mismatch' ? 'linearizable' : 'eventual'
+  const receipt: Receipt = receiptOf(plan, majorityOf(plan.n), { replied: granted, hinted: 0, durable, guarantee })
+  if (plan.options.explain !== true) return { receipt }
+  return { receipt, explain: answers.map((entry) => ({ ...entry, role: 'home', versions: [], elapsedMs: null })) }
+}
+
+/** The failure of a request whose bucket was deleted a moment ago. */
+function notFinalized(plan: KeyPlan, operation: 'read' | 'write'): Failure {
+  const required = majorityOf(plan.n)
+  const replicas = [{ node: plan.self, answer: 'refused:stale-settings' }]
+  const counts = { required, acknowledged: 0 }
+  return {
+    type: 'quorum-not-met',
+    operation,
+    ...counts,
+    replicas,
+    outcome: 'not-applied',
+    ...emptyResult(plan, required),
+  }
+}

@@ -1,0 +1,341 @@
+// Runs rounds for one batch of commands on one key, until each command has its result or has run out of time.
+//
+// Invariant: a command is in at most one proposal of any chosen history. Before the batch is applied to a register again,
+// the register is checked for the batch's earlier proposals.
+
+import type { Pauses } from '../../dynamo/coordinator/pauses.ts'
+import type { Lock } from '../../core/atomic/lock.ts'
+import { type Ballot, type Held, isPairQuorum, newestOf } from '../../core/atomic/paxos.ts'
+import {
+  adoptedOf,
+  aged,
+  asRetry,
+  type Command,
+  type CommandResult,
+  isReadOnly,
+  type Proposal,
+  propose,
+} from '../../core/atomic/proposal.ts'
+import { decodeRegister, encodeRegister, type Register } from '../../core/atomic/register.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
+import type { Random } from '../../support/ports/random.ts'
+import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import type { Stored } from './acceptor.ts'
+import type { Collisions } from './collisions.ts'
+import type { GenerationFloors } from './generation-floors.ts'
+import { PaxosRound, type PaxosRoundDeps, type VoteTally } from './round.ts'
+
+export interface ProposalBatchDeps extends PaxosRoundDeps {
+  readonly clusterView: () => ClusterView
+  readonly random: Random
+  readonly floors: GenerationFloors
+  readonly collisions: Collisions
+  readonly pauses: Pauses
+  readonly clockBoundMs: number
+  /** The monotonic time at which this node last found a result window, of any key, that another proposer had written last. */
+  readonly takeover: { at: number }
+  /** Identifies this process among a register's writers. */
+  readonly run: () => number
+  /** See `LockContext`. */
+  readonly mayKeepDecisions: () => boolean
+  /** The current time for expiry checks, in Unix milliseconds. */
+  readonly nowMs: () => number
+  /** Keeps the node from stopping until the work has ended, and reports its error. */
+  readonly background: (work: Promise<void>) => void
+}
+
+/** What this node holds for a key, with its register decoded. It is valid until anything is awaited. */
+export interface OwnCopy {
+  readonly held: Stored
+  readonly register: Register | null
+}
+
+export interface BatchKey {
+  readonly name: KeyName
+  /** `idOf(name)`. */
+  readonly id: string
+  /** The lock that the key had when the last batch succeeded. */
+  lock: Lock | null
+}
+
+/** A command that waits for its result. A command without steps just forces a write of the register. */
+export interface Job {
+  readonly command: Command
+  /** In monotonic time. */
+  readonly arrivedAt: number
+  /** The time in transit, give or take the clock skew, if a peer forwarded the command; otherwise null. */
+  readonly transitMs: number | null
+  readonly deadlineAt: number
+  readonly trace: string | null
+  /** Whether this node proposes it, instead of forwarding it, only because its key seemed uncontended. */
+  readonly isOptimistic: boolean
+  /** The number of proposals that contain this command and that an acceptor may have stored. Above 0, a failure is in doubt. */
+  exposures: number
+  /** Whether it has waited for a lock. */
+  isBlocked: boolean
+  isOver: boolean
+  /** With the verdict `locked`, the job may instead wait for a later batch. */
+  end(reply: CommandReply): void
+}
+
+/** The jobs of one proposal, and the result of each. */
+interface Results {
+  readonly jobs: readonly Job[]
+  readonly results: readonly CommandResult[]
+  readonly lock: Lock | null
+}
+
+/**
+ * The timeout of a round. It is short, so that a lost message delays a key only briefly, and doubles after each round
+ * that used at least half of it. A quick refusal does not show that a round needs longer.
+ */
+const ROUND_MS = 1000
+const BACKOFF_MS_MAX = 64
+/** How many rounds in a row may fail for reasons other than a competing proposer. */
+const SETBACKS_MAX = 5
+
+export class ProposalBatch {
+  readonly #deps: ProposalBatchDeps
+  readonly #key: BatchKey
+  #jobs: readonly Job[]
+  #done: (() => void) | null
+  /** The results of each proposal that an acceptor may hold, in ballot order. */
+  #proposed: Map<Ballot, Results> | null = null
+  #round: PaxosRound | null = null
+  #roundStartedAt = 0
+  #roundMs = ROUND_MS
+  #rounds = 0
+  #setbacks = 0
+  /** The ring version when the first round started. */
+  #ringVersion = 0
+
+  /** `done` is called once every job has been answered, or after an error, which leaves the jobs to time out. */
+  constructor(deps: ProposalBatchDeps, key: BatchKey, jobs: readonly Job[], done: () => void) {
+    this.#deps = deps
+    this.#key = key
+    this.#jobs = jobs
+    this.#done = done
+  }
+
+  get tally(): VoteTally | null {
+    return this.#round?.tally ?? null
+  }
+
+  /** Nearly every batch ends with its first round, which awaits no promise of its own. `own` saves it a lookup. */
+  start(own: OwnCopy | null): void {
+    const { floors } = this.#deps
+    const { bucket } = this.#key.name
+    if (floors.isKnown(bucket)) this.#startRound(own)
+    else this.#watch(floors.learn(bucket).then((isKnown) => (isKnown ? this.#startRound(null) : this.#fail())))
+  }
+
+  #startRound(own: OwnCopy | null): void {
+    if (!this.#hasJobs()) return this.#end()
+    const { clock, clusterView, acceptor } = this.#deps
+    let lastDeadlineAt = 0
+    let trace: string | null = null
+    for (const job of this.#jobs) {
+      lastDeadlineAt = Math.max(lastDeadlineAt, job.deadlineAt)
+      trace ??= job.trace
+    }
+    this.#roundStartedAt = clock.monotonic()
+    const deadlineAt = Math.min(lastDeadlineAt, this.#roundStartedAt + this.#roundMs)
+    const isFirst = this.#rounds++ === 0
+    try {
+      const view = clusterView()
+      if (isFirst) this.#ringVersion = view.ring.version
+      const round = new PaxosRound(this.#deps, view, this.#key.name, deadlineAt, trace)
+      // The register records which of this node's proposals were adopted. Only an acceptor can keep the sweeper from
+      // removing it, so the batch fails if this node is no longer one.
+      const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.version <= this.#ringVersion + 1
+      const canStart = isAcceptor && round.isQuorumInReach
+      if (canStart || isFirst) this.#round = round
+      if (!canStart) this.#fail()
+      else if (isFirst) this.#firstRound(round, own ?? ownCopyOf(acceptor.held(this.#key.name)))
+      else this.#watch(this.#fullRound(round))
+    } catch (error) {
+      this.#abort(error)
+    }
+  }
+
+  /** Starts the next round after one that has not answered the jobs. */
+  #retry(round: PaxosRound): void {
+    const { clock, random, collisions } = this.#deps
+    if (round.isFull) this.#refuseWrites()
+    if (clock.monotonic() - this.#roundStartedAt >= this.#roundMs / 2) this.#roundMs *= 2
+    const { isContended } = round
+    if (isContended) collisions.add(this.#key.id)
+    this.#setbacks = isContended ? 0 : this.#setbacks + 1
+    if (this.#setbacks > SETBACKS_MAX) return this.#fail()
+    if (this.#rounds === 1) return this.#startRound(null)
+    clock.after(random.next() * Math.min(2 ** (this.#rounds - 1), BACKOFF_MS_MAX), () => this.#startRound(null))
+  }
+
+  #hasJobs(): boolean {
+    if (this.#jobs.some(isOver)) this.#jobs = this.#jobs.filter((job) => !job.isOver)
+    return this.#jobs.length > 0
+  }
+
+  /** Assumes that this node holds the newest register, and so skips a phase where it can. */
+  #firstRound(round: PaxosRound, { held, register }: OwnCopy): void {
+    const { ballots, clock } = this.#deps
+    const ballot = ballots.next(held.ballot, clock.now())
+    const proposal = this.#propose(register, ballot)
+    if (!this.#mustWrite(proposal)) return this.#watch(this.#confirm(round, ballot))
+    if (!isPairQuorum(round.primaries)) return this.#watch(this.#fullRound(round))
+    const promised = round.prepareAlone(this.#key.id, ballot, held, round.deadlineAt - this.#roundStartedAt)
+    if (promised === true) return this.#offer(round, proposal, ballot, held.ballot)
+    this.#watch(
+      Promise.resolve(promised).then((hasPromised) => {
+        // A job that timed out during the wait was answered `not-applied`, so this proposal must not be sent.
+        if (!hasPromised || this.#jobs.some(isOver)) this.#retry(round)
+        else this.#offer(round, proposal, ballot, held.ballot)
+      }),
+    )
+  }
+
+  /** Answers the jobs without a write, if they leave the chosen register unchanged. */
+  async #confirm(round: PaxosRound, ballot: Ballot): Promise<void> {
+    const chosen = await round.read()
+    const confirmed = chosen && this.#propose(registerOf(chosen), ballot)
+    if (confirmed === null || this.#mustWrite(confirmed)) this.#retry(round)
+    else this.#succeed({ jobs: this.#jobs, results: confirmed.results, lock: confirmed.register.lock })
+  }
+
+  async #fullRound(round: PaxosRound): Promise<void> {
+    const { acceptor, ballots, clock, run } = this.#deps
+    const own = acceptor.held(this.#key.name)
+    const ballot = ballots.next(own.ballot, clock.now())
+    const promised = await round.prepare('propose', ballot, own)
+    if (promised === null || !this.#hasJobs()) return this.#retry(round)
+    const base = newestOf(promised)
+    const register = registerOf(base)
+    const adopted = adoptedOf(register, run(), [...(this.#proposed?.keys() ?? [])])
+    if (adopted === 'unknown') return this.#fail()
+    const earlier = adopted === null ? undefined : this.#proposed?.get(adopted)
+    invariant(adopted === null || earlier !== undefined, 'an adopted proposal is completed, and not applied again')
+    // Even a batch that changes nothing writes the register, so that every proposal in flight is either completed or
+    // overridden.
+    if (earlier === undefined) return this.#offer(round, this.#propose(register, ballot), ballot, null)
+    round.accept({ ballot, after: null, addsData: false, register: base.register }, (fate) =>
+      fate === 'chosen' ? this.#succeed(earlier) : this.#retry(round),
+    )
+  }
+
+  #mustWrite({ isChange }: Proposal): boolean {
+    return isChange || this.#jobs.some(({ command }) => command.steps.length === 0)
+  }
+
+  #propose(base: Register | null, ballot: Ballot): Proposal {
+    const { clock, run, nowMs, takeover, mayKeepDecisions } = this.#deps
+    const monotonicMs = clock.monotonic()
+    if (base?.results && base.writers.at(-1)?.run !== run()) takeover.at = monotonicMs
+    const commands = this.#jobs.map((job) => (job.command.token === null ? job.command : this.#aged(job, monotonicMs)))
+    return propose(base, commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs, mayKeepDecisions })
+  }
+
+  /**
+   * Adds the time that the job has waited to the age of its command. A short wait does not count for a first attempt
+   * that cannot have a duplicate. Otherwise the writes queued ahead of it could get it refused as too old.
+   */
+  #aged({ command, arrivedAt, transitMs }: Job, now: number): Command {
+    const { pauses, takeover, clockBoundMs } = this.#deps
+    const sentAt = arrivedAt - (transitMs ?? 0)
+    // The sender may have timed out on this node and sent the command to another proposer.
+    const mayBeResent = transitMs !== null && takeover.at >= sentAt - clockBoundMs
+    const since = Math.min(mayBeResent ? sentAt - clockBoundMs : Infinity, pauses.heldSince(arrivedAt) ?? Infinity)
+    return since === Infinity ? aged(command, now - sentAt) : asRetry(command, now - Math.min(since, sentAt))
+  }
+
+  #offer(round: PaxosRound, { register, addsData, results }: Proposal, ballot: Ballot, after: Ballot | null): void {
+    const jobs = this.#jobs
+    const { lock } = register
+    for (const job of jobs) invariant(!job.isOver, 'a command that has been answered is not proposed')
+    const exposed = results.includes('locked') ? jobs.filter((_, at) => results[at] !== 'locked') : jobs
+    for (const job of exposed) job.exposures++
+    round.accept({ ballot, after, addsData, register: encodeRegister(register) }, (fate) => {
+      if (fate === 'chosen') return this.#succeed({ jobs, results, lock })
+      if (fate === 'unknown') (this.#proposed ??= new Map()).set(ballot, { jobs, results, lock })
+      else for (const job of exposed) job.exposures--
+      this.#retry(round)
+    })
+  }
+
+  #succeed({ jobs, results, lock }: Results): void {
+    this.#key.lock = lock
+    const { answers, granted, durable } = this.tally ?? NO_TALLY
+    for (let at = 0; at < jobs.length; at++) {
+      const result = results[at] as CommandResult
+      const isDone = typeof result !== 'string'
+      jobs[at]?.end({
+        type: 'command',
+        verdict: isDone ? 'done' : result,
+        mayApply: false,
+        results: isDone ? result : [],
+        answers,
+        granted,
+        durable,
+      })
+    }
+    this.#end()
+  }
+
+  /**
+   * The reads of the batch go on, because they may need no space. Commands on a lock that ask for none go on once without
+   * the writes, and those that remove a lock always do.
+   */
+  #refuseWrites(): void {
+    const { tally } = this
+    const writes = this.#jobs.filter((job) => !job.isOver && !isReadOnly(job.command))
+    const adding = writes.filter(({ command: { locking } }) => locking?.needsSpace ?? true)
+    for (const job of adding.length > 0 ? adding : writes) {
+      const action = job.command.locking?.action
+      if (action !== 'release' && action !== 'resolve') job.end(failureOf(job, 'storage-full', tally))
+    }
+  }
+
+  #fail(): void {
+    const { tally } = this
+    for (const job of this.#jobs) job.end(failureOf(job, 'no-quorum', tally))
+    this.#end()
+  }
+
+  #watch(step: Promise<void>): void {
+    step.catch((error: unknown) => this.#abort(error))
+  }
+
+  #abort(error: unknown): void {
+    this.#deps.background(Promise.reject(error))
+    this.#end()
+  }
+
+  #end(): void {
+    const done = this.#done
+    this.#done = null
+    done?.()
+  }
+}
+
+export const NO_TALLY: VoteTally = { answers: [], granted: 0, durable: 0 }
+
+export function failureOf(
+  job: Job,
+  verdict: 'no-quorum' | 'storage-full' | 'locked',
+  tally: VoteTally | null,
+): CommandReply {
+  return { type: 'command', verdict, mayApply: job.exposures > 0, results: [], ...(tally ?? NO_TALLY) }
+}
+
+export function ownCopyOf(held: Stored): OwnCopy {
+  return { held, register: registerOf(held) }
+}
+
+function registerOf({ register }: Held): Register | null {
+  return register && decodeRegister(register)
+}
+
+function isOver(job: Job): boolean {
+  return job.isOver
+}

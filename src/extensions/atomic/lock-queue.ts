@@ -1,0 +1,228 @@
+// Holds the commands for one key that wait for a transaction's lock. They wait outside the key's batches, or the command
+// that ends the lock would wait behind them. That command's batch also takes all reads and writes that wait, which need
+// no turn of their own, and then the next command that wants the lock. Another proposer may end the lock, or nobody
+// may, so the same commands are also tried at intervals.
+//
+// Transactions get the lock in their order of arrival. With that rule alone, a queue that is as long as their timeout
+// would give every turn to one that has no time left to use it. So the queue measures how long a turn takes, refuses a
+// transaction whose turn would come too late, and skips one that can no longer finish or whose coordinator is gone.
+//
+// Invariant: a command in the queue is in no proposal that may be chosen, so it can be refused as not applied.
+
+import { ageOf, CONTENTION_LEVEL, hidesValue, type Lock, takesLock } from '../../core/atomic/lock.ts'
+import type { Timer } from '../../support/ports/clock.ts'
+import type { Job, ProposalBatchDeps } from './batch.ts'
+
+export interface LockQueueDeps extends Pick<ProposalBatchDeps, 'clock' | 'nowMs' | 'canAsk'> {
+  readonly levelOf: (member: string) => number
+}
+
+export interface Waiter extends Job {
+  /** Ends the job with the verdict `locked`. */
+  refuse(): void
+}
+
+/** A retry during a turn delays the holder's next command, so the interval is two turns, within these bounds. */
+const RETRY_MS_MIN = 50
+const RETRY_MS_MAX = 200
+/** The length of a turn is the median of the latest ones, so that a single stall refuses nobody. */
+const TURN_SAMPLES_MAX = 15
+const TURN_SAMPLES_MIN = 3
+/** A transaction needs this many turns' time to use its own, since some turns take longer and its reply must travel. */
+const TURNS_NEEDED = 3
+/**
+ * A transaction that holds other keys does not wait behind a lock of this age, which may stay for long. A lock that is
+ * already so old when it is met first gets the second time, in which to be resolved.
+ */
+const STALLED_MS = 1000
+const RESOLUTION_MS = 250
+const NO_ATTEMPT: string = ''
+
+export class LockQueue {
+  readonly #deps: LockQueueDeps
+  readonly #wake: () => void
+  /** The commands that want the lock, in their order of arrival. */
+  #lockers: Waiter[] = []
+  /** The commands that only need a place in the batch that ends the lock. */
+  #riders: Waiter[] = []
+  /** The jobs that `next` let through last. They may need several batches, and nothing overtakes them meanwhile. */
+  #passed: readonly Waiter[] = []
+  #timer: Timer | null = null
+  /** Which waiters are tried next, even if no command ends the lock. */
+  #due: 'nobody' | 'first' | 'all' = 'nobody'
+  /** The attempt that was last met, and when it was first met, in monotonic time. */
+  #met = { attempt: NO_ATTEMPT, at: 0 }
+  readonly #turnsMs: number[] = []
+  /** The usual time from one holder to the next; 0 until it is known. */
+  #turnMs = 0
+
+  /** `wake` is called when the commands are due. */
+  constructor(deps: LockQueueDeps, wake: () => void) {
+    this.#deps = deps
+    this.#wake = wake
+  }
+
+  get isEmpty(): boolean {
+    return this.#lockers.length === 0 && this.#riders.length === 0
+  }
+
+  get lockers(): readonly Waiter[] {
+    return this.#lockers
+  }
+
+  /** Returns false if the job must be answered instead. `lock` is null if the job's own batch has removed it. */
+  add(job: Waiter, lock: Lock | null): boolean {
+    if (!mayWait(job)) return false
+    if (job.command.locking === undefined) this.#ride(job)
+    else {
+      const place = this.#placeOf(job)
+      if (!job.isBlocked && this.#isHopeless(job, place)) return false
+      this.#lockers.splice(place, 0, job)
+      job.isBlocked = true
+    }
+    if (lock === null) this.#makeDue()
+    this.#armTimer()
+    return true
+  }
+
+  /** Whatever made a command fail for lack of a quorum will fail those that wait too, or send them to another proposer. */
+  noteFailure(): void {
+    if (!this.isEmpty) this.#due = 'all'
+  }
+
+  /** Takes the jobs that have arrived, and returns those to run now. `lock` is the key's, as far as it is known. */
+  next(arrived: Waiter[], lock: Lock | null): Waiter[] {
+    if (lock === null) this.#meet(NO_ATTEMPT)
+    if (this.isEmpty || (arrived[0] !== undefined && this.#passed.includes(arrived[0]))) return arrived
+    const ending: Waiter[] = []
+    const others: Waiter[] = []
+    for (const job of arrived) {
+      if (job.isOver) continue
+      if (onlyDropsDecision(job, lock)) this.#ride(job)
+      else if (endsLock(job)) ending.push(job)
+      else if (!mustQueue(job, lock)) others.push(job)
+      else if (!this.add(job, lock)) job.refuse()
+    }
+    if (ending.length > 0 || lock === null) this.#makeDue()
+    else if (this.#isStalled(lock)) this.#refuseLockers((job) => holdsOtherKeys(job) && this.#pausesIfRefused(job))
+    if (this.isEmpty) this.#cancelTimer()
+    if (this.#due === 'nobody') return others
+    this.#passed = [...ending, ...this.#takeDue(), ...others]
+    return [...this.#passed]
+  }
+
+  /** How long the queue has been meeting this lock, by the monotonic clock. */
+  waitedMsFor({ attempt }: Lock): number {
+    this.#meet(attempt)
+    return this.#deps.clock.monotonic() - this.#met.at
+  }
+
+  #meet(attempt: string): void {
+    if (this.#met.attempt === attempt) return
+    const now = this.#deps.clock.monotonic()
+    if (this.#met.attempt !== NO_ATTEMPT) this.#noteTurn(now - this.#met.at)
+    this.#met = { attempt, at: now }
+  }
+
+  #noteTurn(turnMs: number): void {
+    const turnsMs = this.#turnsMs
+    if (turnsMs.push(turnMs) > TURN_SAMPLES_MAX) turnsMs.shift()
+    if (turnsMs.length >= TURN_SAMPLES_MIN) this.#turnMs = turnsMs.toSorted((a, b) => a - b)[turnsMs.length >> 1] ?? 0
+  }
+
+  #ride(job: Waiter): void {
+    this.#riders.push(job)
+    job.isBlocked = true
+  }
+
+  /** A job that has been tried returns to its place, ahead of those that arrived in the same instant. */
+  #placeOf({ arrivedAt, isBlocked }: Waiter): number {
+    const isAhead = (other: Waiter): boolean => (isBlocked ? other.arrivedAt < arrivedAt : other.arrivedAt <= arrivedAt)
+    return this.#lockers.findLastIndex(isAhead) + 1
+  }
+
+  #makeDue(): void {
+    if (this.#due === 'nobody') this.#due = 'first'
+  }
+
+  #armTimer(): void {
+    this.#timer ??= this.#deps.clock.after(Math.min(Math.max(RETRY_MS_MIN, 2 * this.#turnMs), RETRY_MS_MAX), () => {
+      this.#timer = null
+      this.#makeDue()
+      this.#wake()
+    })
+  }
+
+  #cancelTimer(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+  }
+
+  #takeDue(): readonly Waiter[] {
+    const { canAsk } = this.#deps
+    this.#refuseLockers((job) => !canAsk(ownerOf(job)))
+    // If nobody has enough time, the first may as well try.
+    const firstInTime = this.#lockers.findIndex((job) => this.#hasTimeAfter(job, 0))
+    for (const late of this.#lockers.splice(0, Math.max(0, firstInTime))) late.refuse()
+    const riders = this.#riders.filter((job) => !job.isOver)
+    const lockers = this.#lockers.splice(0, this.#due === 'all' ? Infinity : 1)
+    this.#riders = []
+    this.#due = 'nobody'
+    this.#cancelTimer()
+    if (!this.isEmpty) this.#armTimer()
+    return [...riders, ...lockers]
+  }
+
+  /** Also forgets the jobs that have ended. */
+  #refuseLockers(isRefused: (job: Waiter) => boolean): void {
+    for (const job of this.#lockers) if (!job.isOver && isRefused(job)) job.refuse()
+    this.#lockers = this.#lockers.filter((job) => !job.isOver)
+  }
+
+  #isHopeless(job: Waiter, place: number): boolean {
+    return place > 0 && !this.#hasTimeAfter(job, place) && this.#pausesIfRefused(job)
+  }
+
+  #hasTimeAfter({ deadlineAt }: Waiter, turns: number): boolean {
+    return deadlineAt - this.#deps.clock.monotonic() >= (turns + TURNS_NEEDED) * this.#turnMs
+  }
+
+  #isStalled(lock: Lock): boolean {
+    const waitedMs = this.waitedMsFor(lock)
+    return waitedMs >= RESOLUTION_MS && Math.max(waitedMs, ageOf(lock, this.#deps.nowMs())) >= STALLED_MS
+  }
+
+  /** An older coordinator would ask again at once. */
+  #pausesIfRefused(job: Waiter): boolean {
+    return this.#deps.levelOf(ownerOf(job)) >= CONTENTION_LEVEL
+  }
+}
+
+/** An optimistic job is forwarded instead, so that all commands wait in the first primary's queue. */
+function mayWait({ command: { locking, sharesReply }, isOptimistic }: Job): boolean {
+  return !isOptimistic && !sharesReply && (locking === undefined || locking.action === 'lock')
+}
+
+/** A retry runs once before it waits, because the key may remember its result. */
+function mustQueue(job: Job, lock: Lock | null): boolean {
+  const { locking, ageMs } = job.command
+  return mayWait(job) && (locking === undefined ? hidesValue(lock) : ageMs === 0)
+}
+
+function endsLock({ command: { locking } }: Job): boolean {
+  return locking !== undefined && !takesLock(locking)
+}
+
+/** Nobody waits for such a release, and a round of its own would delay the next command of the lock's holder. */
+function onlyDropsDecision({ command: { locking } }: Job, lock: Lock | null): boolean {
+  if (locking?.action !== 'release' || locking.key !== locking.lock.anchor) return false
+  return hidesValue(lock) && lock?.attempt !== locking.lock.attempt
+}
+
+function holdsOtherKeys({ command: { locking } }: Job): boolean {
+  return locking !== undefined && locking.key !== locking.lock.anchor
+}
+
+function ownerOf({ command: { locking } }: Job): string {
+  return locking?.lock.owner ?? ''
+}

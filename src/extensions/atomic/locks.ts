@@ -1,0 +1,184 @@
+// Sends a transaction's commands, and removes the locks of an attempt: for its coordinator, and for anyone who finds that
+// the coordinator has given it up.
+//
+// Invariant: a decided anchor is released only after every write in its lock has been stored.
+
+import { ageOf, type Lock, type Locking, NO_WRITES, TRANSACTION_LEVEL } from '../../core/atomic/lock.ts'
+import { isQuorum } from '../../core/atomic/paxos.ts'
+import type { Command } from '../../core/atomic/proposal.ts'
+import { decodeLock } from '../../core/atomic/register.ts'
+import { STAT } from '../../core/atomic/steps.ts'
+import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import { groupsOf } from './key-groups.ts'
+import type { Waiter } from './lock-queue.ts'
+import type { Proposer } from './proposer.ts'
+import type { Observation, Route, Router, RouterDeps } from './router.ts'
+
+export type LocksDeps = Pick<
+  RouterDeps,
+  'clock' | 'clusterView' | 'nowMs' | 'canAsk' | 'replicas' | 'levelOf' | 'acceptor'
+>
+
+/** The time for each command. It is not the client's, because locks are removed after the client has its answer. */
+const BUDGET_MS = 2000
+/** Nearly every lock is gone before it has this age. After that its coordinator is asked, and has a second to answer. */
+const ASK_AFTER_MS = 200
+const ASK_BUDGET_MS = 1000
+const NO_SIZES: ReadonlyMap<string, number> = new Map()
+
+export class Locks {
+  /** The ids of the attempts that this node coordinates, until it has released their locks or given up. */
+  readonly running: Set<string> = new Set()
+  readonly #deps: LocksDeps
+  readonly #router: Router
+  readonly #proposer: Proposer
+  /** The locks that are being checked, each as its attempt and the id of its key. */
+  readonly #checking = new Set<string>()
+  #resolved = 0
+
+  constructor(deps: LocksDeps, router: Router, proposer: Proposer) {
+    this.#deps = deps
+    this.#router = router
+    this.#proposer = proposer
+  }
+
+  /** How many locks this node has resolved for a coordinator that was dead or had given up. */
+  get resolved(): number {
+    return this.#resolved
+  }
+
+  /** Runs a command on a key of the route's bucket. */
+  send(route: Route, bucket: string, command: Command & { readonly locking: Locking }): Promise<CommandReply> {
+    const { key } = command.locking
+    return this.#execute(route, nameOf(route, bucket, key), command)
+  }
+
+  /** Waits, as a plain read does, until the key has a quorum and no lock hides its value. */
+  untilReadable(route: Route, bucket: string, key: string): Promise<CommandReply> {
+    return this.#execute(route, nameOf(route, bucket, key), { steps: [STAT], token: null, ageMs: 0 })
+  }
+
+  #execute(route: Route, name: KeyName, command: Command): Promise<CommandReply> {
+    return new Promise((resolve, reject) => this.#router.execute(route, name, command, { resolve, reject }))
+  }
+
+  /** See `Router.observe`. */
+  observe(route: Route, bucket: string, key: string): Promise<Observation | null> {
+    return this.#router.observe(nameOf(route, bucket, key), route.deadlineAt, route.options.trace ?? null)
+  }
+
+  /** Whether this node reaches a quorum of the key's primary replicas, and whether it reaches them all. */
+  reachOf(route: Route, bucket: string, key: string): 'all' | 'quorum' | 'too-few' {
+    const { canAsk } = this.#deps
+    const { partition } = nameOf(route, bucket, key)
+    if (route.ring.primaries(partition).every(canAsk)) return 'all'
+    return isQuorum(route.ring.quorumsOf(partition), canAsk) ? 'quorum' : 'too-few'
+  }
+
+  /** The size of this node's copy of the key's register, or null if it is not one of the primary replicas. */
+  ownBytesOf(route: Route, bucket: string, key: string): number | null {
+    const name = nameOf(route, bucket, key)
+    if (!route.ring.primaries(name.partition).includes(route.self)) return null
+    return this.#deps.acceptor.held(name).register?.length ?? 0
+  }
+
+  /**
+   * Releases `keys`, each with its write in `lock`, and then the anchor if it is one of them. The attempt must be decided
+   * with those writes, or else be unable to commit. `sizes` has the lengths of the keys' values, where they are known.
+   */
+  async release(
+    bucket: string,
+    lock: Lock,
+    keys: readonly string[],
+    sizes: ReadonlyMap<string, number> = NO_SIZES,
+  ): Promise<void> {
+    const { anchor, writes } = lock
+    const releaseOne = async (key: string): Promise<boolean> => {
+      const write = writes.get(key)
+      const own = { ...lock, writes: write ? new Map([[key, write]]) : NO_WRITES }
+      return (await this.#run(bucket, 'release', key, own)).verdict === 'done' || write === undefined
+    }
+    const rewrittenBytesOf = (key: string): number =>
+      writes.get(key)?.keepsContent === false ? 0 : (sizes.get(key) ?? 0)
+    const others = keys.filter((key) => key !== anchor)
+    const areStored: boolean[] = []
+    for (const group of groupsOf(others, Infinity, rewrittenBytesOf))
+      areStored.push(...(await Promise.all(group.map(releaseOne))))
+    if (keys.includes(anchor) && !areStored.includes(false))
+      await this.#run(bucket, 'release', anchor, { ...lock, writes: NO_WRITES })
+  }
+
+  /**
+   * Resolves a lock unless its coordinator is still at work. A slow attempt is left alone, because it may only be waiting
+   * for another key, and aborting such attempts would starve them.
+   */
+  async resolveIfAbandoned(name: KeyName, lock: Lock, waitedMs: number = 0): Promise<void> {
+    const { nowMs, canAsk } = this.#deps
+    const id = lock.attempt + idOf(name)
+    const ageMs = Math.max(waitedMs, ageOf(lock, nowMs()))
+    const isLost = ageMs >= lock.patienceMs || !canAsk(lock.owner)
+    if (this.#checking.has(id) || (!isLost && ageMs < ASK_AFTER_MS)) return
+    this.#checking.add(id)
+    try {
+      if (!isLost && (await this.#isRunning(lock))) return
+      await Promise.all([this.resolve(name, { ...lock, writes: NO_WRITES }), this.#dropAbandonedWaiters(name, lock)])
+    } finally {
+      this.#checking.delete(id)
+    }
+  }
+
+  /**
+   * The owner of an abandoned lock may have restarted or frozen while more of its attempts wait for the key. Each would
+   * get the lock in turn and have to be resolved, so the owner is asked about all of them at once.
+   */
+  async #dropAbandonedWaiters(name: KeyName, { owner }: Lock): Promise<void> {
+    const waitersNow = (): readonly Waiter[] => this.#proposer.waitersFor(name)
+    const checks = waitersNow().map(async (waiter) => {
+      const wanted = waiter.command.locking?.lock
+      if (wanted?.owner !== owner || (await this.#isRunning(wanted))) return
+      // A command that has left the queue meanwhile may be in a proposal.
+      if (waitersNow().includes(waiter)) waiter.refuse()
+    })
+    await Promise.all(checks)
+  }
+
+  async #isRunning({ attempt, owner }: Lock): Promise<boolean> {
+    const { clusterView, replicas, levelOf } = this.#deps
+    if (owner === clusterView().self) return this.running.has(attempt)
+    if (levelOf(owner) < TRANSACTION_LEVEL) return false
+    const reply = await replicas.request(owner, { type: 'attempt', attempt }, { budgetMs: ASK_BUDGET_MS })
+    return reply.type === 'attempt' && reply.isRunning
+  }
+
+  /** Completes or aborts the attempt whose lock the key has, unless its anchor has no quorum. */
+  async resolve({ bucket, key }: KeyName, lock: Lock): Promise<void> {
+    const { anchor } = lock
+    const { verdict, results } = await this.#run(bucket, 'resolve', anchor, lock)
+    if (verdict !== 'done') return
+    this.#resolved++
+    const record = results[0]?.content && decodeLock(results[0].content.bytes)
+    if (record) await this.release(bucket, record, [...new Set([anchor, key, ...record.writes.keys()])])
+    // A lock that was met on the anchor itself may not be chosen yet, and may still be decided.
+    else if (key !== anchor) await this.release(bucket, lock, [key])
+  }
+
+  #run(bucket: string, action: 'release' | 'resolve', key: string, lock: Lock): Promise<CommandReply> {
+    const { clock, clusterView } = this.#deps
+    const { ring, self, settingsOf } = clusterView()
+    const options = { bucket, key, timeoutMs: BUDGET_MS }
+    const route = {
+      ring,
+      self,
+      settings: settingsOf(bucket).settings,
+      options,
+      deadlineAt: clock.monotonic() + BUDGET_MS,
+    }
+    const locking = { action, key, lock, needsSpace: false, verdict: 0 }
+    return this.send(route, bucket, { steps: [STAT], token: null, ageMs: 0, locking })
+  }
+}
+
+function nameOf({ ring, settings }: Route, bucket: string, key: string): KeyName {
+  return { bucket, key, partition: ring.partitionIdOf(bucket, key, settings.n) }
+}

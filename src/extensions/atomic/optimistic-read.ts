@@ -1,0 +1,111 @@
+// Reads several keys at one instant without writing anything. Locks would rewrite every value twice, and would leave a
+// record for each missing key that cannot be removed while one of its replicas is down.
+//
+// The method is a double collect: it reads all keys from their acceptors, and then all again. If no key was locked and
+// none has changed, they all had those states between the two passes. No transaction was half stored then, because it
+// locks all its keys before it commits, and each stays locked until it has its write.
+//
+// A revision shows that a register is unchanged. A key without a register has none, and may have been written, deleted
+// and swept in between. But a sweep needs a promise from every acceptor. So a quorum that had no register both
+// times, and has granted no sweep in between, proves that the key stayed missing. One acceptor does not: it may have
+// missed the write, and answered before the sweep.
+
+import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
+import { hidesValue } from '../../core/atomic/lock.ts'
+import { isQuorum } from '../../core/atomic/paxos.ts'
+import { afterExpiry, type Cell, type Cells } from '../../core/atomic/steps.ts'
+import type { ProposalBatchDeps } from './batch.ts'
+import type { KeyGroups } from './key-groups.ts'
+import type { Locks } from './locks.ts'
+import type { VoteTally } from './round.ts'
+import type { Observation, Route } from './router.ts'
+
+export interface OptimisticReadDeps extends Pick<ProposalBatchDeps, 'clock' | 'nowMs'> {
+  readonly locks: Locks
+}
+
+export interface WantedKeys {
+  /** At least one. */
+  readonly keys: readonly string[]
+  readonly groups: KeyGroups
+  /** The limit on all values together. */
+  readonly bytesMax: number
+  /** Whether to give up at the first key that has a value. */
+  readonly onlyMissing: boolean
+}
+
+export interface OptimisticRead {
+  readonly cells: Cells
+  /** The time at which the keys had these states. No value had expired by then. */
+  readonly nowMs: number
+  /** That of the first key. */
+  readonly tally: VoteTally
+}
+
+/** The observations of one pass, in the order of the keys. */
+type Pass = readonly Observation[]
+
+/** Each pass is compared with the one before it. */
+const PASSES_MAX = 3
+/** The rest of the transaction's time is left for its locks. */
+const TIME_SHARE = 3 / 4
+const MISSING: Cell = { revision: 0, value: null }
+
+/** Returns null if a key is locked or keeps changing, if its acceptors disagree, or if an expiry must be written. */
+export async function readOptimistically(
+  deps: OptimisticReadDeps,
+  plan: KeyPlan,
+  wanted: WantedKeys,
+): Promise<OptimisticRead | 'too-large' | null> {
+  const { keys } = wanted
+  const { ring, self, settings, options, name } = plan
+  const now = deps.clock.monotonic()
+  const route = { ring, self, settings, options, deadlineAt: now + (plan.deadlineAt - now) * TIME_SHARE }
+  let earlier: Pass = []
+  let nowMs = deps.nowMs()
+  for (let passes = 0; passes < PASSES_MAX; passes++) {
+    const pass = await readPass(deps.locks, route, name.bucket, wanted)
+    if (pass === null || pass === 'too-large') return pass
+    if (keys.length === 1 || pass.every((seen, at) => isUnchanged(earlier[at], seen))) return readOf(keys, pass, nowMs)
+    earlier = pass
+    nowMs = deps.nowMs()
+  }
+  return null
+}
+
+async function readPass(
+  locks: Locks,
+  route: Route,
+  bucket: string,
+  { keys, groups, bytesMax, onlyMissing }: WantedKeys,
+): Promise<Pass | 'too-large' | null> {
+  const pass: Observation[] = []
+  let totalBytes = 0
+  for (const group of groups.of(keys)) {
+    for (const seen of await Promise.all(group.map((key) => locks.observe(route, bucket, key)))) {
+      if (seen === null || hidesValue(seen.register?.lock ?? null)) return null
+      const value = seen.register?.value ?? null
+      if (value !== null && onlyMissing) return null
+      const bytes = value?.content.bytes.length ?? 0
+      groups.noteSize(bytes)
+      totalBytes += bytes
+      pass.push(seen)
+    }
+    if (totalBytes > bytesMax) return 'too-large'
+  }
+  return pass
+}
+
+function isUnchanged(before: Observation | undefined, after: Observation): boolean {
+  if (before === undefined) return false
+  if (before.register !== null || after.register !== null) return before.register?.revision === after.register?.revision
+  const isWitness = (member: string): boolean =>
+    before.sweepStamps.has(member) && before.sweepStamps.get(member) === after.sweepStamps.get(member)
+  return before.membersDigest === after.membersDigest && isQuorum(after.primaries, isWitness)
+}
+
+function readOf(keys: readonly string[], pass: Pass, nowMs: number): OptimisticRead | null {
+  const cells = new Map(keys.map((key, at): [string, Cell] => [key, pass[at]?.register ?? MISSING]))
+  const hasExpired = cells.values().some((cell) => afterExpiry(cell, nowMs) !== cell)
+  return hasExpired ? null : { cells, nowMs, tally: (pass[0] as Observation).tally }
+}

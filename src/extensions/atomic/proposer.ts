@@ -1,0 +1,254 @@
+// Queues the commands for each key, and proposes all that have arrived as one batch. The cost of a round is therefore
+// shared by all clients of a contended key, and this node never competes with itself.
+//
+// Commands with a program, and those in a cache, wait in the same queue, but run as a `SerialBatch`. Commands that
+// meet a transaction's lock move to a `LockQueue`.
+//
+// Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
+
+import { FanOut, type Timed } from '../../dynamo/coordinator/fan-out.ts'
+import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
+import type { Lock } from '../../core/atomic/lock.ts'
+import type { Command } from '../../core/atomic/proposal.ts'
+import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import { type BatchKey, failureOf, type Job, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './batch.ts'
+import { cacheStore, registerStore } from './cell-stores.ts'
+import { LockQueue, type Waiter } from './lock-queue.ts'
+import { hasProgram, type Programs, SerialBatch } from './serial-batch.ts'
+
+export interface ProposerDeps extends ProposalBatchDeps {
+  readonly keys: KeyCoordinator
+  readonly programs: Programs | undefined
+  readonly levelOf: (member: string) => number
+  /** Keeps the node from stopping until the returned function is called. */
+  readonly beginWork: () => () => void
+}
+
+interface Lane extends BatchKey {
+  waiting: Waiter[]
+  batch: ProposalBatch | SerialBatch | null
+  /** Null until a job meets a lock. */
+  blocked: LockQueue | null
+  readonly endWork: () => void
+}
+
+type LockListener = (name: KeyName, lock: Lock, waitedMs: number) => void
+type Done = (reply: CommandReply) => void
+
+const BATCH_COMMANDS_MAX = 512
+/** A command may time out this much too early, so that commands with close deadlines can share a timer. */
+export const DEADLINES_APART_MS = 4
+
+export class Proposer {
+  readonly #deps: ProposerDeps
+  readonly #lanes = new Map<string, Lane>()
+  #fanOut: FanOut | null = null
+  #onLockMet: LockListener = () => {}
+
+  constructor(deps: ProposerDeps) {
+    this.#deps = deps
+  }
+
+  /** The listener is called after each batch that leaves a lock on a key whose commands have met one. */
+  onLockMet(listener: LockListener): void {
+    this.#onLockMet = listener
+  }
+
+  /** The commands that wait here for the key's lock. */
+  waitersFor(name: KeyName): readonly Waiter[] {
+    return this.#lanes.get(idOf(name))?.blocked?.lockers ?? []
+  }
+
+  /** See `Job` for `transitMs`. */
+  propose(
+    name: KeyName,
+    command: Command,
+    budgetMs: number,
+    trace: string | null,
+    transitMs: number | null = null,
+  ): Promise<CommandReply> {
+    return new Promise((done) => {
+      const lane = this.#laneOf(name)
+      this.#enqueue(lane, this.#jobOf(lane, command, budgetMs, trace, transitMs, done), null)
+    })
+  }
+
+  /** Proposes a command whose key seems uncontended by `own`. `done` runs once, possibly synchronously. */
+  proposeOptimistically(
+    name: KeyName,
+    command: Command,
+    budgetMs: number,
+    trace: string | null,
+    own: OwnCopy,
+    done: Done,
+  ): void {
+    const lane = this.#laneOf(name)
+    const job = this.#jobOf(lane, command, budgetMs, trace, null, done)
+    job.isOptimistic = true
+    this.#enqueue(lane, job, own)
+  }
+
+  #laneOf(name: KeyName): Lane {
+    const id = idOf(name)
+    const known = this.#lanes.get(id)
+    if (known !== undefined) return known
+    const { acceptor, beginWork } = this.#deps
+    const lane = { name, id, waiting: [], batch: null, blocked: null, lock: null, endWork: beginWork() }
+    this.#lanes.set(id, lane)
+    acceptor.proposing.add(id)
+    return lane
+  }
+
+  #enqueue(lane: Lane, job: QueuedJob, own: OwnCopy | null): void {
+    job.block = this.#block
+    lane.waiting.push(job)
+    if (lane.batch === null) this.#runNext(lane, own)
+  }
+
+  readonly #block = (lane: Lane, job: Waiter): boolean => {
+    lane.blocked ??= new LockQueue(this.#deps, () => {
+      if (lane.batch === null) this.#runNext(lane, null)
+    })
+    return lane.blocked.add(job, lane.lock)
+  }
+
+  #jobOf(
+    lane: Lane,
+    command: Command,
+    budgetMs: number,
+    trace: string | null,
+    transitMs: number | null,
+    done: Done,
+  ): QueuedJob {
+    const { clock } = this.#deps
+    const arrivedAt = clock.monotonic()
+    const deadlineAt = arrivedAt + budgetMs
+    const sharedAt = this.#fanOut?.deadlineAt ?? -Infinity
+    if (
+      this.#fanOut === null ||
+      sharedAt <= arrivedAt ||
+      sharedAt > deadlineAt ||
+      sharedAt < deadlineAt - DEADLINES_APART_MS
+    )
+      this.#fanOut = new FanOut(clock, deadlineAt - Math.min(DEADLINES_APART_MS, budgetMs / 100) / 2, Infinity)
+    const job = new QueuedJob(lane, command, arrivedAt, transitMs, trace, this.#fanOut, done)
+    this.#fanOut.run(job)
+    return job
+  }
+
+  /** Runs the lane's next batch, or removes the lane if no job waits. */
+  #runNext(lane: Lane, own: OwnCopy | null): void {
+    const deps = this.#deps
+    const { blocked } = lane
+    if (blocked !== null) lane.waiting = blocked.next(lane.waiting, lane.lock)
+    if (lane.waiting.length === 0) {
+      lane.batch = null
+      if (blocked?.isEmpty === false) return
+      this.#lanes.delete(lane.id)
+      deps.acceptor.proposing.delete(lane.id)
+      return lane.endWork()
+    }
+    const next = (): void => {
+      if (lane.lock && lane.blocked) this.#onLockMet(lane.name, lane.lock, lane.blocked.waitedMsFor(lane.lock))
+      this.#runNext(lane, null)
+    }
+    const batch = (lane.batch = this.#nextBatch(lane, next))
+    if (batch instanceof ProposalBatch) batch.start(own)
+    else deps.background(batch.run().finally(next))
+  }
+
+  /**
+   * Takes the waiting jobs that need the same kind of batch as the first. Waiting jobs are concurrent, so they may be
+   * reordered. On a key that transactions use they are not, or a stream of locks could overtake a program forever.
+   */
+  #nextBatch(lane: Lane, done: () => void): ProposalBatch | SerialBatch {
+    const deps = this.#deps
+    const { clock, keys, programs } = deps
+    const { settings } = deps.clusterView().settingsOf(lane.name.bucket)
+    const taken = lane.waiting.splice(0, BATCH_COMMANDS_MAX)
+    if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, lane.name, settings), taken)
+    if (!taken.some(isSerial)) return new ProposalBatch(deps, lane, taken, done)
+    if (taken.some(({ command }) => command.locking !== undefined))
+      lane.waiting.unshift(...taken.splice(taken.findIndex((job) => isSerial(job) !== isSerial(taken[0] as Waiter))))
+    const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
+    const isSerialFirst = serial[0] === taken[0]
+    lane.waiting.unshift(...(isSerialFirst ? plain : serial))
+    if (!isSerialFirst) return new ProposalBatch(deps, lane, plain, done)
+    const store = registerStore(async (steps, deadlineAt) => {
+      const reply = Promise.withResolvers<CommandReply>()
+      const command = { steps, token: null, ageMs: 0 }
+      const job = this.#jobOf(lane, command, deadlineAt - clock.monotonic(), null, null, reply.resolve)
+      await new Promise<void>((ended) => new ProposalBatch(deps, lane, [job], ended).start(null))
+      return reply.promise
+    })
+    return new SerialBatch(deps, programs, store, serial)
+  }
+}
+
+function isSerial({ command }: Job): boolean {
+  return hasProgram(command.steps)
+}
+
+class QueuedJob implements Waiter, Timed {
+  readonly command: Command
+  readonly arrivedAt: number
+  readonly transitMs: number | null
+  readonly deadlineAt: number
+  readonly trace: string | null
+  isOptimistic = false
+  exposures = 0
+  isBlocked = false
+  isOver = false
+  /** Returns whether the job waits for the lock that it has met. Null for a job that never does. */
+  block: ((lane: Lane, job: Waiter) => boolean) | null = null
+  readonly #lane: Lane
+  readonly #fanOut: FanOut
+  readonly #done: Done
+
+  constructor(
+    lane: Lane,
+    command: Command,
+    arrivedAt: number,
+    transitMs: number | null,
+    trace: string | null,
+    fanOut: FanOut,
+    done: Done,
+  ) {
+    this.command = command
+    this.arrivedAt = arrivedAt
+    this.transitMs = transitMs
+    this.deadlineAt = fanOut.deadlineAt
+    this.trace = trace
+    this.#lane = lane
+    this.#fanOut = fanOut
+    this.#done = done
+  }
+
+  begin(): void {}
+
+  onTime(): void {
+    if (this.isOver) return
+    this.block = null
+    const verdict = this.exposures === 0 && (this.isBlocked || this.#lane.lock !== null) ? 'locked' : 'no-quorum'
+    this.end(failureOf(this, verdict, this.#lane.batch?.tally ?? null))
+  }
+
+  refuse(): void {
+    this.block = null
+    this.end(failureOf(this, 'locked', null))
+  }
+
+  end(reply: CommandReply): void {
+    if (this.isOver) return
+    if (reply.verdict === 'no-quorum') this.#lane.blocked?.noteFailure()
+    if (reply.verdict === 'locked' && this.block?.(this.#lane, this)) {
+      // The chosen proposal has defeated all earlier ones.
+      this.exposures = 0
+      return
+    }
+    this.isOver = true
+    this.#fanOut.release()
+    this.#done(reply)
+  }
+}

@@ -1,0 +1,336 @@
+// Routes a command to the node that executes it. A read first asks the acceptors directly. A primary replica proposes a
+// write of an uncontended key itself. Everything else goes to the first reachable primary replica in the key's preference
+// list, so that a contended key has one proposer. Members that have declared themselves slow come last, on every node.
+//
+// Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
+// token. In that case it carries its age, and a proposer refuses it if the result of the other attempt may have been
+// forgotten. A command that takes a lock is never repeated, and the other commands on locks always may be.
+
+import { type Forwardable, Forwarder, labelOf, primaryBudgetMs } from '../../dynamo/coordinator/forwarding.ts'
+import { heldSince } from '../../dynamo/coordinator/held-up.ts'
+import { FAILED, type Loss } from '../../dynamo/coordinator/replica-answers.ts'
+import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
+import { contentBytesOf } from '../../dynamo/coordinator/batch-requests.ts'
+import { CONTENTION_LEVEL, type Locking, takesLock } from '../../core/atomic/lock.ts'
+import { NO_BALLOT } from '../../core/atomic/paxos.ts'
+import { aged, asRetry, type Command, isReadOnly, propose } from '../../core/atomic/proposal.ts'
+import { decodeRegister, type Register } from '../../core/atomic/register.ts'
+import { PROGRAM_LEVEL } from '../../core/atomic/steps.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import type { Receiver } from '../../core/receiver.ts'
+import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import type { Primaries } from '../../core/ring/ring.ts'
+import type { CommandReply, CommandRequest } from '../../support/protocol/atomic-messages.ts'
+import type { KeyOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
+import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
+import type { Refused } from '../../dynamo/replica/replica.ts'
+import { type OwnCopy, ownCopyOf } from './batch.ts'
+import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
+import { PaxosRound, type VoteTally } from './round.ts'
+
+export interface RouterDeps extends ProposerDeps {
+  /** How long to keep trying while links come up or member tables are synced. */
+  readonly reachGraceMs: number
+}
+
+/**
+ * A command that is in flight when a link closes has an unknown outcome. So a draining proposer keeps its links open
+ * and refuses commands for a moment, and a node that it has refused tries the other primaries first for a while.
+ */
+const LINGER_MS = 250
+const AVOID_MS = 2000
+/**
+ * A key that another proposer has written within this time counts as contended. A slow round or a skewed clock can make
+ * a hot key seem older, so after a collision the second time applies.
+ */
+const CONTENDED_MS = 50
+const CONTENDED_AFTER_COLLISION_MS = 1000
+/** The approximate encoded size of a step, without its value. */
+const STEP_BYTES = 32
+/** The forwarding slots of each kind of command that a transaction sends while it holds a lock. */
+const HOLDER_SLOTS = 512
+
+/** A plan for any key of the bucket. */
+export type Route = Pick<KeyPlan, 'deadlineAt' | 'ring' | 'self' | 'settings'> & {
+  readonly options: KeyOptions & RetryOptions
+}
+
+export interface Observation {
+  readonly register: Register | null
+  readonly membersDigest: string
+  readonly primaries: Primaries
+  /** See `PaxosRound.sweepStamps`. */
+  readonly sweepStamps: ReadonlyMap<string, number>
+  readonly tally: VoteTally
+}
+
+export class Router {
+  readonly #deps: RouterDeps
+  readonly #proposer: Proposer
+  /**
+   * A command keeps its forwarding slot while it waits for a lock. So the commands of a transaction that holds a lock
+   * never wait for such a slot: its owner may be waiting for them. This forwarder is for senders that hold nothing.
+   */
+  readonly #forwarder: Forwarder
+  /** For holders that wait for a further lock. */
+  readonly #locking: Forwarder
+  readonly #tryLocking: Forwarder
+  readonly #unlocking: Forwarder
+  /** The members that recently refused a command, each with the monotonic time until which it is asked last. */
+  readonly #avoided = new Map<string, number>()
+  #servedPeerAt = -Infinity
+
+  constructor(deps: RouterDeps, proposer: Proposer) {
+    this.#deps = deps
+    this.#proposer = proposer
+    this.#forwarder = new Forwarder(deps.clock)
+    this.#locking = new Forwarder(deps.clock, HOLDER_SLOTS)
+    this.#tryLocking = new Forwarder(deps.clock, HOLDER_SLOTS)
+    this.#unlocking = new Forwarder(deps.clock, HOLDER_SLOTS)
+  }
+
+  execute(route: Route, name: KeyName, command: Command, receiver: Receiver<CommandReply>): void {
+    const isPlainWrite = command.token === null && command.locking === undefined && !isReadOnly(command)
+    const own = isPlainWrite ? this.#uncontended(route, name) : null
+    if (own === null) return this.#forward(route, name, command, receiver)
+    const { clock } = this.#deps
+    const { deadlineAt, options } = route
+    const budgetMs = deadlineAt - clock.monotonic()
+    this.#proposer.proposeOptimistically(name, command, budgetMs, options.trace ?? null, own, (reply) => {
+      const isRefused = reply.verdict === 'no-quorum' || reply.verdict === 'locked'
+      const isOver = !isRefused || reply.mayApply || clock.monotonic() >= deadlineAt - DEADLINES_APART_MS
+      if (isOver) receiver.resolve(reply)
+      else this.#forward(route, name, command, receiver)
+    })
+  }
+
+  /**
+   * Returns this node's copy if it may propose the command itself and save the hop to the first primary, because no
+   * other proposer has written the key recently. A key with a result window is always forwarded: the window ages only
+   * while one proposer keeps writing it.
+   */
+  #uncontended({ ring, self, settings }: Route, name: KeyName): OwnCopy | null {
+    const { acceptor, replicas, run, clock, collisions } = this.#deps
+    if (settings.eviction || !ring.quorumsOf(name.partition).readers.includes(self) || !replicas.full.isEmpty)
+      return null
+    const own = ownCopyOf(acceptor.held(name))
+    if (own.register === null) return own
+    if (own.register.results !== null || own.register.lock !== null) return null
+    let latest = NO_BALLOT
+    for (const writer of own.register.writers) if (writer.run !== run()) latest = Math.max(latest, writer.ballot)
+    const quietMs = clock.now() - msFromHybrid(latest)
+    if (quietMs > CONTENDED_AFTER_COLLISION_MS) return own
+    return quietMs > CONTENDED_MS && !collisions.renew(idOf(name)) ? own : null
+  }
+
+  #forward(
+    { deadlineAt, settings, options }: Route,
+    name: KeyName,
+    command: Command,
+    receiver: Receiver<CommandReply>,
+  ): void {
+    const { trace = null, asksAll = false } = options
+    const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs, replicas, pauses } = this.#deps
+    const isRead = isReadOnly(command)
+    const startedAt = clock.monotonic()
+    let view = clusterView()
+    let round!: PaxosRound
+    let failedAt: number | undefined
+    let wasSent = false
+    const current = (mayApply: boolean): Command => {
+      if (command.token === null) return command
+      const since = heldSince(pauses, options)
+      const waitedMs = clock.monotonic() - (since ?? startedAt)
+      // The proposer computes the transit time from two wall clocks, so add the clock bound.
+      if (mayApply) return asRetry(command, waitedMs + clockBoundMs)
+      return wasSent || since !== null ? asRetry(command, waitedMs) : aged(command, waitedMs)
+    }
+    const locking = command.locking && this.#withoutWaitForSlot(command.locking)
+    const forwarded = this.#forwarderOf(locking).run<CommandReply>({
+      self: view.self,
+      deadlineAt,
+      effect: isRead ? 'none' : effectOf(command),
+      startPass: () => {
+        view = clusterView()
+        round = new PaxosRound(this.#deps, view, name, deadlineAt, trace)
+        // In a cache, only the proposer's queue keeps a key's commands apart, so a slow proposer keeps its keys.
+        return this.#inOrder(settings.eviction ? round.acceptors : slowLast(round.acceptors, replicas.declaredSlow))
+      },
+      withoutPrimary: () =>
+        isRead && !settings.eviction && round.isQuorumInReach ? this.#read(round, command, asksAll) : null,
+      canAsk,
+      ask: (member, budgetMs, mayHaveApplied) => {
+        const { bucket, key, partition, membersDigest, settingsVersion } = round.address
+        const { steps: all, token, ageMs } = current(mayHaveApplied)
+        // A proposer below `PROGRAM_LEVEL` cannot decode `needsString`. It treats a hash as a string.
+        const steps = levelOf(member) >= PROGRAM_LEVEL ? all : all.map((step) => ({ ...step, needsString: undefined }))
+        const request: CommandRequest = {
+          type: 'command',
+          bucket,
+          key,
+          partition,
+          membersDigest,
+          settingsVersion,
+          steps,
+          token,
+          ageMs,
+          locking,
+        }
+        wasSent = true
+        return member === view.self
+          ? this.#serve(request, budgetMs, trace, null)
+          : this.#send(member, request, budgetMs, trace)
+      },
+      verdictOf: (answer) => (answer.verdict !== 'no-quorum' ? 'final' : answer.mayApply ? 'unknown' : 'not-applied'),
+      retriesUntil: () =>
+        view.settingsOf(name.bucket).version === round.address.settingsVersion
+          ? (failedAt ??= clock.monotonic()) + reachGraceMs
+          : -Infinity,
+    })
+    forwarded.then(
+      ({ reply, losses, mayApply }) => {
+        if (reply === null) receiver.resolve(failureOf(round, losses, mayApply))
+        else receiver.resolve(mayApply || reply.verdict === 'no-quorum' ? { ...reply, mayApply } : reply)
+      },
+      (error: unknown) => receiver.reject(error),
+    )
+  }
+
+  /** A holder that finds no slot in which to wait for a lock only tries to take it. */
+  #withoutWaitForSlot(locking: Locking): Locking {
+    const lacksSlot = this.#forwarderOf(locking) === this.#locking && !this.#locking.hasFreeSlot
+    return lacksSlot ? { ...locking, action: 'try-lock' } : locking
+  }
+
+  #forwarderOf(locking: Locking | undefined): Forwarder {
+    if (locking === undefined) return this.#forwarder
+    if (locking.action === 'lock') return locking.key === locking.lock.anchor ? this.#forwarder : this.#locking
+    return locking.action === 'try-lock' ? this.#tryLocking : this.#unlocking
+  }
+
+  /** Reads the chosen register from the acceptors, without waiting for a lock. Null if no quorum agrees on one. */
+  async observe(name: KeyName, deadlineAt: number, trace: string | null): Promise<Observation | null> {
+    const { clusterView, levelOf } = this.#deps
+    const round = new PaxosRound(this.#deps, clusterView(), name, deadlineAt, trace)
+    const chosen = await round.read(false, (member) => levelOf(member) >= CONTENTION_LEVEL)
+    if (chosen === null) return null
+    const register = chosen.register && decodeRegister(chosen.register)
+    return {
+      register,
+      membersDigest: round.address.membersDigest,
+      primaries: round.primaries,
+      sweepStamps: round.sweepStamps(),
+      tally: round.tally,
+    }
+  }
+
+  salvage({ name, deadlineAt, options }: KeyPlan): ReturnType<PaxosRound['salvage']> {
+    return new PaxosRound(this.#deps, this.#deps.clusterView(), name, deadlineAt, options.trace ?? null).salvage()
+  }
+
+  #inOrder(primaries: readonly string[]): readonly string[] {
+    const avoided = this.#avoided
+    if (avoided.size === 0) return primaries
+    for (const [member, until] of avoided) if (until <= this.#deps.clock.monotonic()) avoided.delete(member)
+    return primaries.toSorted((a, b) => Number(avoided.has(a)) - Number(avoided.has(b)))
+  }
+
+  /** Whether a draining node should wait, because it is proposing or peers have just been forwarding commands to it. */
+  get isNeededByPeers(): boolean {
+    const { acceptor, clock } = this.#deps
+    return acceptor.proposing.size > 0 || clock.monotonic() < this.#servedPeerAt + LINGER_MS
+  }
+
+  /** Proposes a command on this node. */
+  #serve(
+    request: CommandRequest,
+    budgetMs: number,
+    trace: string | null,
+    transitMs: number | null,
+  ): Promise<CommandReply> | Refused {
+    const { acceptor, clusterView } = this.#deps
+    const reason = acceptor.whyNot(request, !clusterView().settingsOf(request.bucket).settings.eviction)
+    return reason === null
+      ? this.#proposer.propose(request, request, budgetMs, trace, transitMs)
+      : { type: 'refused', reason }
+  }
+
+  /**
+   * `sentAtMs` is the peer's wall time. The time since then reveals a network delay or a pause of this process, give or
+   * take the clock skew.
+   */
+  serveForPeer(request: CommandRequest, budgetMs: number, sentAtMs: number): Promise<CommandReply> | Refused {
+    const { clock, nowMs } = this.#deps
+    this.#servedPeerAt = clock.monotonic()
+    return this.#serve(request, primaryBudgetMs(budgetMs), null, Math.max(0, nowMs() - sentAtMs))
+  }
+
+  /** Null if the acceptors disagree or the value has expired. Either needs a round. */
+  async #read(round: PaxosRound, command: Command, asksAll: boolean): Promise<CommandReply | null> {
+    const chosen = await round.read(asksAll)
+    if (chosen === null) return null
+    const reader = { run: 0, ballot: NO_BALLOT, nowMs: this.#deps.nowMs(), monotonicMs: 0 }
+    const { isChange, results } = propose(chosen.register && decodeRegister(chosen.register), [command], reader)
+    const [result] = results
+    if (isChange || typeof result !== 'object') return null
+    return { type: 'command', verdict: 'done', mayApply: false, results: result, ...round.tally }
+  }
+
+  #send(member: string, request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply | Loss> {
+    const { clock, replicas, clusterView } = this.#deps
+    const { steps, partition, key, locking } = request
+    let bytes = key.length
+    let isSmall = locking === undefined
+    for (const { op, content } of steps) {
+      bytes += STEP_BYTES + (content ? contentBytesOf(content) : 0)
+      isSmall &&= op !== 'get' && op !== 'program' && !content?.meta.length
+    }
+    // Commands are batched only if they wait for the same acceptors and their results are small.
+    const group = isSmall ? groupOf(clusterView().ring.primaries(partition)) : null
+    return new Promise((resolve) => {
+      const sentAt = clock.monotonic()
+      const deadlineAt = sentAt + budgetMs
+      let mayBeBatched = group !== null
+      const done = (answer: CommandReply | Loss): void => {
+        // Only a command that travels alone waits for a lock.
+        if (
+          answer.type === 'command' &&
+          answer.verdict === 'locked' &&
+          mayBeBatched &&
+          clock.monotonic() < deadlineAt
+        ) {
+          mayBeBatched = false
+          const question = { request: asRetry(request, clock.monotonic() - sentAt), trace }
+          return replicas.queueAtomic(member, null, bytes, { question, deadlineAt, done })
+        }
+        if (answer.type === 'refused' && answer.reason === 'not-serving')
+          this.#avoided.set(member, clock.monotonic() + AVOID_MS)
+        const isMalformed =
+          answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== steps.length
+        resolve(isMalformed ? FAILED : answer)
+      }
+      replicas.queueAtomic(member, group, bytes, { question: { request, trace }, deadlineAt, done })
+    })
+  }
+}
+
+function effectOf({ token, locking }: Command): Forwardable<CommandReply>['effect'] {
+  return (locking === undefined ? token === null : takesLock(locking)) ? 'not-idempotent' : 'idempotent'
+}
+
+/** Partitions with the same primaries share their list, so few of these are computed. */
+const groups = new WeakMap<readonly string[], string>()
+
+function groupOf(primaries: readonly string[]): string {
+  let group = groups.get(primaries)
+  if (group === undefined) groups.set(primaries, (group = `commands ${primaries.toSorted().join()}`))
+  return group
+}
+
+/** The reply for a command that no proposer answered. It reports why the first one that was asked did not. */
+function failureOf(round: PaxosRound, losses: ReadonlyMap<string, Loss>, mayApply: boolean): CommandReply {
+  const { answers, granted, durable } = round.tally
+  const [first] = losses
+  const noted = answers.map((entry) => (entry.node === first?.[0] ? { ...entry, answer: labelOf(first[1]) } : entry))
+  return { type: 'command', verdict: 'no-quorum', mayApply, results: [], answers: noted, granted, durable }
+}

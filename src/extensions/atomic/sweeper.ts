@@ -1,0 +1,123 @@
+// Removes the registers of deleted and expired keys. Tombstone GC offers them, and the key's first reachable primary takes
+// three steps:
+//
+// 1. It rewrites the register without a value, and waits until its result window is empty. A majority suffices for this,
+//    so the value's memory is freed even while a replica is down.
+// 2. Every acceptor promises a ballot above the register's revision, and reports a vote for that same register. No older
+//    proposal can be accepted or chosen as a base after that.
+// 3. It proposes a tombstone under that ballot, which tombstone GC purges like any other.
+//
+// A step that fails is repeated when the key is offered again. No timer removes anything.
+//
+// Tombstone GC also offers every locked key. The sweeper never removes one, but resolves a lock that is abandoned.
+
+import { type Lock, locksIn } from '../../core/atomic/lock.ts'
+import { newestOf } from '../../core/atomic/paxos.ts'
+import type { Command } from '../../core/atomic/proposal.ts'
+import { decodeRegister, isLocked } from '../../core/atomic/register.ts'
+import { OpenWindow } from '../../core/atomic/result-window.ts'
+import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import type { Locks } from './locks.ts'
+import type { Proposer, ProposerDeps } from './proposer.ts'
+import { PaxosRound } from './round.ts'
+
+export interface SweeperDeps extends ProposerDeps {
+  readonly isServing: () => boolean
+  readonly locks: Locks
+}
+
+const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
+const BUDGET_MS = 2000
+const WORKERS_MAX = 16
+/** Further keys wait for the next pass of tombstone GC. */
+const OFFERED_MAX = 65_536
+const LOCKS_PER_RECOUNT = 1024
+
+export class Sweeper {
+  readonly #deps: SweeperDeps
+  readonly #proposer: Proposer
+  readonly #offered = new Map<string, KeyName>()
+  /** The keys that were locked when they were offered. */
+  readonly #locked = new Map<string, KeyName>()
+  #workers = 0
+
+  constructor(deps: SweeperDeps, proposer: Proposer) {
+    this.#deps = deps
+    this.#proposer = proposer
+  }
+
+  /** The number of keys whose record on this node has a lock or a decision, among those that tombstone GC has come across. */
+  countLocks(): number {
+    for (const [id, name] of this.#locked) if (this.#locksOf(name).length === 0) this.#locked.delete(id)
+    return this.#locked.size
+  }
+
+  /** Includes the key in that count if it is locked, and returns whether it is. */
+  note(name: KeyName): boolean {
+    const isHeld = this.#locksOf(name).length > 0
+    if (isHeld && this.#locked.set(idOf(name), name).size % LOCKS_PER_RECOUNT === 0) this.countLocks()
+    return isHeld
+  }
+
+  #locksOf(name: KeyName): readonly Lock[] {
+    const { register } = this.#deps.acceptor.held(name)
+    return register && isLocked(register) ? locksIn(decodeRegister(register)) : []
+  }
+
+  offer(name: KeyName): void {
+    const { clusterView, background, canAsk } = this.#deps
+    const isHeld = this.note(name)
+    const { ring, self } = clusterView()
+    const primaries = ring.primaries(name.partition)
+    if (primaries.find(canAsk) !== self || this.#offered.size >= OFFERED_MAX) return
+    // Registers that only wait for a replica must not crowd out those that still hold a value.
+    if (!isHeld && !primaries.every(canAsk) && !this.#needsRewrite(name)) return
+    this.#offered.set(idOf(name), name)
+    if (this.#workers < WORKERS_MAX) background(this.#work())
+  }
+
+  async #work(): Promise<void> {
+    this.#workers++
+    try {
+      // Yield first, because the caller is in the middle of a memtable scan.
+      await Promise.resolve()
+      for (const [id, name] of this.#offered) {
+        this.#offered.delete(id)
+        if (this.#deps.isServing()) await this.#sweep(name)
+      }
+    } finally {
+      this.#workers--
+    }
+  }
+
+  async #sweep(name: KeyName): Promise<void> {
+    const { acceptor, ballots, clock, clusterView, canAsk, locks } = this.#deps
+    const held = this.#locksOf(name)
+    if (held.length > 0) return void (await Promise.all(held.map((lock) => locks.resolveIfAbandoned(name, lock))))
+    if (this.#needsRewrite(name)) await this.#proposer.propose(name, REWRITE, BUDGET_MS, null)
+    const own = acceptor.held(name)
+    const register = own.register && decodeRegister(own.register)
+    if (register === null || register.value !== null || register.results !== null || locksIn(register).length > 0)
+      return
+    const round = new PaxosRound(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
+    if (round.primaries.others !== null || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk))
+      return
+    const ballot = ballots.next(Math.max(own.ballot, register.revision), clock.now())
+    const promised = await round.prepare('sweep', ballot, own)
+    if (promised === null) return
+    const isEverywhere = promised.every((held) => held.isVote && held.ballot === own.ballot)
+    const next = isEverywhere ? null : newestOf(promised).register
+    await new Promise((done) => round.accept({ ballot, after: null, addsData: false, register: next }, done))
+  }
+
+  /** Whether a round would remove the value or the results, or start the clock by which the results age. */
+  #needsRewrite(name: KeyName): boolean {
+    const { acceptor, clock, nowMs, run } = this.#deps
+    const { register } = acceptor.held(name)
+    if (register === null) return false
+    const { value, results, writers } = decodeRegister(register)
+    if (value !== null) return (value.expiresAtMs ?? Infinity) <= nowMs()
+    if (results === null) return false
+    return writers.at(-1)?.run !== run() || new OpenWindow(results, true, clock.monotonic()).close() === null
+  }
+}

@@ -1,0 +1,106 @@
+// What a transaction computes once it has its keys: the client's operations, in order, or a front end's program.
+
+import { idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import type {
+  KeyOperation,
+  OperationOutcome,
+  TransactOptions,
+  TransactOutcome,
+} from '../../dynamo/coordinator/operations.ts'
+import {
+  applyStep,
+  type Cell,
+  EMPTY,
+  GET,
+  isReading,
+  STATUSES,
+  type Status,
+  type Step,
+  type StepResult,
+} from '../../core/atomic/steps.ts'
+import type { IdempotencyToken } from '../../core/causality/version.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import type { Random } from '../../support/ports/random.ts'
+import { type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
+import { READ_BYTES_MAX, READS_TOO_LARGE, type TransactionBody } from './transaction.ts'
+
+export interface Body extends TransactionBody {
+  /** The outcome of the last computation or, for a replay, what the verdict tells of an earlier one. */
+  outcomeOf(verdict: number, isReplayed: boolean, diagnostics: Diagnostics): TransactOutcome
+}
+
+/** Any other verdict is the position of the operation that failed, times `VERDICTS`, plus that of its status. */
+const COMMITTED = 0
+const VERDICTS = 16
+const UNKNOWN_STATE = applyStep({ revision: 0, value: null }, GET, 0).result
+
+export function bodyOf(options: TransactOptions, settings: BucketSettings, random: Random): Body {
+  const { keys, ops, program, valueBytesMax, commitMs = 0 } = options
+  const steps = ops.map((operation) => stepOf(operation.op, operation, settings, random))
+  const mayWrite = program !== undefined || !ops.every(isReading)
+  // A retry of a transaction that only reads must get values, so it just runs again.
+  const token = mayWrite ? tokenOf(options) : null
+  let results: StepResult[] = []
+  return {
+    keys,
+    reads: new Set(program ? keys : ops.filter(({ op }) => op === 'get' || op === 'increment').map(({ key }) => key)),
+    checks: new Set(ops.filter(({ op }) => op === 'check').map(({ key }) => key)),
+    mayWrite,
+    mayAddData: program !== undefined || ops.some(({ op }) => op === 'put' || op === 'increment'),
+    valueBytesMax,
+    commitMs,
+    token,
+    ageMs: token === null ? 0 : (options.retryAgeMs ?? 0),
+    failsOn(cells) {
+      // Only leading checks are tried, and only conditions that an expiry cannot make true.
+      for (const [at, { op, key }] of ops.entries()) {
+        const [cell, step] = [cells.get(key), steps[at] as Step]
+        if (op !== 'check' || cell === undefined) return false
+        if (step.condition !== 'absent' && applyStep(cell, step, 0).result.status === 'unmet') return true
+      }
+      return false
+    },
+    async compute(before, nowMs) {
+      if (program) return { cells: await program(before, nowMs), verdict: COMMITTED }
+      const cells = new Map(before)
+      let readBytes = 0
+      results = []
+      for (const [at, step] of steps.entries()) {
+        const operation = ops[at] as KeyOperation
+        const { cell, result } = applyStep(cells.get(operation.key) as Cell, step, nowMs)
+        results.push(result)
+        if (hasFailed(operation, result))
+          return { cells: before, verdict: at * VERDICTS + STATUSES.indexOf(result.status) }
+        readBytes += result.content?.bytes.length ?? 0
+        cells.set(operation.key, cell)
+      }
+      return readBytes > READ_BYTES_MAX ? READS_TOO_LARGE : { cells, verdict: COMMITTED }
+    },
+    outcomeOf(verdict, isReplayed, diagnostics) {
+      const outcomeAt = (result: StepResult, at: number): OperationOutcome => {
+        const operation = ops[at] as KeyOperation
+        return outcomeOf(operation.op, operation, result, { receipt: diagnostics.receipt })
+      }
+      if (verdict === COMMITTED)
+        return { type: 'committed', results: isReplayed ? null : results.map(outcomeAt), ...diagnostics }
+      const [index, status] = [Math.floor(verdict / VERDICTS), STATUSES[verdict % VERDICTS] as Status]
+      const failure = outcomeAt(isReplayed ? { ...UNKNOWN_STATE, status } : (results[index] as StepResult), index)
+      return { type: 'aborted', index, failure, isReplayed, ...diagnostics }
+    },
+  }
+}
+
+function hasFailed(operation: KeyOperation, { status }: StepResult): boolean {
+  return status !== 'done' && !(status === 'absent' && isReading(operation))
+}
+
+/** The fingerprint covers every operation with its key, operand and condition. As for one write, it leaves out TTLs. */
+function tokenOf({ bucket, key: anchor, idempotencyKey, ops }: TransactOptions): IdempotencyToken | null {
+  if (idempotencyKey === undefined) return null
+  const parts = ops.map(({ op, key, by, precondition, content }) => {
+    const operand = content ? idempotencyTokenOf('', '', '', content).fingerprint : String(by)
+    return [op, key, operand, precondition]
+  })
+  const bytes = Buffer.from(JSON.stringify(parts))
+  return idempotencyTokenOf(bucket, anchor, idempotencyKey, { ...EMPTY, contentType: 'transaction', bytes })
+}

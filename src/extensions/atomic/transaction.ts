@@ -1,0 +1,379 @@
+// Runs one transaction on its coordinator: locks the anchor, locks the other keys, computes the writes, decides at the
+// anchor, and releases the keys in the background (`core/atomic/lock.ts`). It starts over, as a new attempt, whenever an
+// attempt certainly did not commit. A transaction that changes nothing usually needs no locks (`optimistic-read.ts`).
+//
+// A key that lacks a quorum, is stuck behind a lock or has too long a queue must not make the transaction's other keys
+// unusable too. So the attempt gives those up, and the transaction waits for that key while it holds nothing.
+//
+// Invariants: an attempt waits for a lock only while it holds nothing but smaller keys, so attempts cannot deadlock.
+// Nothing is released after a decision with an unknown outcome.
+
+import type { TransactionTooLarge } from '../../dynamo/coordinator/operations.ts'
+import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
+import { isSmallerCollection } from '../../core/atomic/collections.ts'
+import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from '../../core/atomic/lock.ts'
+import { aged, asRetry, type Command } from '../../core/atomic/proposal.ts'
+import { afterExpiry, type Cell, type Cells, EMPTY, GET, STAT, type StepResult } from '../../core/atomic/steps.ts'
+import type { Eventually } from '../../core/receiver.ts'
+import { sleep } from '../../support/ports/clock.ts'
+import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import { NO_TALLY, type ProposalBatchDeps } from './batch.ts'
+import { KeyGroups } from './key-groups.ts'
+import type { Locks } from './locks.ts'
+import { readOptimistically } from './optimistic-read.ts'
+
+export interface TransactionDeps extends Pick<ProposalBatchDeps, 'clock' | 'random' | 'nowMs' | 'background'> {
+  readonly locks: Locks
+}
+
+export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'> {
+  /** Sorted, and without duplicates. */
+  readonly keys: readonly string[]
+  /** The keys whose contents `compute` uses. The others get an empty one. */
+  readonly reads: ReadonlySet<string>
+  /** The keys that are checked. Their values count as read, because a lock rewrites them. */
+  readonly checks: ReadonlySet<string>
+  readonly mayWrite: boolean
+  /** Whether `compute` may store a new value. */
+  readonly mayAddData: boolean
+  /** The limit on each value, and on all new values together. */
+  readonly valueBytesMax: number
+  /** See `TransactOptions`. */
+  readonly commitMs: number
+  /** Whether `compute` fails whatever the keys that are missing from `cells` hold. It then needs none of them. */
+  failsOn(cells: Cells): boolean
+  /** Runs once for each attempt. `cells` are the keys' next states, and `verdict` is what a retry will get. */
+  compute(
+    cells: Cells,
+    nowMs: number,
+  ): Eventually<{ readonly cells: Cells; readonly verdict: number } | TransactionTooLarge>
+}
+
+/** `decided`: the last computation has taken effect. `replayed`: one under the same token had. */
+export type TransactionEnd =
+  | { readonly type: 'decided' | 'replayed'; readonly verdict: number; readonly reply: CommandReply }
+  | { readonly type: 'failed'; readonly reply: CommandReply }
+  | TransactionTooLarge
+
+export const READ_BYTES_MAX: number = 16 * 2 ** 20
+export const READS_TOO_LARGE: TransactionTooLarge = {
+  type: 'transaction-too-large',
+  detail: `a transaction reads at most ${READ_BYTES_MAX} bytes`,
+}
+/** The anchor's value and the writes in its lock must fit into one peer message. */
+const ANCHOR_BYTES_MAX = 20 * 2 ** 20
+/**
+ * After a conflict, a transaction with more keys than this waits only for those that it found locked, since locking all
+ * in turn would take too long. It does that for a few attempts, so that it cannot starve.
+ */
+const KEYS_IN_TURN_MAX = 16
+const SELECTIVE_ATTEMPTS_MAX = 3
+/** How often a transaction starts over after a command whose outcome is unknown. */
+const LOSSES_MAX = 3
+/** After a queue has refused it, a transaction pauses for about this share of its timeout, up to the limit. */
+const PAUSE_SHARE = 1 / 4
+const PAUSE_MS_MAX = 1000
+/** Ends an attempt that needs a key whose quorum is out of reach. */
+const GIVEN_UP: CommandReply = { type: 'command', verdict: 'locked', mayApply: false, results: [], ...NO_TALLY }
+
+/** The state of one attempt. */
+interface Attempt {
+  readonly lock: Lock
+  readonly cells: Map<string, Cell>
+  /** The keys that have or may get the lock. */
+  readonly held: string[]
+  /** The lengths of the values that it has locked. */
+  readonly sizes: Map<string, number>
+  readBytes: number
+  /** The key that must be waited for before the next attempt. */
+  obstacle: Obstacle | null
+  releasing: Promise<void> | null
+}
+
+interface Obstacle {
+  readonly key: string
+  readonly cause: 'refused' | 'out-of-reach'
+}
+
+/** A decision that was sent and may take effect. */
+interface Doubt {
+  readonly attempt: Attempt
+  readonly decided: Lock
+}
+
+export class Transaction {
+  readonly #deps: TransactionDeps
+  readonly #plan: KeyPlan
+  /** The plan with the deadline for waiting, by which a key's queue judges whether a turn would be wasted. */
+  readonly #waitingPlan: KeyPlan
+  readonly #body: TransactionBody
+  readonly #startedAt: number
+  readonly #groups: KeyGroups
+  /** The keys that an earlier attempt found locked. */
+  readonly #contended = new Set<string>()
+  /** The keys that have answered although this node reaches too few of their replicas. */
+  readonly #reachedIndirectly = new Set<string>()
+  #attempts = 0
+  #losses = 0
+  /** The refusal of a key whose replicas are full. Later attempts take their locks anyway, but must not add data. */
+  #full: CommandReply | null = null
+  #doubt: Doubt | null = null
+
+  /** `plan` is the anchor's. */
+  constructor(deps: TransactionDeps, plan: KeyPlan, body: TransactionBody) {
+    this.#deps = deps
+    this.#plan = plan
+    this.#waitingPlan = body.commitMs > 0 ? { ...plan, deadlineAt: plan.deadlineAt - body.commitMs } : plan
+    this.#body = body
+    this.#startedAt = deps.clock.monotonic()
+    this.#groups = new KeyGroups(body.valueBytesMax, (key) => deps.locks.ownBytesOf(plan, plan.name.bucket, key))
+  }
+
+  async run(): Promise<TransactionEnd> {
+    const { locks, background } = this.#deps
+    const unlocked = this.#triesWithoutLocks() ? await this.#runWithoutLocks() : null
+    if (unlocked !== null) return unlocked
+    for (;;) {
+      const attempt = this.#newAttempt()
+      const id = attempt.lock.attempt
+      locks.running.add(id)
+      const end = await this.#attempt(attempt).finally(() =>
+        background(Promise.resolve(attempt.releasing).then(() => void locks.running.delete(id))),
+      )
+      if (end.type !== 'failed') return end
+      const failure = this.#startsOver(end.reply) ? await this.#waitFor(attempt.obstacle, end.reply) : end.reply
+      if (failure !== null) return { type: 'failed', reply: { ...failure, mayApply: this.#doubt !== null } }
+    }
+  }
+
+  /**
+   * A lock gives a missing key a record, which the sweeper cannot remove while a replica is down. So during that time a
+   * transaction that may write first sees whether it only finds missing keys and leaves them so.
+   */
+  #triesWithoutLocks(): boolean {
+    const { keys, token, mayWrite } = this.#body
+    return token === null && (!mayWrite || keys.some((key) => this.#reachOf(key) !== 'all'))
+  }
+
+  /** Returns null if the transaction needs its locks after all. */
+  async #runWithoutLocks(): Promise<TransactionEnd | null> {
+    const { keys, mayWrite } = this.#body
+    for (const key of keys.filter((one) => this.#isOutOfReach(one))) {
+      // A leading check may fail without that key, which only an attempt finds out.
+      if (this.#body.checks.size > 0) return null
+      const failure = await this.#waitFor({ key, cause: 'out-of-reach' }, GIVEN_UP)
+      if (failure !== null) return { type: 'failed', reply: { ...failure, mayApply: false } }
+    }
+    const wanted = { keys, groups: this.#groups, bytesMax: READ_BYTES_MAX, onlyMissing: mayWrite }
+    const read = await readOptimistically(this.#deps, this.#plan, wanted)
+    if (read === 'too-large') return READS_TOO_LARGE
+    if (read === null) return null
+    const computed = await this.#body.compute(read.cells, read.nowMs)
+    if ('type' in computed) return computed
+    const isChange = [...computed.cells].some(([key, { revision }]) => revision !== read.cells.get(key)?.revision)
+    if (isChange) return null
+    const reply: CommandReply = { type: 'command', verdict: 'done', mayApply: false, results: [], ...read.tally }
+    return { type: 'decided', verdict: computed.verdict, reply }
+  }
+
+  /** Returns null when the next attempt may start, and otherwise the reply with which the transaction fails. */
+  async #waitFor(obstacle: Obstacle | null, refusal: CommandReply): Promise<CommandReply | null> {
+    if (obstacle === null) return null
+    const { clock, random, locks } = this.#deps
+    const { name, options } = this.#plan
+    const { key, cause } = obstacle
+    const usualPauseMs = cause === 'refused' ? Math.min(options.timeoutMs * PAUSE_SHARE, PAUSE_MS_MAX) : 0
+    const pauseMs = usualPauseMs * (0.5 + random.next())
+    if (pauseMs >= this.#usableMs()) return refusal
+    const pause = sleep(clock, pauseMs)
+    // An attempt holds nothing while it waits for its anchor.
+    if (key === name.key && cause === 'refused') return pause.then(() => null)
+    const reply = await locks.untilReadable(this.#waitingPlan, name.bucket, key)
+    if (reply.verdict !== 'done') return reply
+    if (cause === 'out-of-reach') this.#reachedIndirectly.add(key)
+    await pause
+    return null
+  }
+
+  /** The time in which another attempt may start. */
+  #usableMs(): number {
+    const { deadlineAt, options } = this.#waitingPlan
+    return deadlineAt - options.timeoutMs / 20 - this.#deps.clock.monotonic()
+  }
+
+  #startsOver(reply: CommandReply): boolean {
+    if (this.#usableMs() <= 0) return false
+    // Only a token lets the next attempt find out whether the last one committed.
+    if (this.#doubt !== null && this.#body.token === null) return false
+    if (reply.verdict === 'storage-full' && this.#full === null) {
+      this.#full = reply
+      return true
+    }
+    return (
+      reply.verdict === 'locked' || (reply.verdict === 'no-quorum' && reply.mayApply && ++this.#losses <= LOSSES_MAX)
+    )
+  }
+
+  #newAttempt(): Attempt {
+    const { clock, random } = this.#deps
+    const { self, name, deadlineAt } = this.#plan
+    const lock = {
+      attempt: Buffer.from(random.bytes(LOCK_ID_BYTES)).toString('hex'),
+      anchor: name.key,
+      owner: self,
+      lockedAtMs: 0,
+      patienceMs: Math.max(0, Math.ceil(deadlineAt - clock.monotonic())),
+      writes: NO_WRITES,
+    }
+    return { lock, cells: new Map(), held: [], sizes: new Map(), readBytes: 0, obstacle: null, releasing: null }
+  }
+
+  async #attempt(attempt: Attempt): Promise<TransactionEnd> {
+    const { locks } = this.#deps
+    const { name } = this.#plan
+    const { lock } = attempt
+    const abandon = (): void => void (attempt.releasing = locks.release(name.bucket, lock, attempt.held, attempt.sizes))
+    let prepared
+    try {
+      prepared = (await this.#lockAll(attempt)) ?? (await this.#compute(attempt))
+    } catch (error) {
+      abandon()
+      throw error
+    }
+    if ('type' in prepared) {
+      abandon()
+      return prepared
+    }
+    const { writes, verdict, needsSpace } = prepared
+    const { token } = this.#body
+    const decided = { ...lock, writes }
+    const locking = { action: 'decide', key: lock.anchor, lock: decided, needsSpace, verdict } as const
+    const reply = await locks.send(this.#plan, name.bucket, { steps: [STAT], token, ageMs: 0, locking })
+    if (reply.verdict === 'done' && reply.results[0]?.status !== 'unmet') {
+      attempt.releasing = this.#complete(attempt, decided)
+      return { type: 'decided', verdict, reply }
+    }
+    // After a lost reply, a missing lock may also mean that the attempt has committed and been completed.
+    const isInDoubt = reply.mayApply && (writes.size > 0 || token !== null)
+    if (isInDoubt) this.#doubt = { attempt, decided }
+    else abandon()
+    return { type: 'failed', reply: reply.verdict === 'done' ? { ...reply, verdict: 'locked', results: [] } : reply }
+  }
+
+  /** Releases the keys of an attempt that has committed. Its anchor is still locked only if other keys are written. */
+  #complete({ held, sizes }: Attempt, decided: Lock): Promise<void> {
+    const { writes, anchor } = decided
+    const hasRecord = writes.size > Number(writes.has(anchor))
+    return this.#deps.locks.release(this.#plan.name.bucket, decided, held.slice(hasRecord ? 0 : 1), sizes)
+  }
+
+  /** Returns null once the attempt has every key that it needs. */
+  async #lockAll(attempt: Attempt): Promise<TransactionEnd | null> {
+    const { keys } = this.#body
+    const isRetry = this.#attempts++ > 0
+    const locksInTurn =
+      keys.length <= 2 || (isRetry && (keys.length <= KEYS_IN_TURN_MAX || this.#attempts > SELECTIVE_ATTEMPTS_MAX))
+    const awaited = keys.filter((key, at) => at === 0 || locksInTurn || this.#contended.has(key))
+    for (const key of awaited) {
+      const end = this.#giveUpIfOutOfReach(attempt, [key]) ?? (await this.#lock(attempt, key, 'lock'))
+      // A transaction that is bound to fail would only make others wait for the keys that it has.
+      if (end !== null || this.#body.failsOn(attempt.cells)) return end
+    }
+    const rest = keys.filter((key) => !attempt.cells.has(key))
+    for (const group of this.#groups.of(rest)) {
+      const givenUp = this.#giveUpIfOutOfReach(attempt, group)
+      if (givenUp !== null) return givenUp
+      const ends = await Promise.all(group.map((key) => this.#lock(attempt, key, 'try-lock')))
+      const end = ends.find((one) => one !== null)
+      if (end !== undefined) return end
+    }
+    return null
+  }
+
+  /** A command on such a key would fail only after a grace period. The anchor's may, since nothing is held meanwhile. */
+  #giveUpIfOutOfReach(attempt: Attempt, keys: readonly string[]): TransactionEnd | null {
+    const key = keys.find((one) => one !== attempt.lock.anchor && this.#isOutOfReach(one))
+    if (key === undefined) return null
+    attempt.obstacle = { key, cause: 'out-of-reach' }
+    return { type: 'failed', reply: GIVEN_UP }
+  }
+
+  #isOutOfReach(key: string): boolean {
+    return this.#reachOf(key) === 'too-few' && !this.#reachedIndirectly.has(key)
+  }
+
+  #reachOf(key: string): ReturnType<Locks['reachOf']> {
+    return this.#deps.locks.reachOf(this.#plan, this.#plan.name.bucket, key)
+  }
+
+  async #lock(attempt: Attempt, key: string, action: 'lock' | 'try-lock'): Promise<TransactionEnd | null> {
+    const { clock, locks } = this.#deps
+    const { token, ageMs, reads, checks, mayAddData } = this.#body
+    const { lock } = attempt
+    const isAnchor = key === lock.anchor
+    const locking = { action, key, lock, needsSpace: mayAddData && this.#full === null, verdict: 0 }
+    const command = { steps: [isAnchor || reads.has(key) ? GET : STAT], token: isAnchor ? token : null, ageMs, locking }
+    const waitedMs = clock.monotonic() - this.#startedAt
+    const sent = (this.#attempts > 1 ? asRetry : aged)(command, waitedMs)
+    const reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)
+    if (reply.verdict === 'locked') this.#contended.add(key)
+    if (reply.verdict === 'locked' && action === 'lock') attempt.obstacle = { key, cause: 'refused' }
+    if (reply.verdict !== 'done') {
+      if (reply.mayApply) attempt.held.push(key)
+      return { type: 'failed', reply }
+    }
+    const { status, sum, existed, revision, content, version, writtenAtMs, expiresAtMs } = reply
+      .results[0] as StepResult
+    if (status === 'decided') return { type: this.#settleDoubt(revision), verdict: Number(sum), reply }
+    this.#doubt = null
+    attempt.held.push(key)
+    // The copy of `EMPTY` tells the key's own content from an empty one that is written.
+    const value = existed ? { content: content ?? { ...EMPTY }, version, writtenAtMs, expiresAtMs } : null
+    attempt.cells.set(key, { revision, value })
+    const bytes = content?.bytes.length ?? Number(sum ?? 0)
+    attempt.sizes.set(key, bytes)
+    this.#groups.noteSize(bytes)
+    if (reads.has(key) || checks.has(key)) attempt.readBytes += bytes
+    return attempt.readBytes > READ_BYTES_MAX ? READS_TOO_LARGE : null
+  }
+
+  /** The anchor remembers the token. If this request's own decision stored it, the last computation has the results. */
+  #settleDoubt(revision: number): 'decided' | 'replayed' {
+    const doubt = this.#doubt
+    if (doubt === null || !hasTagOf(doubt.decided, revision)) return 'replayed'
+    this.#deps.background(this.#complete(doubt.attempt, doubt.decided))
+    return 'decided'
+  }
+
+  /** An expiry that is found here becomes a write, so that no later read finds the value again. */
+  async #compute({ lock, cells }: Attempt): Promise<Prepared | TransactionEnd> {
+    const { valueBytesMax } = this.#body
+    const nowMs = this.#deps.nowMs()
+    const current = new Map([...cells].map(([key, cell]) => [key, afterExpiry(cell, nowMs)]))
+    const computed = await this.#body.compute(current, nowMs)
+    if ('type' in computed) return computed
+    const writes = new Map<string, Write>()
+    let [bytes, needsSpace] = [0, false]
+    for (const [key, before] of cells) {
+      const { revision, value } = computed.cells.get(key) ?? afterExpiry(before, nowMs)
+      if (revision === before.revision) continue
+      const keepsContent = value !== null && value.content === before.value?.content
+      writes.set(key, { revision, value: keepsContent ? { ...value, content: EMPTY } : value, keepsContent })
+      if (value === null || keepsContent) continue
+      bytes += value.content.bytes.length
+      needsSpace ||= !isSmallerCollection(value.content, before.value?.content)
+    }
+    const isAnchorKept = writes.get(lock.anchor)?.keepsContent ?? true
+    const keptBytes = (isAnchorKept && cells.get(lock.anchor)?.value?.content.bytes.length) || 0
+    const bytesMax = Math.min(valueBytesMax, ANCHOR_BYTES_MAX - keptBytes)
+    if (bytes > bytesMax)
+      return { type: 'transaction-too-large', detail: `a transaction writes at most ${bytesMax} bytes (got ${bytes})` }
+    if (needsSpace && this.#full !== null) return { type: 'failed', reply: this.#full }
+    return { writes, needsSpace, verdict: computed.verdict }
+  }
+}
+
+interface Prepared extends Pick<Lock, 'writes'> {
+  readonly needsSpace: boolean
+  readonly verdict: number
+}

@@ -1,0 +1,52 @@
+// Sends a request about a lease to the key's lease owner: the first of its primary replicas that this node can reach.
+// Nodes on different sides of a network partition choose different owners, so each side may have a holder.
+
+import { Forwarder } from '../../dynamo/coordinator/forwarding.ts'
+import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
+import type { Peers } from '../../dynamo/link/peers.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { LeaseRequest } from '../../support/protocol/messages.ts'
+import type { LeaseTable } from './lease-table.ts'
+
+export type LeaseQuestion = Pick<LeaseRequest, 'action' | 'id' | 'leaseMs' | 'writeTimestamp'>
+
+/** `taken`: another holder has the lease. `unknown`: no primary replica answered in time. */
+export type LeaseOwnerAnswer = 'free' | 'taken' | 'unknown'
+
+export interface LeaseOwnerDeps {
+  readonly clock: Clock
+  readonly peers: Pick<Peers, 'ask' | 'reachable'>
+  readonly table: LeaseTable
+}
+
+/** A slow primary is not skipped, because the next one would grant a second lease. */
+export async function askLeaseOwner(
+  { clock, peers, table }: LeaseOwnerDeps,
+  { name, primaries, self, options }: KeyPlan,
+  question: LeaseQuestion,
+  withinMs: number,
+): Promise<LeaseOwnerAnswer> {
+  const request = { type: 'lease', ...name, ...question } as const
+  const deadlineAt = clock.monotonic() + withinMs
+  const replyOf = (isTaken: boolean): { type: LeaseOwnerAnswer } => ({ type: isTaken ? 'taken' : 'free' })
+  // A lease owner answers at once, so these requests need no limit.
+  const { reply } = await new Forwarder(clock, Infinity).run<{ type: LeaseOwnerAnswer }>({
+    self,
+    deadlineAt,
+    effect: 'none',
+    startPass: () => primaries,
+    canAsk: (member) => deadlineAt - clock.monotonic() >= 1 && (member === self || peers.reachable(member)),
+    ask: (member, budgetMs) => {
+      if (member === self) return replyOf(table.handle(request))
+      return new Promise((resolve) => {
+        peers.ask(member, request, { budgetMs, trace: options.trace ?? null }, (answer) => {
+          if (answer instanceof Error) resolve({ type: answer.code === 'timeout' ? 'unknown' : 'failed' })
+          else resolve(answer.reply.type === 'refused' ? answer.reply : replyOf(answer.reply.isTaken))
+        })
+      })
+    },
+    verdictOf: () => 'final',
+    retriesUntil: () => -Infinity,
+  })
+  return reply?.type ?? 'unknown'
+}

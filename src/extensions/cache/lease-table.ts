@@ -1,0 +1,59 @@
+// The leases that this node has granted as the first reachable primary replica of their keys. They live in memory only:
+// a forgotten lease costs one more computation, and never a wrong value (`coordinator/lease-writing.ts`).
+
+import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
+import { LEASE_MS_MAX } from '../../core/causality/lease-token.ts'
+import { hash64, hexOf } from '../../core/hash64.ts'
+import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import type { LeaseRequest } from '../../support/protocol/messages.ts'
+
+/** Beyond this many leases, the one that was granted or renewed longest ago is forgotten. */
+export const LEASES_MAX = 65_536
+
+export interface LeaseTableDeps {
+  readonly monotonic: () => number
+  /** The timestamp of the version that this node's replica holds, or else its eviction mark. */
+  readonly latestTimestamp: (name: KeyName) => HybridTime
+}
+
+interface Entry {
+  readonly id: number
+  readonly endsAt: number
+  /**
+   * The timestamp that the holder's write will have, or null until the lease is confirmed. The lease is void once this
+   * replica reaches that timestamp, because it would refuse the write.
+   */
+  readonly writeTimestamp: HybridTime | null
+}
+
+export class LeaseTable {
+  readonly #deps: LeaseTableDeps
+  /** By the hash of the name, so that an entry's size does not depend on the key. Least recently renewed first. */
+  readonly #entries = new Map<string, Entry>()
+
+  constructor(deps: LeaseTableDeps) {
+    this.#deps = deps
+  }
+
+  /** Returns whether another holder has the key's lease. In that case the request has no effect. */
+  handle(request: Omit<LeaseRequest, 'type'>): boolean {
+    const { action, id, leaseMs, writeTimestamp } = request
+    const now = this.#deps.monotonic()
+    const name = hexOf(hash64(idOf(request)))
+    const entry = this.#entries.get(name)
+    if (entry !== undefined && entry.id !== id && entry.endsAt > now && !this.#isVoid(entry, request)) return true
+    if (action === 'check' || (action === 'confirm' && entry?.id !== id)) return false
+    this.#entries.delete(name)
+    if (leaseMs === 0) return false
+    for (const [other, { endsAt }] of this.#entries) {
+      if (endsAt > now && this.#entries.size < LEASES_MAX) break
+      this.#entries.delete(other)
+    }
+    this.#entries.set(name, { id, endsAt: now + Math.min(leaseMs, LEASE_MS_MAX), writeTimestamp })
+    return false
+  }
+
+  #isVoid({ writeTimestamp }: Entry, name: KeyName): boolean {
+    return writeTimestamp !== null && this.#deps.latestTimestamp(name) >= writeTimestamp
+  }
+}

@@ -1,0 +1,154 @@
+// The coordinator's operations in counter, set and map buckets. A read shows the joined versions as one JSON value, so
+// listings, batches and caches need not know these types.
+
+import { emptyResult, fits } from '../../dynamo/coordinator/answers.ts'
+import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
+import type {
+  DeleteOptions,
+  DeleteOutcome,
+  Failure,
+  GetOptions,
+  GetOutcome,
+  IncrementOptions,
+  IncrementOutcome,
+  KeyOptions,
+  PutOptions,
+  PutOutcome,
+  TouchOptions,
+  TouchOutcome,
+  UpdateOptions,
+  UpdateOutcome,
+} from '../../dynamo/coordinator/operations.ts'
+import { type KeyPlan, startPlan } from '../../dynamo/coordinator/plan.ts'
+import { QuorumReachability } from '../../dynamo/coordinator/quorum-reachability.ts'
+import type { CausalContext } from '../../core/causality/context-token.ts'
+import { compareByTimestamp, NO_META, type Version } from '../../core/causality/version.ts'
+import type { Collection } from '../../core/data-types/collection.ts'
+import type { Counter } from '../../core/data-types/counter.ts'
+import { isMarker, stateOf } from '../../core/data-types/data-type.ts'
+import { COUNTERS, deleting, type Kind, MAPS, SETS, updating } from './edits.ts'
+import { type IncrementDeps, Increments } from './increments.ts'
+import { KeyWriter } from './key-writer.ts'
+import { withinReach } from './quorums.ts'
+
+export class DataTypeCoordinator {
+  readonly increments: Increments
+  readonly #deps: IncrementDeps
+  readonly #keys: KeyCoordinator
+  readonly #reach: QuorumReachability
+  readonly #counters: KeyWriter<Counter>
+  readonly #sets: KeyWriter<Collection>
+  readonly #maps: KeyWriter<Collection>
+
+  constructor(deps: IncrementDeps, keys: KeyCoordinator) {
+    this.#deps = deps
+    this.#keys = keys
+    this.#reach = new QuorumReachability(deps.replicas, deps.clock, deps.reachGraceMs)
+    this.#counters = new KeyWriter(COUNTERS, deps, this.#reach)
+    this.#sets = new KeyWriter(SETS, deps, this.#reach)
+    this.#maps = new KeyWriter(MAPS, deps, this.#reach)
+    this.increments = new Increments(deps, this.#counters)
+  }
+
+  async get(options: GetOptions): Promise<GetOutcome> {
+    const { clock, clusterView } = this.#deps
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    const read = ({ options: asked }: KeyPlan): Promise<GetOutcome> =>
+      this.#keys.get({ ...asked, timeoutMs: plan.deadlineAt - clock.monotonic() })
+    const first = withinReach(plan, this.#reach, clusterView())
+    let outcome = await read(first)
+    // The read may have revealed broken links, so compute the reachable quorum again.
+    const second = outcome.type === 'quorum-not-met' ? withinReach(plan, this.#reach, clusterView()) : first
+    if (second.r < first.r && clock.monotonic() < plan.deadlineAt) outcome = await read(second)
+    if (outcome.type !== 'found') return outcome
+    const { versions, removals, ...found } = outcome
+    return this.#withWriter(plan, ({ kind }) => {
+      const state = stateOf(kind, removals?.versions ?? versions, removals?.asOfMs ?? 0)
+      const newest = versions.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
+      const contentType = `application/json; quorate-type=${kind.name}`
+      const shown: Version = { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
+      const expiries = new Set(versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
+      const changing = expiries.size > 1 && { changesAtMs: Math.min(...expiries) }
+      return { ...found, ...changing, versions: [shown], context: covering(kind, state, found.context) }
+    })
+  }
+
+  put(options: PutOptions): Promise<PutOutcome> {
+    return Promise.resolve(this.#refuse('put-unsupported', options))
+  }
+
+  touch(options: TouchOptions): Promise<TouchOutcome> {
+    return Promise.resolve(this.#refuse('touch-unsupported', options))
+  }
+
+  async increment(options: IncrementOptions): Promise<IncrementOutcome> {
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    if (plan.settings.conflict !== 'counter') return this.#refuse('increment-unsupported', options)
+    return await this.increments.increment(plan, options)
+  }
+
+  /** Updates of all buckets come here, so this also refuses those of other modes. */
+  async update(options: UpdateOptions): Promise<UpdateOutcome> {
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    const { conflict } = plan.settings
+    const isSet = conflict === 'set' && options.set === undefined
+    if (!isSet && !(conflict === 'map' && options.add === undefined)) return this.#refuse('update-unsupported', options)
+    const writer = isSet ? this.#sets : this.#maps
+    const edited = await writer.submit(plan, options, updating(options))
+    if (edited.type !== 'edited') return edited
+    const { state, existed, version, context, ...rest } = edited
+    return {
+      ...rest,
+      type: 'updated',
+      created: !existed && version !== null,
+      body: bodyOf(writer.kind, state),
+      expiresAtMs: version === null || isMarker(version) ? null : version.expiresAtMs,
+      context: context && covering(writer.kind, state, context),
+    }
+  }
+
+  async delete(options: DeleteOptions): Promise<DeleteOutcome> {
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    return await this.#withWriter<Promise<DeleteOutcome>>(plan, async (writer) => {
+      const edited = await writer.submit(plan, options, deleting(writer.kind, options))
+      if (edited.type !== 'edited') return edited
+      const { existed, version, context, receipt, explain } = edited
+      return {
+        type: 'deleted',
+        version: version?.dot ?? null,
+        // If a DELETE with an older context left some elements, its client has not seen them, so it gets no context that
+        // covers them.
+        context: version !== null && isMarker(version) ? context : null,
+        receipt: { ...receipt, superseded: Number(existed) },
+        ...(explain && { explain }),
+      }
+    })
+  }
+
+  #withWriter<Result>({ settings: { conflict } }: KeyPlan, use: <State>(writer: KeyWriter<State>) => Result): Result {
+    return conflict === 'counter' ? use(this.#counters) : use(conflict === 'set' ? this.#sets : this.#maps)
+  }
+
+  #refuse(type: `${'put' | 'touch' | 'increment' | 'update'}-unsupported`, options: KeyOptions): Failure {
+    const plan = startPlan(this.#deps, options)
+    return 'type' in plan ? plan : { type, conflict: plan.settings.conflict, ...emptyResult(plan, plan.w) }
+  }
+}
+
+function bodyOf<State>(kind: Kind<State>, state: State): Buffer {
+  return Buffer.from(`{"value":${kind.render(state)}}\n`)
+}
+
+/**
+ * Adds the dots of the state's elements to the context. A stripped record no longer lists them, and a remove with this
+ * context needs them.
+ */
+function covering<State>(kind: Kind<State>, state: State, context: CausalContext): CausalContext {
+  const dots = kind.dotsOf(state)
+  const wider = dots && { ...context, seen: context.seen.union(dots) }
+  return wider && fits(wider) ? wider : context
+}

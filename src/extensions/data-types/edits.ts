@@ -1,0 +1,182 @@
+// The operations on counters, sets and maps, as pure steps from one state to the next. `key-writer.ts` runs them.
+
+import type { Window } from '../../dynamo/coordinator/held-up.ts'
+import { idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
+import { isInt64 } from '../../core/atomic/steps.ts'
+import type { Actor } from '../../core/causality/dot.ts'
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { type IdempotencyToken, NO_META } from '../../core/causality/version.ts'
+import {
+  type Carrier,
+  change,
+  type Collection,
+  COLLECTION_BYTES_MAX,
+  ELEMENTS_MAX,
+  MAP,
+  recall,
+  remember,
+  SET,
+  sizeOf,
+  UPDATES_REMEMBERED,
+} from '../../core/data-types/collection.ts'
+import { COUNTER, type Counter, valueOf, wasDeleted } from '../../core/data-types/counter.ts'
+import type { DataType } from '../../core/data-types/data-type.ts'
+import { add, attemptsWith, compact, INCREMENTS_REMEMBERED, mayHaveForgotten } from '../../core/data-types/tally.ts'
+import { NONE_RETIRED } from '../../core/causality/actor.ts'
+import { GROWTH_MAX } from '../../support/protocol/bounds.ts'
+
+/** A data type, together with the steps that the coordinator applies to its state before each write. */
+export interface Kind<State> extends DataType<State> {
+  readonly name: 'counter' | 'set' | 'map'
+  /** How many edits may share a write. Each takes time in proportion to the state, without yielding. */
+  readonly editsPerWrite: number
+  /**
+   * Runs before the edits. `seen` is the read's dot set, and `ownsShare` says that the state includes this node's own
+   * record.
+   */
+  readonly prepare: (state: State, seen: DotSet, write: Carrier, ownsShare: boolean) => State
+  /** Whether the state has removals. A type that cannot tell returns `isLikely`, the guess from the key's history. */
+  readonly hasRemovals: (state: State, isLikely: boolean) => boolean
+}
+
+export type EditRefusal =
+  | { readonly type: 'idempotency-mismatch' | 'integer-overflow' | 'retry-too-old' }
+  | { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number }
+
+export interface Edit<State> {
+  /**
+   * Whether the state remembers this idempotency key: `same` for an earlier attempt of this operation, `other` for a
+   * different operation.
+   */
+  readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
+  /** `exists` says whether the key has a value, before the edit and after it. */
+  readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | EditRefusal
+  /** Whether the edit may remove or replace a part of this state. */
+  readonly removesFrom: (state: State) => boolean
+  /** The idempotent operations of this kind that the state remembers. Absent if it takes no idempotency key. */
+  readonly windowOf?: (state: State) => Window
+  /**
+   * Whether the edit fails if the read before it fails. Other edits proceed with whatever state is known, even an empty
+   * one.
+   */
+  readonly needsRead: boolean
+  /** Whether the edit adds to this node's share of a counter. */
+  readonly ownsShare: boolean
+  /** Whether a TTL in the request also applies to a key that exists. */
+  readonly renewsExpiry: boolean
+}
+
+export const COUNTERS: Kind<Counter> = {
+  ...COUNTER,
+  name: 'counter',
+  editsPerWrite: 128,
+  hasRemovals: wasDeleted,
+  prepare: ({ added, deleted }, seen, write, ownsShare) => ({
+    added: compact(added, seen.retired, msOf(write), ownsShare ? write.dot : null),
+    deleted: compact(deleted, NONE_RETIRED, msOf(write), null),
+  }),
+}
+
+// Adds the read's dots. With only the state's own dots, `seen` would have a gap for every write to another key of the
+// partition.
+const widen = (state: Collection, seen: DotSet): Collection => ({ ...state, seen: state.seen.union(seen) })
+const COLLECTIONS = { editsPerWrite: 32, prepare: widen, hasRemovals: (_: Collection, isLikely: boolean) => isLikely }
+export const SETS: Kind<Collection> = { ...SET, ...COLLECTIONS, name: 'set' }
+export const MAPS: Kind<Collection> = { ...MAP, ...COLLECTIONS, name: 'map' }
+
+/** `firstSentMs` is set for a retry: the earliest time at which a node may have applied its first attempt. */
+export function incrementing(options: IncrementOptions, firstSentMs: number | null): Edit<Counter> {
+  const { by } = options
+  const token = tokenOf(options, '')?.id ?? null
+  return {
+    needsRead: false,
+    ownsShare: true,
+    renewsExpiry: false,
+    removesFrom: () => false,
+    windowOf: ({ added }) => {
+      const timesMs = added.attempts.filter(({ isDuplicate }) => !isDuplicate).map(({ atMs }) => atMs)
+      return { timesMs, lengthMax: INCREMENTS_REMEMBERED, endsWithValue: true }
+    },
+    recall: ({ added }, write) => {
+      const attempts = token === null ? [] : attemptsWith(added, token, msOf(write))
+      if (attempts.length === 0) return null
+      return attempts.some(({ amount }) => amount === by) ? 'same' : 'other'
+    },
+    apply: (counter, write) => {
+      const isRetry = token !== null && firstSentMs !== null
+      if (isRetry && mayHaveForgotten(counter.added, firstSentMs, msOf(write))) return { type: 'retry-too-old' }
+      const sum = valueOf(counter) + by
+      // Concurrent increments may together have overflowed. An increment towards the valid range is still allowed.
+      if (!isInt64(options.relaxesLimits ? sum / BigInt(GROWTH_MAX) : sum) && sum > 0n === by > 0n && by !== 0n)
+        return { type: 'integer-overflow' }
+      const added = add(counter.added, write.dot, by, token, msOf(write), isRetry)
+      return { state: { ...counter, added }, exists: true }
+    },
+  }
+}
+
+export function updating(options: UpdateOptions): Edit<Collection> {
+  const { remove, set, add: elements = [] } = options
+  const put = set ?? elements.map((element) => [element, ''] as const)
+  const token = tokenOf(options, JSON.stringify([put, remove]))
+  const onlyRemoves = put.length === 0 && (remove.length > 0 || (set ?? options.add) === undefined)
+  return {
+    needsRead: remove.length > 0 || onlyRemoves,
+    ownsShare: false,
+    renewsExpiry: true,
+    removesFrom: ({ elements: held }) =>
+      remove.some((name) => held.has(name)) ||
+      put.some(([name, json]) => held.get(name)?.some((entry) => entry.json !== json)),
+    windowOf: ({ updates }) => {
+      const timesMs = updates.map(({ timestamp }) => msFromHybrid(timestamp))
+      return { timesMs, lengthMax: UPDATES_REMEMBERED, endsWithValue: true }
+    },
+    recall: (state, { timestamp }) => token && recall(state, token, timestamp),
+    apply: (before, write, exists) => {
+      if (!exists && onlyRemoves) return { state: before, exists }
+      const state = change(before, { put, remove }, write, options.context?.seen ?? null)
+      const size = sizeOf(state)
+      // Concurrent updates may have exceeded a limit together. Only growth is refused.
+      const exceeds = (measure: 'elements' | 'bytes', most: number): boolean =>
+        size[measure] > most * (options.relaxesLimits ? GROWTH_MAX : 1) && size[measure] > sizeOf(before)[measure]
+      if (exceeds('elements', ELEMENTS_MAX) || exceeds('bytes', COLLECTION_BYTES_MAX))
+        return { type: 'collection-too-large', ...size }
+      return { state: token ? remember(state, token, write.timestamp) : state, exists: true }
+    },
+  }
+}
+
+export function deleting<State>(kind: Kind<State>, { context, precondition }: DeleteOptions): Edit<State> {
+  const scope = typeof context === 'object' && precondition === undefined ? context.seen : null
+  return {
+    needsRead: true,
+    ownsShare: false,
+    renewsExpiry: false,
+    removesFrom: () => true,
+    recall: () => null,
+    apply: (before, _write, exists) => {
+      if (!exists) return { state: before, exists }
+      const state = kind.clear(before, scope)
+      return { state, exists: !kind.isCleared(state) }
+    },
+  }
+}
+
+/** The actor that must be retired to bring the counter down to `most` shares. Null if it has no more than that. */
+export function actorToRetire({ added: { shares } }: Counter, most: number): Actor | null {
+  return shares.at(-most - 1)?.id.actor ?? null
+}
+
+function tokenOf(
+  { bucket, key, idempotencyKey }: IncrementOptions | UpdateOptions,
+  body: string,
+): IdempotencyToken | null {
+  if (idempotencyKey === undefined) return null
+  return idempotencyTokenOf(bucket, key, idempotencyKey, { contentType: '', meta: NO_META, bytes: Buffer.from(body) })
+}
+
+function msOf({ timestamp }: Carrier): number {
+  return Math.floor(msFromHybrid(timestamp))
+}

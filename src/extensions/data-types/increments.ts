@@ -1,0 +1,196 @@
+// Routes an increment to a primary replica of the counter. Only primaries have shares, because only a primary is sure to
+// hold its own earlier writes.
+//
+// Invariant: an increment goes to a second primary only if the first certainly applied nothing. Even an idempotency key
+// does not make a second attempt safe, because the two primaries may stay partitioned until one has forgotten the key.
+
+import { Forwarder, labelOf, primaryBudgetMs } from '../../dynamo/coordinator/forwarding.ts'
+import { heldSince } from '../../dynamo/coordinator/held-up.ts'
+import { PAUSE_MS_MIN } from '../../dynamo/coordinator/pauses.ts'
+import type { IncrementOptions, IncrementOutcome } from '../../dynamo/coordinator/operations.ts'
+import { type KeyPlan, planAgain, startPlan } from '../../dynamo/coordinator/plan.ts'
+import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
+import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
+import type { Actor } from '../../core/causality/dot.ts'
+import { type Counter, valueOf } from '../../core/data-types/counter.ts'
+import { isMarker } from '../../core/data-types/data-type.ts'
+import { type IncrementReply, type IncrementRequest, VERDICTS } from '../../support/protocol/increment-messages.ts'
+import { RELAXED_LIMITS_LEVEL } from '../../support/protocol/key-messages.ts'
+import type { RefusalReason } from '../../support/protocol/messages.ts'
+import { actorToRetire, incrementing } from './edits.ts'
+import { type KeyWriter, type KeyWriterDeps, unanswered } from './key-writer.ts'
+
+export interface IncrementDeps extends KeyWriterDeps {
+  /** Asks for actor epochs to end until this actor is retired. */
+  readonly wantRetired: (actor: Actor) => void
+}
+
+/** An actor is retired after four epochs, so this many shares per primary replica cannot be avoided. */
+const SHARES_PER_PRIMARY = 4
+const HELD_UP_LEVEL = 2
+
+export class Increments {
+  readonly #deps: IncrementDeps
+  readonly #writer: KeyWriter<Counter>
+  readonly #forwarder: Forwarder
+
+  constructor(deps: IncrementDeps, writer: KeyWriter<Counter>) {
+    this.#deps = deps
+    this.#writer = writer
+    this.#forwarder = new Forwarder(deps.clock)
+  }
+
+  async increment(first: KeyPlan, options: IncrementOptions): Promise<IncrementOutcome> {
+    const { clock, clusterView, reachGraceMs, replicas } = this.#deps
+    const startedAt = clock.monotonic()
+    const { self, deadlineAt } = first
+    let plan = first
+    let attempt = options
+    const { reply, losses, mayApply } = await this.#forwarder.run<IncrementOutcome>({
+      self,
+      deadlineAt,
+      effect: 'not-idempotent',
+      startPass: () => {
+        plan = planAgain(plan, clusterView())
+        return slowLast(plan.primaries, replicas.slow).toSorted((a, b) => Number(b === self) - Number(a === self))
+      },
+      canAsk: (member) => replicas.reachable(member),
+      ask: async (member, budgetMs) => {
+        const askedAt = clock.monotonic()
+        if (options.retryAgeMs)
+          attempt = { ...attempt, retryAgeMs: options.retryAgeMs + Math.ceil(askedAt - startedAt) }
+        const answer = await (member === self ? this.#here(plan, attempt) : this.#send(member, plan, attempt, budgetMs))
+        // A slow answer suggests that the primary was paused, so tell the next one that the increment was delayed.
+        if (clock.monotonic() - askedAt >= PAUSE_MS_MIN) attempt = { ...attempt, delayedSince: startedAt }
+        return answer
+      },
+      verdictOf: (answer) =>
+        answer.type === 'quorum-not-met' || answer.type === 'storage-full' ? answer.outcome : 'final',
+      retriesUntil: (failure) => (failure?.type === 'storage-full' ? -Infinity : startedAt + reachGraceMs),
+    })
+    if (reply !== null) return mayApply && 'outcome' in reply ? { ...reply, outcome: 'unknown' } : reply
+    const asked = plan.primaries.map((node) => ({ node, answer: labelOf(losses.get(node) ?? { type: 'unreachable' }) }))
+    return unanswered(plan, asked, mayApply)
+  }
+
+  /** Serves an increment that a peer forwarded, or returns why this node cannot. `sentAtMs` is the peer's wall time. */
+  serve(request: IncrementRequest, budgetMs: number, sentAtMs: number): Promise<IncrementReply> | RefusalReason {
+    const { clock, clockBoundMs } = this.#deps
+    const [arrivedAt, transitMs] = [clock.monotonic(), Math.max(0, clock.now() - sentAtMs)]
+    // The sender may have been paused before the request left it.
+    const isDelayed = request.heldMs !== undefined || transitMs > clockBoundMs
+    const options: IncrementOptions = {
+      ...optionsOf(request, primaryBudgetMs(budgetMs)),
+      arrivedAt,
+      relaxesLimits: request.relaxesLimits === true,
+      ...(isDelayed && { delayedSince: arrivedAt - transitMs - (request.heldMs ?? 0) }),
+    }
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan.type === 'bad-quorum' ? 'stale-members' : 'not-serving'
+    if (request.membersDigest !== this.#deps.clusterView()?.membersDigest) return 'stale-members'
+    if (request.settingsVersion !== plan.settingsVersion || plan.settings.conflict !== 'counter')
+      return 'stale-settings'
+    return plan.primaries.includes(plan.self) ? this.#here(plan, options).then(replyOf) : 'not-home'
+  }
+
+  async #here(plan: KeyPlan, options: IncrementOptions): Promise<IncrementOutcome> {
+    const { clock, clockBoundMs } = this.#deps
+    const firstSentMs = options.retryAgeMs === undefined ? null : clock.now() - options.retryAgeMs - clockBoundMs
+    const edited = await this.#writer.submit(plan, options, incrementing(options, firstSentMs))
+    if (edited.type !== 'edited') return edited
+    const { state, version, etag, receipt, explain } = edited
+    const old = actorToRetire(state, SHARES_PER_PRIMARY * plan.n)
+    if (old !== null) this.#deps.wantRetired(old)
+    const expiresAtMs = version === null || isMarker(version) ? null : version.expiresAtMs
+    return { type: 'incremented', value: valueOf(state), etag, expiresAtMs, receipt, ...(explain && { explain }) }
+  }
+
+  async #send(
+    member: string,
+    plan: KeyPlan,
+    options: IncrementOptions,
+    budgetMs: number,
+  ): Promise<IncrementOutcome | Loss> {
+    const { clock, clusterView, replicas, pauses, membersBelow } = this.#deps
+    const since = heldSince(pauses, options)
+    if (since !== null && membersBelow(HELD_UP_LEVEL).includes(member)) return { type: 'unreachable' }
+    const request: IncrementRequest = {
+      ...requestOf(options, clusterView()?.membersDigest ?? '', plan.settingsVersion),
+      ...(since !== null && { heldMs: 1 + Math.ceil(clock.monotonic() - since) }),
+      ...(options.relaxesLimits && !membersBelow(RELAXED_LIMITS_LEVEL).includes(member) && { relaxesLimits: true }),
+    }
+    const answer = await replicas.request(member, request, { budgetMs, trace: options.trace ?? null })
+    return answer.type === 'increment' ? outcomeOf(answer, plan) : answer
+  }
+}
+
+function requestOf(options: IncrementOptions, membersDigest: string, settingsVersion: number): IncrementRequest {
+  const { bucket, key, by, ttlMs, precondition } = options
+  return {
+    type: 'increment',
+    bucket,
+    key,
+    membersDigest,
+    settingsVersion,
+    by,
+    idempotencyKey: options.idempotencyKey ?? null,
+    retryAgeMs: options.retryAgeMs ?? null,
+    r: options.r ?? null,
+    w: options.w ?? null,
+    sloppy: options.sloppy ?? null,
+    explain: options.explain === true,
+    hasTtl: ttlMs !== undefined,
+    ttlMs: ttlMs ?? null,
+    expiresAtMs: options.expiresAtMs ?? null,
+    condition: precondition?.type ?? null,
+    etags: precondition?.type === 'match' && precondition.etags !== '*' ? precondition.etags : null,
+  }
+}
+
+function optionsOf(request: IncrementRequest, timeoutMs: number): IncrementOptions {
+  const { bucket, key, by, idempotencyKey, r, w, sloppy, explain, ttlMs, expiresAtMs, condition, etags } = request
+  return {
+    bucket,
+    key,
+    by,
+    timeoutMs,
+    explain,
+    ...(idempotencyKey !== null && { idempotencyKey }),
+    ...(request.retryAgeMs !== null && { retryAgeMs: request.retryAgeMs }),
+    ...(r !== null && { r }),
+    ...(w !== null && { w }),
+    ...(sloppy !== null && { sloppy }),
+    ...(request.hasTtl && { ttlMs }),
+    ...(expiresAtMs !== null && { expiresAtMs }),
+    ...(condition !== null && { precondition: { type: condition, etags: etags ?? '*' } }),
+  }
+}
+
+function replyOf(outcome: IncrementOutcome): IncrementReply {
+  const { required, replied, hinted, durable, guarantee } = outcome.receipt
+  const isDone = outcome.type === 'incremented'
+  const verdicts: readonly string[] = VERDICTS
+  return {
+    type: 'increment',
+    verdict: verdicts.includes(outcome.type) ? (outcome.type as IncrementReply['verdict']) : 'quorum-not-met',
+    mayApply: 'outcome' in outcome && outcome.outcome === 'unknown',
+    value: isDone ? outcome.value : 0n,
+    etag: 'etag' in outcome ? outcome.etag : null,
+    expiresAtMs: isDone ? outcome.expiresAtMs : null,
+    counts: { required, replied, hinted, durable, guarantee },
+    replicas: outcome.type === 'quorum-not-met' ? outcome.replicas : [],
+    explain: outcome.explain ?? null,
+  }
+}
+
+function outcomeOf(reply: IncrementReply, { n, self, ring }: KeyPlan): IncrementOutcome {
+  const { verdict: type, value, etag, expiresAtMs, counts, replicas, explain } = reply
+  const reported = { receipt: { n, ...counts, node: self, ring: ring.version }, ...(explain && { explain }) }
+  const outcome = reply.mayApply ? 'unknown' : 'not-applied'
+  if (type === 'incremented') return { type, value, etag, expiresAtMs, ...reported }
+  if (type === 'precondition-failed') return { type, etag, ...reported }
+  if (type === 'storage-full') return { type, outcome, ...reported }
+  if (type !== 'quorum-not-met') return { type, ...reported }
+  const { required, replied: acknowledged } = counts
+  return { type, operation: 'write', required, acknowledged, replicas, outcome, ...reported }
+}

@@ -1,0 +1,23 @@
+// Keeps counters, sets and maps available on every side of a network partition. If a sloppy request names no R or W, they
+// are lowered to the number of reachable replicas, down to one. The receipt shows the level that applied.
+
+import { byPrimaries, type KeyPlan, planFor } from '../../dynamo/coordinator/plan.ts'
+import type { QuorumReachability } from '../../dynamo/coordinator/quorum-reachability.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+
+/** Returns the same plan if its quorums are within reach, or must not be lowered. */
+export function withinReach(plan: KeyPlan, reach: QuorumReachability, view: ClusterView | null): KeyPlan {
+  const { options, others } = plan
+  if (!plan.sloppy || view === null) return plan
+  // Only primaries count towards "not found".
+  const readers = Math.max(1, reach.count(byPrimaries(plan), plan.r))
+  const writersThere = others ? reach.count({ ...plan, primaries: others.primaries }, plan.w) : plan.w
+  const writers = Math.max(1, Math.min(reach.count(plan, plan.w), writersThere))
+  const lowered = {
+    ...(options.r === undefined && readers < plan.r && { r: readers }),
+    ...(options.w === undefined && !reach.canWrite(plan) && writers < plan.w && { w: writers }),
+  }
+  if (lowered.r === undefined && lowered.w === undefined) return plan
+  const again = planFor(view, { ...options, ...lowered }, plan.deadlineAt - options.timeoutMs)
+  return 'badQuorum' in again ? plan : again
+}

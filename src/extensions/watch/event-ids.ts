@@ -1,0 +1,132 @@
+// Short ids for the events of a feed's stream. An id returns in a header, which proxies limit to a few kilobytes, but a
+// cursor lists every actor of every partition. So a long cursor is stored (`cursor-store.ts`), and the id names it.
+//
+// Keeping every stream's cursors for `changesSeconds` would take gigabytes, and keeping few would repeat many changes at
+// each reconnect. An id therefore names two:
+//
+// - The stream's own cursor, saved every few seconds. Newer ones displace it, on a busy node within a minute.
+// - A shared cursor that the stream has passed. Partition clocks do not depend on the bucket or the prefix, so a node
+//   saves about 32 of these per `changesSeconds`, however many streams it serves.
+//
+// Invariants: the consumer has every change that a named cursor covers, so resuming from it can only repeat changes.
+// Once the consumer has caught up, neither is older than `eventIdLagMs`, for which the purge floors allow.
+
+import { EVENT_ID_INTERVAL_MS, eventIdLagMs } from '../../core/event-id-lag.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import { type CursorStore, ENTRY_BYTES, nameOf } from './cursor-store.ts'
+import { decodePositions, encodePositions, type EventId, type FeedCursor, type SavedCursor } from './feed-cursor.ts'
+
+/** Limits what all streams of a node save as their own. Beyond it, their ids advance less often. */
+const OWN_BYTES = { perMs: 128, burst: 2 << 20 }
+/** A stream compares its cursor with at most this many shared ones. */
+const CANDIDATES_MAX = 8
+/** Allows for clocks that differ between the holders. */
+const KEPT_EXTRA_MS = 60_000
+
+export interface Position {
+  readonly cursor: FeedCursor
+  readonly isCaughtUp: boolean
+  readonly isFirstPage: boolean
+  /** Equal for cursors of the same partitions. */
+  readonly scope: string
+  readonly changesSeconds: number
+}
+
+interface Shared extends SavedCursor {
+  readonly group: string
+  readonly lagMs: number
+  readonly saved: Promise<void>
+}
+
+type Time = Pick<Clock, 'now' | 'monotonic'>
+type Store = Pick<CursorStore, 'here' | 'find' | 'save'>
+
+export class EventIds {
+  readonly #clock: Time
+  readonly #store: Store
+  /** The shared cursors that new ids may name, the newest first. */
+  #shared: Shared[] = []
+  /** The monotonic time until which the saved bytes use up the rate. */
+  #spentUntil = -Infinity
+
+  constructor(clock: Time, store: Store) {
+    this.#clock = clock
+    this.#store = store
+  }
+
+  /** The id that follows `last` in a stream. */
+  async next(last: EventId | null, position: Position): Promise<EventId> {
+    const { cursor, isCaughtUp, isFirstPage, changesSeconds } = position
+    let { own = null, shared = null } = last ?? {}
+    const atMs = Math.floor(this.#clock.now())
+    if (isCaughtUp) {
+      if (shared === null || isFirstPage || this.#ageOf(shared) >= eventIdLagMs(changesSeconds) / 2)
+        shared = await this.#share(position, atMs)
+      if (!own?.isCaughtUp || own.atMs < shared.atMs) own = null
+    }
+    const now = this.#clock.monotonic()
+    const isDue = own === null || isFirstPage || this.#ageOf(own) >= EVENT_ID_INTERVAL_MS
+    const isAffordable = (this.#spentUntil - now) * OWN_BYTES.perMs < OWN_BYTES.burst
+    if ((own ?? shared) !== null && !(isDue && isAffordable)) return { own, shared }
+    const bytes = encodePositions(cursor)
+    const name = nameOf(bytes)
+    if (name === shared?.name) return { own: null, shared }
+    if (name === own?.name && this.#store.here(name)) return { own, shared }
+    this.#spentUntil = Math.max(now, this.#spentUntil) + (bytes.length + ENTRY_BYTES) / OWN_BYTES.perMs
+    await this.#store.save(name, { bytes, isShared: false, ...periodOf(atMs, changesSeconds) })
+    return { own: { name, atMs, isCaughtUp }, shared }
+  }
+
+  async resolve(
+    { own, shared }: EventId,
+    { partitions, changesSeconds, budgetMs }: Readonly<Record<'partitions' | 'changesSeconds' | 'budgetMs', number>>,
+  ): Promise<FeedCursor | 'cursor-expired' | 'unreachable'> {
+    let mayReturn = false
+    for (const saved of [own, shared]) {
+      if (saved === null) continue
+      const found = await this.#store.find(saved.name, budgetMs)
+      const overdueMs = this.#ageOf(saved) - changesSeconds * 1000
+      mayReturn ||= found === 'unreachable' && overdueMs <= eventIdLagMs(changesSeconds)
+      const cursor = typeof found === 'string' ? null : decodePositions(found, partitions)
+      // The consumer may have keys of a partition that this cursor has not begun, and no floor tells of their purge.
+      if (cursor && (overdueMs <= 0 || cursor.partitions.every(({ seen, pass }) => seen ?? pass))) return cursor
+    }
+    return mayReturn ? 'unreachable' : 'cursor-expired'
+  }
+
+  /** A new shared cursor is saved after half of the allowed lag, which gives the other streams time to pass it. */
+  async #share({ cursor, scope, changesSeconds }: Position, atMs: number): Promise<SavedCursor> {
+    const [group, lagMs] = [`${scope} ${changesSeconds}`, eventIdLagMs(changesSeconds)]
+    this.#shared = this.#shared.filter((one) => this.#ageOf(one) < one.lagMs && this.#store.here(one.name))
+    const candidates = this.#shared.filter((one) => one.group === group).slice(0, CANDIDATES_MAX)
+    const isFresh = candidates.some((one) => this.#ageOf(one) < lagMs / 2)
+    let shared = isFresh ? candidates.find(({ name }) => this.#hasPassed(cursor, name)) : undefined
+    if (shared === undefined) {
+      const bytes = encodePositions(cursor)
+      const name = nameOf(bytes)
+      const saved = this.#store.save(name, { bytes, isShared: true, ...periodOf(atMs, changesSeconds) })
+      shared = { name, atMs, isCaughtUp: true, group, lagMs, saved }
+      this.#shared.unshift(shared)
+    }
+    await shared.saved
+    return shared
+  }
+
+  #hasPassed({ partitions }: FeedCursor, name: string): boolean {
+    const other = decodePositions(this.#store.here(name) as Uint8Array, partitions.length)
+    return partitions.every(({ seen }, at) => {
+      const theirs = other?.partitions[at]
+      return seen !== null && theirs?.pass === null && theirs.seen?.isSubsetOf(seen)
+    })
+  }
+
+  /** A time in the future counts as old, since the clock has stepped. */
+  #ageOf({ atMs }: SavedCursor): number {
+    return Math.abs(this.#clock.now() - atMs)
+  }
+}
+
+function periodOf(savedAtMs: number, changesSeconds: number): { savedAtMs: number; untilMs: number } {
+  const keptMs = changesSeconds * 1000 + eventIdLagMs(changesSeconds) + KEPT_EXTRA_MS
+  return { savedAtMs, untilMs: savedAtMs + Math.ceil(keptMs) }
+}

@@ -1,0 +1,290 @@
+// Fills one page of a change feed. A replica only names the keys that have changed, because its own copy could lack a
+// version that the consumer already got from another replica. Each key is then fetched by a strict read that must
+// include what the replica holds.
+//
+// A page asks the replicas of a read quorum one after another. So once `more` is false, the consumer has every strict
+// write that was acknowledged before it asked.
+
+import type { Failure, Found, GetOptions, GetOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
+import { type Loss, lossOf } from '../../dynamo/coordinator/replica-answers.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import { parseStoredName } from '../../core/bucket-generation.ts'
+import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
+import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import {
+  type ChangedKey,
+  type ChangedPartition,
+  type ChangesReply,
+  type ChangesRequest,
+  WATCH_LEVEL,
+} from '../../support/protocol/watch-messages.ts'
+import { advance, type FeedCursor, type Progress } from './feed-cursor.ts'
+
+export interface FeedPageDeps {
+  readonly clock: Clock
+  readonly replicas: Pick<Replicas, 'request' | 'reachable'>
+  readonly levelOf: (member: string) => number
+  readonly changesHere: (request: ChangesRequest, budgetMs: number) => Promise<ChangesReply | Loss>
+  readonly get: (options: GetOptions) => Promise<GetOutcome>
+  /** A power of two that no value on this node exceeds. */
+  readonly largestValueBytes: () => number
+}
+
+export interface PageQuestion {
+  readonly view: ClusterView
+  readonly stored: string
+  readonly prefix: string
+  /** A limit of 0 moves the cursor to the present without returning changes. */
+  readonly limit: number
+  readonly timeoutMs: number
+  readonly skipsLost: boolean
+  /** In the same order as the cursor's partitions. */
+  readonly partitions: readonly PartitionId[]
+}
+
+interface Place {
+  readonly index: number
+  readonly partition: PartitionId
+  readonly progress: Progress
+  readonly asked: string[]
+}
+
+const PAGE_BYTES_MAX = 4 << 20
+/** Limits on the keys that are read concurrently. */
+const GROUP = { keysMax: 256, bytesMax: 16 << 20 }
+
+export class FeedPage {
+  readonly changes: Map<string, Found | NotFound> = new Map()
+  /** With `skipsLost`: the changed keys that the cursor has passed although their value is lost. */
+  readonly lost: Set<string> = new Set()
+  /** Whether the cursor is still behind. */
+  more = false
+  isExpired = false
+  /** Whether the strict read of some changed key failed, or did not include the change yet. */
+  isStalled = false
+  /** Why a partition could not be finished. Null if the replicas merely disagreed for a moment. */
+  failure: (Failure & { readonly key?: string }) | null = null
+  readonly #deps: FeedPageDeps
+  readonly #question: PageQuestion
+  readonly #cursor: FeedCursor
+  readonly #quorum: number
+  /** A read is strict only if W replicas are known to hold its result, so it must ask at least W. */
+  readonly #readQuorum: number
+  /** The members that have failed to answer. */
+  readonly #failed = new Set<string>()
+  #bytes = 0
+
+  /** Filling the page advances `cursor` in place. */
+  constructor(deps: FeedPageDeps, question: PageQuestion, cursor: FeedCursor) {
+    const { ring, settingsOf } = question.view
+    const { n, r, w, conflict } = settingsOf(question.stored).settings
+    const size = ring.effectiveN(n)
+    const overlapping = Math.max(effectiveQuorum(r, size), size - effectiveQuorum(w, size) + 1)
+    this.#deps = deps
+    this.#question = question
+    this.#cursor = cursor
+    this.#quorum = conflict === 'atomic' ? effectiveQuorum('quorum', size) : overlapping
+    this.#readQuorum = conflict === 'atomic' ? this.#quorum : Math.max(overlapping, effectiveQuorum(w, size))
+  }
+
+  get #isFull(): boolean {
+    const { limit } = this.#question
+    return limit > 0 && (this.changes.size + this.lost.size >= limit || this.#bytes >= PAGE_BYTES_MAX)
+  }
+
+  async fill(): Promise<void> {
+    const { partitions, next } = this.#cursor
+    const turned = partitions.map((_, at): Place => {
+      const index = (next + at) % partitions.length
+      return {
+        index,
+        partition: this.#question.partitions[index] as PartitionId,
+        progress: partitions[index] as Progress,
+        asked: [],
+      }
+    })
+    // Partitions that have finished their first pass go first, or their positions would expire during a long one.
+    let places = turned.sort((a, b) => Number(a.progress.seen === null) - Number(b.progress.seen === null))
+    for (let step = 0; step < this.#quorum && places.length > 0 && !this.#isFull; step++) {
+      const found = await this.#find(places)
+      if (this.isExpired) return
+      const finished = this.#question.limit === 0 ? skip(places, found) : await this.#emit(places, found)
+      this.more ||= finished.length < places.length || (this.#isFull && step + 1 < this.#quorum)
+      places = finished
+    }
+  }
+
+  /** Asks one more replica about each partition. The result omits partitions that no replica examined. */
+  async #find(places: readonly Place[]): Promise<Map<Place, ChangedPartition | null>> {
+    const found = new Map<Place, ChangedPartition | null>()
+    for (let open = places; open.length > 0;) {
+      const byMember = Map.groupBy(open, (place) => this.#nextReplica(place))
+      const again = await Promise.all(
+        [...byMember].map(async ([member, own]) => {
+          if (member === undefined) return this.#noteNoQuorum(own[0] as Place)
+          const reply = await this.#ask(member, own)
+          if (reply.type !== 'changes') {
+            this.#failed.add(member)
+            return own
+          }
+          this.isExpired ||= reply.isExpired
+          const [changed, unavailable] = [
+            new Map(reply.changed.map((one) => [one.partition, one])),
+            new Set(reply.unavailable),
+          ]
+          for (const place of own.slice(0, reply.examined))
+            if (!unavailable.has(place.partition)) found.set(place, changed.get(place.partition) ?? null)
+          return own.filter(({ partition }) => unavailable.has(partition))
+        }),
+      )
+      open = again.flat()
+    }
+    return found
+  }
+
+  /** This node first, then in preference order. */
+  #nextReplica({ partition, asked }: Place): string | undefined {
+    const { ring, self } = this.#question.view
+    const { replicas, levelOf } = this.#deps
+    const { readers } = ring.quorumsOf(partition)
+    const isUsable = (member: string): boolean =>
+      !asked.includes(member) &&
+      !this.#failed.has(member) &&
+      replicas.reachable(member) &&
+      levelOf(member) >= WATCH_LEVEL
+    const member = readers.includes(self) && isUsable(self) ? self : readers.find(isUsable)
+    if (member !== undefined) asked.push(member)
+    return member
+  }
+
+  #ask(member: string, places: readonly Place[]): Promise<ChangesReply | Loss> {
+    const { view, stored, prefix, limit, timeoutMs } = this.#question
+    const positions = places.map(({ partition, progress: { seen, pass } }) => ({
+      partition,
+      seen: seen && limit > 0 ? encodeDotSet(seen) : null,
+      after: pass?.after ?? '',
+    }))
+    const configVersion = { membersDigest: view.membersDigest, settingsVersion: view.settingsOf(stored).version }
+    const request = {
+      type: 'changes',
+      bucket: stored,
+      prefix,
+      positions,
+      limit: limit - this.changes.size,
+      ...configVersion,
+    } as const
+    if (member === view.self) return this.#deps.changesHere(request, timeoutMs / 2).catch(lossOf)
+    return this.#deps.replicas.request(member, request, { budgetMs: timeoutMs / 2 })
+  }
+
+  #noteNoQuorum({ partition, asked }: Place): Place[] {
+    const { ring, self } = this.#question.view
+    const { readers } = ring.quorumsOf(partition)
+    const replicas = readers.map((node) => ({
+      node,
+      answer: this.#failed.has(node) ? 'failed' : asked.includes(node) ? 'answered' : 'unreachable',
+    }))
+    const [required, replied] = [
+      this.#quorum,
+      Math.min(this.#quorum - 1, replicas.filter(({ answer }) => answer === 'answered').length),
+    ]
+    const counts = { n: readers.length, required, replied, hinted: 0, durable: 0 }
+    const receipt = { ...counts, guarantee: 'eventual', node: self, ring: ring.version } as const
+    this.failure = {
+      type: 'quorum-not-met',
+      operation: 'read',
+      required,
+      acknowledged: replied,
+      replicas,
+      outcome: 'not-applied',
+      receipt,
+    }
+    return []
+  }
+
+  /** Reads the changed keys until the page is full, and advances the cursor. Returns the places that are finished. */
+  async #emit(places: readonly Place[], found: ReadonlyMap<Place, ChangedPartition | null>): Promise<Place[]> {
+    const queue = places.flatMap((place) => found.get(place)?.keys.map((key) => ({ place, key })) ?? [])
+    const emitted = new Map<Place, number>()
+    const stalled = new Set<Place>()
+    while (queue.length > 0 && !this.#isFull) {
+      const size = Math.min(GROUP.keysMax, Math.ceil(GROUP.bytesMax / this.#deps.largestValueBytes()))
+      const group = queue
+        .splice(0, Math.min(size, this.#question.limit - this.changes.size))
+        .filter(({ place }) => !stalled.has(place))
+      const outcomes = await Promise.all(group.map(({ key }) => this.#read(key)))
+      for (const [at, { place, key }] of group.entries()) {
+        const outcome = outcomes[at]
+        if (!outcome) stalled.add(place)
+        if (!outcome || stalled.has(place) || this.#isFull) continue
+        if (outcome.type === 'value-lost') this.lost.add(key.key)
+        else this.changes.set(key.key, outcome)
+        if (outcome.type === 'found')
+          for (const { content } of outcome.versions) this.#bytes += content?.bytes.length ?? 0
+        emitted.set(place, (emitted.get(place) ?? 0) + 1)
+        this.#cursor.next = place.index + 1
+      }
+      // If a whole group failed, stop: each further group could take as long to fail.
+      if (outcomes.every((outcome) => outcome === null) && outcomes.length > 1) break
+    }
+    this.isStalled ||= stalled.size > 0
+    return places.filter((place) => {
+      const changed = found.get(place)
+      if (!changed) return changed === null
+      const count = emitted.get(place) ?? 0
+      const isEnded = changed.isComplete && count === changed.keys.length
+      // A pass that began on an earlier page says nothing about what has changed since.
+      const isCurrent = isEnded && place.progress.pass === null
+      if (isEnded || count > 0)
+        advance(
+          place.progress,
+          decodeDotSet(changed.clock),
+          isEnded ? null : (changed.keys[count - 1] as ChangedKey).key,
+        )
+      return isCurrent
+    })
+  }
+
+  /** Reads a changed key. Returns null if no strict read includes the change yet. */
+  async #read({
+    key,
+    dots,
+    revision,
+    isLive,
+  }: ChangedKey): Promise<Found | NotFound | { readonly type: 'value-lost' } | null> {
+    const { stored, timeoutMs } = this.#question
+    const { bucket, generation } = parseStoredName(stored)
+    const options = { bucket, key, r: this.#readQuorum, sloppy: false, timeoutMs, isFresh: true }
+    const seen = decodeDotSet(dots)
+    for (const context of [undefined, { ...EMPTY_CONTEXT, seen, generation }]) {
+      const outcome = await this.#deps.get(context ? { ...options, context } : options)
+      if (outcome.type === 'context-not-reached') return null
+      if (outcome.type === 'value-lost' && this.#question.skipsLost) return outcome
+      if (outcome.type !== 'found' && outcome.type !== 'not-found') {
+        this.failure = { ...outcome, key }
+        return null
+      }
+      const { guarantee } = outcome.receipt
+      // Wait for the reported revision: a proposal on only some acceptors may still be chosen, without a new dot.
+      if (guarantee === 'linearizable') {
+        if (outcome.type === 'found' ? (outcome.revision ?? 0) >= revision : !isLive) return outcome
+      } else if (guarantee === 'strict' && (context || (outcome.context && seen.isSubsetOf(outcome.context.seen))))
+        return outcome
+    }
+    return null
+  }
+}
+
+/** Moves the cursor to the present. It keeps only dots that all asked replicas have, as reads may miss the others. */
+function skip(places: readonly Place[], found: ReadonlyMap<Place, ChangedPartition | null>): Place[] {
+  return places.filter((place) => {
+    const changed = found.get(place)
+    const clock = changed && decodeDotSet(changed.clock)
+    if (clock) place.progress.seen = place.progress.seen?.intersect(clock) ?? clock
+    return Boolean(clock)
+  })
+}

@@ -1,0 +1,281 @@
+// Reads the fields of one operation of a batch into the requests of `KvService`. An option is spelled as in its header,
+// or as a number or boolean, and the batch's own headers supply what is absent. A field that is null counts as absent,
+// except for `ttl` and `json`. Every function throws a `Refusal` that names the field.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Content } from '../../../core/causality/version.ts'
+import { checkNames } from '../../service/checks.ts'
+import { KEY_BYTES_MAX } from '../../service/limits.ts'
+import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
+import { ENTITY_TAGS_WANTED, parseEntityTags } from '../conditions.ts'
+import { refusalOfRejected } from '../failures.ts'
+import { keyPath } from '../key-target.ts'
+import type { HttpLimits } from '../limits.ts'
+import { type Option, OPTIONS } from '../options.ts'
+import { Refusal } from '../problems.ts'
+import { readPrecondition } from '../request-headers.ts'
+import { OPERATION_FIELDS } from '../schemas.ts'
+import { quoted } from '../wording.ts'
+import { BATCH_TAGS_CHARS_MAX } from './limits.ts'
+
+export type Fields = Readonly<Record<string, unknown>>
+
+/** The defaults for each operation, from the batch's headers and query parameters. */
+export interface Defaults {
+  readonly request: Omit<KeyRequest, 'bucket' | 'key'>
+  readonly ttlMs: number | null | undefined
+  readonly idempotencyKey: string | undefined
+  readonly retryAgeMs: number | undefined
+  readonly meta: Content['meta']
+  readonly resolve: 'newest' | undefined
+  readonly leaseMs: number | undefined
+  readonly leaseToken: string | undefined
+  readonly conditions: IncomingHttpHeaders
+  readonly limits: Pick<HttpLimits, 'valueBytesMax' | 'metaBytesMax' | 'headerBytesMax'>
+}
+
+export const FIELD_NAMES: ReadonlySet<string> = new Set(['op', ...Object.keys(OPERATION_FIELDS)])
+
+export function isFields(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+}
+
+export function badField(name: string, wanted: string, given: unknown): Refusal {
+  const detail =
+    given === undefined
+      ? `${name} is missing; it must be ${wanted}`
+      : `${name} must be ${wanted} (got ${quoted(given)})`
+  return new Refusal('bad-body', detail, { fields: { property: name } })
+}
+
+function text(name: string, value: unknown): string {
+  if (typeof value === 'string') return value
+  throw badField(name, 'a string', value)
+}
+
+function optionalText(name: string, value: unknown): string | undefined {
+  return value === undefined || value === null ? undefined : text(name, value)
+}
+
+/** No context, lease token, idempotency key or content encoding is this long. */
+const OVERLONG = '?'.repeat(32 * 1024)
+
+/** The service refuses an overlong token with its field's own error. Until then, the batch holds only a stand-in. */
+function optionalToken(name: string, value: unknown): string | undefined {
+  const token = optionalText(name, value)
+  return token !== undefined && token.length > OVERLONG.length ? OVERLONG : token
+}
+
+/** The caller reads the field, because a property with a constant name is read faster. */
+export function readField<T>({ field = '', type }: Option<T>, value: unknown): T | undefined {
+  if (value === undefined || value === null) return undefined
+  const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
+  const parsed = isScalar ? type.parse(String(value)) : undefined
+  if (parsed === undefined) throw badField(field, type.wanted, value)
+  return parsed
+}
+
+/** Mutable, so that an operation can add its own fields without copying the request. */
+export type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
+
+export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedRequest {
+  const bucket = text('bucket', fields['bucket'])
+  const key = text('key', fields['key'])
+  // The service checks every name, but a batch must not hold and hash megabytes of them until then.
+  const rejection = Math.max(bucket.length, key.length) > KEY_BYTES_MAX ? checkNames(bucket, key) : null
+  if (rejection !== null) throw refusalOfRejected(rejection)
+  return {
+    principal: request.principal,
+    bucket,
+    key,
+    caller: request.caller,
+    arrivedBeforeDrain: request.arrivedBeforeDrain,
+    timeoutMs: readField(OPTIONS.timeout, fields['timeout']) ?? request.timeoutMs,
+    deadlineMs: request.deadlineMs,
+    trace: request.trace,
+    relaxesLimits: request.relaxesLimits,
+    r: readField(OPTIONS.r, fields['r']) ?? request.r,
+    w: readField(OPTIONS.w, fields['w']) ?? request.w,
+    sloppy: readField(OPTIONS.sloppy, fields['sloppy']) ?? request.sloppy,
+    explain: readField(OPTIONS.explain, fields['explain']) ?? request.explain,
+    expectConflict: readField(OPTIONS.expectConflict, fields['expectConflict']) ?? request.expectConflict,
+    context: optionalToken('context', fields['context']) ?? request.context,
+  }
+}
+
+/** `ifMatch` and `ifNoneMatch` as headers. An operation that has either does not inherit the other. */
+export function readConditions(fields: Fields, defaults: Defaults): IncomingHttpHeaders {
+  const match = entityTags('ifMatch', fields['ifMatch'])
+  const noneMatch = entityTags('ifNoneMatch', fields['ifNoneMatch'])
+  if (match === undefined && noneMatch === undefined) return defaults.conditions
+  return { 'if-match': match, 'if-none-match': noneMatch }
+}
+
+export function readDefaultConditions(headers: IncomingHttpHeaders): IncomingHttpHeaders {
+  const conditions = { 'if-match': headers['if-match'], 'if-none-match': headers['if-none-match'] }
+  for (const [name, tags] of Object.entries(conditions)) {
+    if (tags !== undefined && (tags.length > BATCH_TAGS_CHARS_MAX || parseEntityTags(tags) === null))
+      throw new Refusal(
+        'bad-header',
+        `${name} must be ${ENTITY_TAGS_WANTED}, at most ${BATCH_TAGS_CHARS_MAX} characters`,
+      )
+  }
+  if (headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined)
+    throw new Refusal('bad-header', 'if-unmodified-since cannot guard a batch; give its operations ifMatch')
+  return conditions
+}
+
+/** A single tag may lack its quotes. */
+function entityTags(name: string, value: unknown): string | undefined {
+  const given = optionalText(name, value)
+  if (given === undefined) return undefined
+  const tags = given === '*' || given === '' || given.includes('"') ? given : `"${given}"`
+  if (tags.length <= BATCH_TAGS_CHARS_MAX && parseEntityTags(tags) !== null) return tags
+  throw badField(name, `* or entity tags as in a result's etag, at most ${BATCH_TAGS_CHARS_MAX} characters`, value)
+}
+
+export function readWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): DeleteRequest {
+  const request = readKeyRequest(fields, defaults)
+  request.precondition = readPrecondition(conditions)
+  request.idempotencyKey = optionalToken('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
+  request.retryAgeMs = readField(OPTIONS.retryAge, fields['retryAge']) ?? defaults.retryAgeMs
+  request.leaseToken = optionalToken('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
+  return request
+}
+
+export function readWriteWithTtl(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
+  const request: ParsedRequest = readWrite(fields, defaults, conditions)
+  request.expiresAtMs = readExpiresAt(fields['expiresAt'])
+  if (request.expiresAtMs === undefined) request.ttlMs = readTtl(fields, defaults)
+  else if ((fields['ttl'] ?? null) !== null) throw new Refusal('bad-body', 'send either ttl or expiresAt, not both')
+  return request
+}
+
+export function readTouch(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): TouchRequest {
+  const request = readWriteWithTtl(fields, defaults, conditions)
+  if (request.ttlMs !== undefined || request.expiresAtMs !== undefined) return request
+  throw new Refusal('bad-body', 'a touch needs expiresAt or ttl: a duration, or "none" to remove the expiry')
+}
+
+export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
+  const request = readWriteWithTtl(fields, defaults, conditions)
+  request.contentEncoding = optionalToken('contentEncoding', fields['contentEncoding'])
+  const { json } = fields
+  const isJson = json !== undefined && !hasValue(fields)
+  if (!isJson && (json ?? null) !== null) throw notOneValue()
+  const defaultType = isJson ? 'application/json' : 'application/octet-stream'
+  const content = {
+    contentType: asHeader(optionalText('contentType', fields['contentType']) ?? '', defaults) || defaultType,
+    meta: readMeta(fields['meta'], defaults),
+    bytes: isJson ? readJson(json) : readValue(fields),
+  }
+  // A copy keeps what its source holds, even if no header can carry it.
+  if (!request.relaxesLimits) requireRoomInHeaders(request, content, defaults.limits.headerBytesMax)
+  return Object.assign(request, { content })
+}
+
+/** A header's value cannot begin or end with whitespace (RFC 9110, section 5.5). The lookbehind keeps this linear. */
+function asHeader(value: string, { request, limits }: Defaults): string {
+  if (request.relaxesLimits || value.length > limits.headerBytesMax) return value
+  return value.trim().length === value.length ? value : value.replace(/^[ \t]+|(?<![ \t])[ \t]+$/g, '')
+}
+
+const META_LINE_BYTES = 'quorate-meta-: \r\n'.length
+/** The rest of a plain PUT's head, such as its method, Host and Content-Length. */
+const OTHER_HEAD_BYTES = 256
+
+function requireRoomInHeaders({ bucket, key }: KeyRequest, { contentType, meta }: Content, bytesMax: number): void {
+  let bytes = OTHER_HEAD_BYTES + contentType.length
+  for (const [name, value] of meta) bytes += META_LINE_BYTES + name.length + value.length
+  // The longest path takes 4 KiB, so most need no encoding.
+  if (bytes <= bytesMax / 2 || bytes + keyPath(bucket.toWellFormed(), key.toWellFormed()).length <= bytesMax) return
+  const detail = `contentType and meta must fit in the ${bytesMax} bytes of a single PUT's request line and headers; shorten them, or use fewer metadata names`
+  throw new Refusal('meta-too-large', detail)
+}
+
+/** Null: no expiry, whatever the bucket's default. */
+export function readTtl(fields: Fields, defaults: Defaults): number | null | undefined {
+  const { ttl } = fields
+  return ttl === undefined ? defaults.ttlMs : (readField(OPTIONS.ttl, ttl) ?? null)
+}
+
+const DATE_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/i
+
+function readExpiresAt(value: unknown): number | undefined {
+  if (value === undefined || value === null) return undefined
+  const ms = value instanceof Date ? value.getTime() : typeof value === 'string' ? parseDateTime(value) : value
+  if (typeof ms === 'number' && Number.isFinite(ms)) return Math.ceil(ms)
+  throw badField('expiresAt', 'an RFC 3339 time such as 2030-01-02T03:04:05Z, or milliseconds since 1970', value)
+}
+
+function parseDateTime(given: string): number {
+  const day = DATE_TIME.exec(given)?.[1]
+  // `Date` reads February 30 as a day in March.
+  return day !== undefined && new Date(day).toJSON()?.startsWith(day) ? Date.parse(given) : Number.NaN
+}
+
+/** Stores names and values as their headers would: names in lower case, values as the bytes of their UTF-8. */
+function readMeta(value: unknown, defaults: Defaults): Content['meta'] {
+  const { meta: inherited, limits } = defaults
+  if (value === undefined || value === null) return inherited
+  if (!isFields(value)) throw badField('meta', 'an object of strings', value)
+  const meta = new Map<string, string>()
+  let chars = 0
+  for (const given in value) {
+    const entry = value[given]
+    if (typeof entry !== 'string' || !entry.isWellFormed()) throw badField('meta', 'an object of strings', entry)
+    if ((chars += given.length + entry.length) > limits.metaBytesMax)
+      throw new Refusal('meta-too-large', `the names and values in meta exceed ${limits.metaBytesMax} bytes`)
+    const name = given.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
+    if (meta.has(name)) throw new Refusal('bad-body', `meta has ${quoted(name)} twice; its names are case-insensitive`)
+    meta.set(name, Buffer.from(asHeader(entry, defaults)).toString('latin1'))
+  }
+  return [...inherited.filter(([name]) => !meta.has(name)), ...meta]
+}
+
+/** Whether the operation has one of the fields that `readValue` reads. */
+export function hasValue(fields: Fields): boolean {
+  return (fields['text'] ?? fields['base64'] ?? fields['bytes'] ?? null) !== null
+}
+
+function notOneValue(): Refusal {
+  return new Refusal(
+    'bad-body',
+    'a put needs its value in exactly one of: text, json, base64, bytes (MessagePack only)',
+  )
+}
+
+function readJson(json: unknown): Buffer {
+  if (isExactInJson(json)) return Buffer.from(JSON.stringify(json))
+  const detail =
+    'json cannot hold MessagePack’s binary data, timestamps, NaN, infinities or 64-bit integers beyond 2^53; send the value as text or bytes'
+  throw new Refusal('bad-body', detail, { fields: { property: 'json' } })
+}
+
+/** The decoder of MessagePack has rounded a large integer. That of JSON keeps its digits (`formats.ts`). */
+function isExactInJson(value: unknown): boolean {
+  if (typeof value === 'number')
+    return Math.abs(value) <= Number.MAX_SAFE_INTEGER || (Math.abs(value) > 2 ** 64 && Number.isFinite(value))
+  if (typeof value !== 'object' || value === null) return true
+  return !(value instanceof Uint8Array || value instanceof Date) && Object.values(value).every(isExactInJson)
+}
+
+export function readValue(fields: Fields): Buffer {
+  const [asText, base64, bytes] = [fields['text'] ?? null, fields['base64'] ?? null, fields['bytes'] ?? null]
+  if (Number(asText !== null) + Number(base64 !== null) + Number(bytes !== null) !== 1) throw notOneValue()
+  if (bytes !== null) {
+    // The copy keeps a stored value from holding on to the whole batch.
+    if (bytes instanceof Uint8Array) return Buffer.from(bytes)
+    throw badField('bytes', 'MessagePack binary data; in JSON, use text or base64', bytes)
+  }
+  if (asText !== null) {
+    if (typeof asText === 'string' && asText.isWellFormed()) return Buffer.from(asText)
+    throw badField('text', 'a string of valid Unicode', asText)
+  }
+  const encoded = text('base64', base64)
+  const decoded = Buffer.from(encoded, 'base64')
+  // Node's decoder skips what it does not understand, so a damaged value would be stored shorter.
+  const digits = encoded.length - (encoded.endsWith('==') ? 2 : encoded.endsWith('=') ? 1 : 0)
+  if (digits % 4 !== 1 && !/[^\w+/-]/.test(encoded.slice(0, digits))) return decoded
+  throw badField('base64', 'base64 without line breaks', base64)
+}

@@ -1,0 +1,106 @@
+// The two encodings of a batch, JSON and MessagePack. Results are encoded one by one, so that their exact size is known
+// and a value is not kept beyond its result.
+
+import { Packr, Unpackr } from 'msgpackr'
+import { parseKeepingDigits } from '../../../core/exact-json.ts'
+import { unpack } from '../../../support/message-pack.ts'
+import { acceptWeight } from '../accept.ts'
+import { decodeJson, JSON_TYPE, UNDECLARED_TYPE } from '../json-body.ts'
+import { Refusal } from '../problems.ts'
+import { textOrBase64 } from '../version-reply.ts'
+import { quoted } from '../wording.ts'
+import { type Fields, isFields } from './fields.ts'
+import { prescanJson, prescanMessagePack } from './prescan.ts'
+
+export interface Format {
+  readonly mediaType: string
+  /** Throws a `Refusal`. A key `__proto__` becomes an own property. */
+  readonly decode: (body: Buffer) => unknown
+  /** The field of a result that holds a value. */
+  readonly valueField: (bytes: Uint8Array) => object
+  readonly encodeResult: (result: object) => Buffer
+  /** `{"results": […]}`. */
+  readonly encodeResponse: (results: readonly Buffer[]) => Buffer
+}
+
+const JSON_FORMAT: Format = {
+  mediaType: 'application/json',
+  decode: (body): unknown => {
+    prescanJson(body)
+    const text = body.toString()
+    return withExactNumbers(decodeJson(text), text)
+  },
+  valueField: textOrBase64,
+  encodeResult: (result) => Buffer.from(JSON.stringify(result)),
+  encodeResponse: (results) => endingInList('{"results":[', results),
+}
+
+/** Matches every number that a round trip through a double may change, such as 1.0, -0 or one with many digits. */
+const INEXACT_NUMBER = /[:,[]\s*(?:-0|-?\d+[.eE]|-?\d{16})/
+
+/** Gives the numbers in each `json` field the digits that were sent. That takes a second, slower parse. */
+function withExactNumbers(batch: unknown, text: string): unknown {
+  const ops = operationsIn(batch)
+  if (!ops.some((op) => isFields(op) && op['json'] !== undefined) || !INEXACT_NUMBER.test(text)) return batch
+  for (const [at, exact] of operationsIn(decodeJson(text, parseKeepingDigits)).entries())
+    if (isFields(exact) && exact['json'] !== undefined) ops[at] = { ...(ops[at] as Fields), json: exact['json'] }
+  return batch
+}
+
+function operationsIn(batch: unknown): unknown[] {
+  return isFields(batch) && Array.isArray(batch['ops']) ? batch['ops'] : []
+}
+
+const packr = new Packr({ useRecords: false, variableMapSize: true })
+const toObjects = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'number' })
+/** When msgpackr decodes to objects it renames the key `__proto__`, which is a valid metadata name. */
+const toMaps = new Unpackr({ useRecords: false, mapsAsObjects: false, int64AsType: 'number' })
+
+function mapsToObjects(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(mapsToObjects)
+  if (!(value instanceof Map)) return value
+  return Object.fromEntries([...value].map(([name, member]) => [name, mapsToObjects(member)]))
+}
+
+/** A map of one entry, its key, and the tag of an array with a 16-bit length. */
+const PACKED_HEAD = Buffer.from('\x81\xa7results\xdc', 'latin1')
+
+const MESSAGE_PACK_FORMAT: Format = {
+  mediaType: 'application/msgpack',
+  decode: (body): unknown =>
+    prescanMessagePack(body).hasProtoKey ? mapsToObjects(unpack(toMaps, body)) : unpack(toObjects, body),
+  valueField: (bytes) => ({ bytes }),
+  encodeResult: (result) => packr.pack(result),
+  encodeResponse: (results) =>
+    Buffer.concat([PACKED_HEAD, Buffer.from([results.length >> 8, results.length & 0xff]), ...results]),
+}
+
+const MESSAGE_PACK_TYPE = /^application\/(?:x-|vnd\.)?msgpack\s*(?:;|$)/i
+
+export function requestFormat(contentType = ''): Format {
+  if (MESSAGE_PACK_TYPE.test(contentType)) return MESSAGE_PACK_FORMAT
+  if (JSON_TYPE.test(contentType) || UNDECLARED_TYPE.test(contentType)) return JSON_FORMAT
+  const detail = `Content-Type must be application/json or application/msgpack (got ${quoted(contentType)})`
+  throw new Refusal('unsupported-media-type', detail)
+}
+
+/** The format that Accept prefers, or else that of the request. */
+export function responseFormat(accept: string | undefined, ofRequest: Format): Format {
+  const UNNAMED = 0.0001
+  const json = acceptWeight(accept, JSON_TYPE) ?? UNNAMED
+  const packed = acceptWeight(accept, MESSAGE_PACK_TYPE) ?? UNNAMED
+  return json === packed ? ofRequest : json > packed ? JSON_FORMAT : MESSAGE_PACK_FORMAT
+}
+
+const COMMA = Buffer.from(',')
+
+/** A JSON object whose last member is a list of encoded items. `head` ends with the list's opening bracket. */
+export function endingInList(head: string, items: readonly Buffer[]): Buffer {
+  const parts: Buffer[] = [Buffer.from(head)]
+  for (const item of items) {
+    if (parts.length > 1) parts.push(COMMA)
+    parts.push(item)
+  }
+  parts.push(Buffer.from(']}\n'))
+  return Buffer.concat(parts)
+}

@@ -1,0 +1,180 @@
+// Formats the outcome of one operation of a batch. A result says what the response to the single request would, with
+// the field names of the sibling list and of problems. `receipt`, `etag` and `explain` have the text of their headers.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Failure } from '../../../dynamo/coordinator/operations.ts'
+import { formatDot } from '../../../core/causality/dot.ts'
+import type { NodeApi } from '../../node/api.ts'
+import type {
+  DeleteResult,
+  FoundResult,
+  GetResult,
+  IncrementResult,
+  KeyRequest,
+  LeaseReadResult,
+  LeaseResult,
+  PutResult,
+  Rejected,
+  UpdateResult,
+  TouchResult,
+} from '../../service/requests.ts'
+import { jsonInteger } from '../../../core/data-types/counter.ts'
+import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
+import type { Decoder } from '../decoder.ts'
+import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
+import { type Problem, PROBLEMS } from '../problems.ts'
+import { explainOf, formatReceipt, type Receipted } from '../receipt.ts'
+import { describeSiblings, describeVersion, newestOf, onlyLive } from '../version-reply.ts'
+import type { PlainCalls } from './plain-calls.ts'
+import type { ResponseSpace } from './response-space.ts'
+import { UPDATED_VALUE_BYTES_MAX } from './limits.ts'
+
+export interface Result {
+  status: number
+  [field: string]: unknown
+}
+
+/** State shared by the results of one response. */
+export interface ResultScope {
+  readonly node: NodeApi
+  readonly space: ResponseSpace
+}
+
+/** State shared by the operations of one batch. */
+export interface BatchScope extends ResultScope {
+  readonly calls: PlainCalls
+  readonly decoder: Decoder
+}
+
+/** The request of an operation, with its preconditions as headers. */
+export interface Asked {
+  readonly request: KeyRequest
+  readonly conditions: IncomingHttpHeaders
+}
+
+export const RESULT_TOO_LARGE: Problem = {
+  code: 'result-too-large',
+  detail: 'the response has no room for this result; fetch the key alone, with GET /v1/kv/{bucket}/{key}',
+}
+
+export function problemResult({ code, detail, fields, headers }: Problem): Result {
+  const result: Result = { status: PROBLEMS[code].status, code, detail, ...fields }
+  if (headers?.['etag'] !== undefined) result['etag'] = headers['etag']
+  if (headers?.['retry-after'] !== undefined) result['retryAfter'] = Number(headers['retry-after'])
+  return result
+}
+
+export function failureResult(scope: ResultScope, asked: Asked, outcome: Failure | Rejected): Result {
+  if (outcome.type === 'rejected') return problemResult(refusalOfRejected(outcome))
+  return withReceipt(problemResult(problemOfFailure(outcome, asked.conditions)), scope, asked, outcome)
+}
+
+export function withReceipt(result: Result, { node }: ResultScope, { request }: Asked, outcome: Receipted): Result {
+  result['receipt'] = formatReceipt(outcome.receipt)
+  if (outcome.revision !== undefined) result['revision'] = outcome.revision
+  if (outcome.explain !== undefined) result['explain'] = explainOf(node, request, outcome)
+  return result
+}
+
+export function getResult(
+  scope: ResultScope,
+  asked: Asked,
+  resolves: boolean,
+  outcome: GetResult,
+  lease?: LeaseResult,
+): Result {
+  if (outcome.type === 'found') return withReceipt(foundResult(scope, asked, resolves, outcome), scope, asked, outcome)
+  if (outcome.type !== 'not-found') return failureResult(scope, asked, outcome)
+  const result = problemResult(problemOfMiss(lease))
+  if (outcome.context !== null) result['context'] = outcome.context
+  return withReceipt(result, scope, asked, outcome)
+}
+
+export function leaseReadResult(scope: ResultScope, asked: Asked, outcome: LeaseReadResult): Result {
+  if (!('lease' in outcome)) return failureResult(scope, asked, outcome)
+  const { lease } = outcome
+  const result = getResult(scope, asked, false, outcome, lease)
+  if (lease.token !== undefined) result['leaseToken'] = lease.token
+  if (lease.isStale) result['stale'] = true
+  if (lease.isNegative) result['negative'] = true
+  return result
+}
+
+function foundResult({ space }: ResultScope, asked: Asked, resolves: boolean, found: FoundResult): Result {
+  const { request, conditions } = asked
+  const { context, aliases } = found
+  const etag = `"${found.etag}"`
+  const versions = onlyLive(found.versions)
+  const siblingCount = versions.length
+  if (siblingCount > 1 && !resolves) {
+    const bytes = versions.reduce((sum, { content }) => sum + content.bytes.length, 0)
+    if (!space.mayFit(bytes)) return problemResult(RESULT_TOO_LARGE)
+    const siblings = describeSiblings(request.bucket, request.key, versions, Infinity, space.format.valueField)
+    return { status: 300, context, etag, siblingCount, siblings }
+  }
+  switch (judgeConditions(conditions, { etag: found.etag, aliases, lastModifiedMs: 0 })) {
+    case 'send': {
+      const version = newestOf(versions)
+      const { bytes } = version.content
+      if (!space.mayFit(bytes.length)) return problemResult(RESULT_TOO_LARGE)
+      const result: Result = { status: 200, context, etag, siblingCount }
+      return Object.assign(result, describeVersion(version), space.format.valueField(bytes))
+    }
+    case 'not-modified':
+      return { status: 304, context, etag, siblingCount }
+    case 'not-modified-since':
+      return { status: 304, etag, siblingCount }
+    case 'precondition-failed': {
+      const detail = whyPreconditionFailed(conditions, 'key', found.etag, false)
+      return problemResult({ code: 'precondition-failed', detail, headers: { etag } })
+    }
+    case 'malformed':
+      return problemResult({ code: 'bad-header', detail: whyMalformed(conditions) })
+  }
+}
+
+export function putResult(scope: ResultScope, asked: Asked, outcome: PutResult): Result {
+  if (outcome.type !== 'stored') return failureResult(scope, asked, outcome)
+  const { created, context, version, siblings, etag } = outcome
+  const result: Result = { status: created ? 201 : 204, version: formatDot(version), siblingCount: siblings }
+  addWritten(result, context, siblings === 1 ? etag : null, null)
+  return withReceipt(result, scope, asked, outcome)
+}
+
+export function deleteResult(scope: ResultScope, asked: Asked, outcome: DeleteResult): Result {
+  if (outcome.type !== 'deleted') return failureResult(scope, asked, outcome)
+  const result: Result = { status: 204, superseded: outcome.receipt.superseded ?? 0 }
+  if (outcome.context !== null) result['context'] = outcome.context
+  if (outcome.version !== null) result['version'] = formatDot(outcome.version)
+  return withReceipt(result, scope, asked, outcome)
+}
+
+export function touchResult(scope: ResultScope, asked: Asked, outcome: TouchResult): Result {
+  if (outcome.type !== 'touched') return getResult(scope, asked, false, outcome)
+  const result: Result = { status: 204 }
+  addWritten(result, outcome.context, outcome.etag, outcome.expiresAtMs)
+  return withReceipt(result, scope, asked, outcome)
+}
+
+export function incrementResult(scope: ResultScope, asked: Asked, outcome: IncrementResult): Result {
+  if (outcome.type !== 'incremented') return failureResult(scope, asked, outcome)
+  const result: Result = { status: 200, value: jsonInteger(outcome.value) }
+  addWritten(result, null, outcome.etag, outcome.expiresAtMs)
+  return withReceipt(result, scope, asked, outcome)
+}
+
+/** The update is already applied, so a value that does not fit is left out instead of failing the result. */
+export function updateResult(scope: ResultScope, asked: Asked, outcome: UpdateResult): Result {
+  if (outcome.type !== 'updated') return failureResult(scope, asked, outcome)
+  const { body, created, context, etag, expiresAtMs } = outcome
+  const result: Result = { status: 200, created }
+  if (body.length <= UPDATED_VALUE_BYTES_MAX) Object.assign(result, JSON.parse(Buffer.from(body).toString()))
+  addWritten(result, context, etag, expiresAtMs)
+  return withReceipt(result, scope, asked, outcome)
+}
+
+function addWritten(result: Result, context: string | null, etag: string | null, expiresAtMs: number | null): void {
+  if (context !== null) result['context'] = context
+  if (etag !== null) result['etag'] = `"${etag}"`
+  if (expiresAtMs !== null) result['expires'] = new Date(expiresAtMs).toISOString()
+}

@@ -1,0 +1,98 @@
+// Adds the values to a page of keys. Each key is read like a GET, a few at a time and in the order of the page.
+//
+// Invariant: the page ends before the first key that it cannot hold, because of its size, the deadline or a failed
+// read, and its cursor is then the position after the key before. So no key is skipped, and every page makes progress
+// or is an error.
+
+import type { Page } from '../../dynamo/coordinator/operations.ts'
+import type { KvService } from '../service/kv-service.ts'
+import { OPERATION_TIMEOUT_MS } from '../service/limits.ts'
+import type { GetResult, ListRequest } from '../service/requests.ts'
+import { endingInList } from './batch/formats.ts'
+import type { BatchScheduler } from './batch/scheduler.ts'
+import { NO_ROOM, problemOfFailure, refusalOfRejected } from './failures.ts'
+import { itemJson } from './items.ts'
+import { PAGE_BYTES_MAX } from './limits.ts'
+import type { Problem } from './problems.ts'
+
+export interface ListingValuesDeps {
+  readonly service: KvService
+  readonly scheduler: BatchScheduler
+  /** Takes bytes from the node's budget for unsent responses. */
+  readonly reserve: (bytes: number) => boolean
+}
+
+/** An encoded item, `gone` if the key has lost its value since it was listed, or why it could not be read. */
+type Read = Buffer | 'gone' | Problem
+
+/** Nothing is known about the size of the values yet, and a page holds only a few large ones. */
+const WINDOW_INITIAL = 4
+
+/** `page` must have `cursors`. `beganAtMs` is when the request began, by `performance.now()`. Returns the JSON body. */
+export async function pageWithValues(
+  { service, scheduler, reserve }: ListingValuesDeps,
+  request: ListRequest,
+  page: Page,
+  beganAtMs: number,
+): Promise<Buffer | Problem> {
+  const { principal, caller, bucket, r, trace, expectConflict, timeoutMs = OPERATION_TIMEOUT_MS } = request
+  const reads: (Read | undefined)[] = []
+  let bytesRead = 0
+  let hasFailed = false
+  const run = async ({ key, index }: { readonly key: string; readonly index: number }): Promise<void> => {
+    const leftMs = beganAtMs + timeoutMs - performance.now()
+    if (index > 0 && (hasFailed || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) return
+    // Listing the keys may have used up the time, and the page must still make progress.
+    const readMs = Math.ceil(Math.max(leftMs, timeoutMs / 4))
+    // The read is not sloppy: a fallback might report that the key has no value, and the key would be skipped.
+    const options = {
+      principal,
+      caller,
+      bucket,
+      key,
+      r,
+      sloppy: false,
+      timeoutMs: readMs,
+      trace,
+      expectConflict,
+      salvage: request.salvage,
+      arrivedBeforeDrain: true,
+    }
+    let read = itemOf(bucket, key, await service.call('get', options))
+    if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
+    if (Buffer.isBuffer(read)) bytesRead += read.length
+    else if (read !== 'gone') hasFailed = true
+    reads[index] = read
+  }
+  const chains = page.keys.map((key, index) => [{ key, index }])
+  await scheduler.run({ chains, run, bytesRead: () => bytesRead, windowInitial: WINDOW_INITIAL })
+
+  const { resyncing, partial } = page
+  const keys: string[] = []
+  const items: Buffer[] = []
+  let bytes = 0
+  for (const [index, key] of page.keys.entries()) {
+    const read = reads[index]
+    if (read === 'gone') continue
+    if (Buffer.isBuffer(read) && (items.length === 0 || bytes + read.length <= PAGE_BYTES_MAX)) {
+      keys.push(key)
+      items.push(read)
+      bytes += read.length
+    } else if (index === 0 && read !== undefined && !Buffer.isBuffer(read)) {
+      const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursors?.[0], partial }
+      return { ...read, fields: { ...read.fields, ...position } }
+    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, resyncing, partial }, items)
+  }
+  return encodePage({ keys, cursor: page.cursor, more: page.more, resyncing, partial }, items)
+}
+
+function itemOf(bucket: string, key: string, outcome: GetResult): Read {
+  if (outcome.type === 'not-found') return 'gone'
+  if (outcome.type === 'rejected') return refusalOfRejected(outcome)
+  if (outcome.type !== 'found') return problemOfFailure(outcome, {})
+  return Buffer.from(itemJson(bucket, key, outcome))
+}
+
+function encodePage(fields: object, items: readonly Buffer[]): Buffer {
+  return endingInList(`${JSON.stringify(fields).slice(0, -1)},"items":[`, items)
+}

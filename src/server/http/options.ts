@@ -1,0 +1,256 @@
+// The options of the operations on keys. Single requests (`request-headers.ts`), batches (`batch/fields.ts`) and the
+// OpenAPI document all take an option's names, type and limits from this table.
+
+import { type TProperties, Type } from 'typebox'
+import { CONFLICT_MODES } from '../../core/causality/merge-policy.ts'
+import { optional, text } from '../../support/schemas/parts.ts'
+import { CONTENT_CODINGS_WANTED } from '../service/content-codings.ts'
+import {
+  IDEMPOTENCY_KEY_MAX,
+  LEASE_MS_MAX,
+  OPERATION_TIMEOUT_MS,
+  OPERATION_TIMEOUT_MS_MAX,
+  SERVICE_LIMITS,
+  TTL_SECONDS_MAX,
+} from '../service/limits.ts'
+import { BATCH_TAGS_CHARS_MAX } from './batch/limits.ts'
+import {
+  BOOLEAN,
+  duration,
+  LEVEL,
+  type OptionType,
+  orNoExpiry,
+  quotable,
+  TEXT,
+  TIME,
+  token,
+  word,
+} from './option-values.ts'
+import { parameterOf } from './parameters.ts'
+
+/** `batch` and `transaction` stand for the headers and query of those requests, which their operations inherit. */
+const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch', 'transaction'] as const
+const WRITE = [...EXPIRING, 'delete'] as const
+const KEY = [...WRITE, 'get'] as const
+const LEASE = ['renew', 'release'] as const
+
+export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'watch' | 'changes'
+
+/** An option's name as a header, as a query parameter, and as a field of an operation in a batch. */
+type Names = Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>>
+
+export interface Option<T> extends Names {
+  readonly type: OptionType<T>
+  readonly operations: readonly OperationName[]
+  readonly description: string
+}
+
+/** All options have one shape, which keeps their readers monomorphic. */
+function option<T>(names: Names, type: OptionType<T>, operations: readonly OperationName[], about: string): Option<T> {
+  const description = type.wanted === '' ? about : `${about} It must be ${type.wanted}.`
+  return { header: names.header, parameter: names.parameter, field: names.field, type, operations, description }
+}
+
+/** A single request parses its tags once, so only the size of its headers limits them. */
+const ENTITY_TAGS: OptionType<string> = {
+  ...TEXT,
+  schema: Type.String({ maxLength: BATCH_TAGS_CHARS_MAX }),
+  pattern: /^(?:\*|[\t ,]*(?:W\/)?"[^"]*"[\s\S]*)$/,
+}
+
+export const OPTIONS = {
+  r: option(
+    { header: 'quorate-r', parameter: 'r', field: 'r' },
+    LEVEL,
+    [...KEY, ...LEASE, 'list'],
+    'Replicas that must answer a read. Default: the bucket’s.',
+  ),
+  w: option(
+    { header: 'quorate-w', parameter: 'w', field: 'w' },
+    LEVEL,
+    [...KEY, ...LEASE],
+    'Replicas that must acknowledge a write. Default: the bucket’s.',
+  ),
+  sloppy: option(
+    { header: 'quorate-sloppy', parameter: 'sloppy', field: 'sloppy' },
+    BOOLEAN,
+    [...KEY, ...LEASE, 'list'],
+    'Whether fallbacks may replace unreachable primary replicas. Default: the bucket’s.',
+  ),
+  timeout: option(
+    { header: 'quorate-timeout', parameter: 'timeout', field: 'timeout' },
+    duration(1, OPERATION_TIMEOUT_MS_MAX, 'milliseconds', '500ms or 2s'),
+    [...KEY, ...LEASE, 'list', 'changes'],
+    `Time for the whole operation, which in a batch counts from its own start. Default: ${OPERATION_TIMEOUT_MS}.`,
+  ),
+  explain: option(
+    { parameter: 'explain', field: 'explain' },
+    BOOLEAN,
+    [...KEY, ...LEASE],
+    'Adds Quorate-Explain, or `explain` to a result of a batch.',
+  ),
+  deadline: option(
+    { header: 'quorate-deadline' },
+    TIME,
+    KEY,
+    'When the client stops waiting, in milliseconds since 1970 on the node’s clock. It shortens the timeout. An operation that would start later is refused with `deadline-passed`, whose `nowMs` is the node’s time.',
+  ),
+  ttl: option(
+    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl' },
+    orNoExpiry(duration(1, TTL_SECONDS_MAX * 1000, 'seconds', '500ms, 60s, 5m, 1h or 7d')),
+    EXPIRING,
+    'Time until the value expires. Default: the bucket’s.',
+  ),
+  context: option(
+    { header: 'quorate-context', field: 'context' },
+    token(4096),
+    KEY,
+    'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect. An increment ignores it.',
+  ),
+  expectConflict: option(
+    { header: 'quorate-expect-conflict', field: 'expectConflict' },
+    word(CONFLICT_MODES),
+    [...KEY, ...LEASE, 'list', 'watch', 'changes'],
+    'The request is refused with `wrong-bucket-mode`, and changes nothing, unless the bucket has this mode. A bucket that is not configured has the default mode.',
+  ),
+  expectCluster: option(
+    { header: 'expect-cluster' },
+    TEXT,
+    [...KEY, ...LEASE, 'list', 'watch', 'changes'],
+    'On any route: the request is refused with `wrong-cluster` unless this is the `id` in `/v1/cluster`.',
+  ),
+  sibling: option({ parameter: 'sibling' }, TEXT, ['get'], 'Selects one sibling by its version.'),
+  resolve: option(
+    { header: 'quorate-resolve', parameter: 'resolve', field: 'resolve' },
+    word(['newest']),
+    ['get', 'watch', 'batch'],
+    'A read of a key with siblings returns the one with the greatest timestamp, with the context of all, instead of 300. Nothing stored changes.',
+  ),
+  relaxLimits: option(
+    { parameter: 'relaxLimits' },
+    BOOLEAN,
+    EXPIRING.filter((name) => name !== 'transaction'),
+    'Lets a copy of a key exceed the limits on siblings, collections and counters, as concurrent writes can. A batch then also stores content types and metadata that do not fit in headers.',
+  ),
+  idempotencyKey: option(
+    { header: 'idempotency-key', field: 'idempotencyKey' },
+    quotable(IDEMPOTENCY_KEY_MAX),
+    WRITE,
+    'Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes. A counter remembers its last 2048, and a set or map its last 128. Only the header takes quotes.',
+  ),
+  retryAge: option(
+    { header: 'quorate-retry-age', field: 'retryAge' },
+    duration(0, TTL_SECONDS_MAX * 1000, 'milliseconds', '2s'),
+    WRITE,
+    'On a retry with an Idempotency-Key in an atomic or counter bucket: the time since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
+  ),
+  lease: option(
+    { header: 'quorate-lease', field: 'lease' },
+    duration(1, LEASE_MS_MAX, 'seconds', '500ms or 10s'),
+    ['get', 'renew', 'batch'],
+    'How long the caller would hold the lease to compute the value. It needs a bucket with eviction. A read may then return a token, a stale value or a negative entry. On a miss it waits for another holder, except in a batch.',
+  ),
+  leaseToken: option(
+    { header: 'quorate-lease-token', field: 'leaseToken' },
+    token(128),
+    ['put', 'delete', ...LEASE, 'batch'],
+    'The token from a lease read of this key. A PUT with it stores the computed value, and a DELETE records that the value does not exist. Both fail with `lease-lost` if the key was written or deleted since the grant.',
+  ),
+  ifMatch: option(
+    { header: 'if-match', field: 'ifMatch' },
+    ENTITY_TAGS,
+    KEY,
+    '`*` or entity tags. The request succeeds only if the current ETag is one of them. Weak tags never match.',
+  ),
+  ifNoneMatch: option(
+    { header: 'if-none-match', field: 'ifNoneMatch' },
+    ENTITY_TAGS,
+    KEY,
+    'On PUT and DELETE: `*`, to write only if the key has no live value. On GET and HEAD: `*` or entity tags; a match returns 304.',
+  ),
+  ifModifiedSince: option(
+    { header: 'if-modified-since' },
+    TEXT,
+    ['get'],
+    'An HTTP date. Returns 304 if the key has not been written since.',
+  ),
+  ifUnmodifiedSince: option(
+    { header: 'if-unmodified-since' },
+    TEXT,
+    ['get'],
+    'An HTTP date. Returns 412 if the key has been written since. Ignored if If-Match is present.',
+  ),
+  range: option(
+    { header: 'range' },
+    TEXT,
+    ['get'],
+    'One range of the stored bytes: `bytes=0-99`, `bytes=100-` or `bytes=-100`. Anything else is ignored.',
+  ),
+  ifRange: option(
+    { header: 'if-range' },
+    TEXT,
+    ['get'],
+    'An ETag or a Last-Modified date. Unless it is the current one, Range is ignored.',
+  ),
+  contentEncoding: option(
+    { header: 'content-encoding', field: 'contentEncoding' },
+    { ...TEXT, wanted: CONTENT_CODINGS_WANTED },
+    ['put'],
+    'How the value is already encoded. It is stored and returned with the value, whose bytes stay as they are.',
+  ),
+  meta: option(
+    { header: 'quorate-meta-*', field: 'meta' },
+    { ...TEXT, schema: Type.Record(text(), text()) },
+    ['put', 'batch', 'transaction'],
+    `Any number of names and values, which are stored and returned with the value. Without the headers’ prefix, they may total ${SERVICE_LIMITS.metaBytesMax} bytes.`,
+  ),
+  prefer: option(
+    { header: 'prefer' },
+    TEXT,
+    ['put'],
+    '`return=representation` returns the stored value or siblings in the response (RFC 7240).',
+  ),
+  traceparent: option(
+    { header: 'traceparent' },
+    TEXT,
+    [...KEY, 'list'],
+    'W3C Trace Context. It is propagated to logs and to requests to peers.',
+  ),
+  tracestate: option(
+    { header: 'tracestate' },
+    TEXT,
+    [...KEY, 'list'],
+    'W3C Trace Context. Up to 512 characters are propagated with a valid traceparent.',
+  ),
+}
+
+const ALL: readonly Option<unknown>[] = Object.values(OPTIONS)
+
+export const HEADER_NAMES: readonly string[] = ALL.flatMap(({ header }) => header ?? [])
+
+/** The schemas of an operation's headers or query parameters. */
+export function schemasOf(operation: OperationName, place: 'header' | 'parameter'): TProperties {
+  const schemas: TProperties = {}
+  for (const { [place]: name, header, parameter, type, operations, description } of ALL) {
+    if (name === undefined || !operations.includes(operation)) continue
+    const note = header && parameter ? ' If given as both header and query parameter, the two must agree.' : ''
+    const pattern = type.pattern && { pattern: type.pattern.source }
+    schemas[name] = type.parameterSchema
+      ? parameterOf(type.parameterSchema, description + note)
+      : optional(Type.String({ description: description + note, ...pattern }))
+  }
+  return schemas
+}
+
+export function requestSchemas(operation: OperationName): Record<'headers' | 'querystring', Type.TObject> {
+  return {
+    headers: Type.Object(schemasOf(operation, 'header')),
+    querystring: Type.Object(schemasOf(operation, 'parameter')),
+  }
+}
+
+export const FIELD_SCHEMAS: TProperties = Object.fromEntries(
+  ALL.flatMap(({ field, type, description }) =>
+    field ? [[field, optional(Type.Unsafe({ ...type.schema, description }))]] : [],
+  ),
+)

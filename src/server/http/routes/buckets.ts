@@ -1,0 +1,278 @@
+// The routes for bucket settings. A request with an unknown setting changes nothing.
+
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { Type } from 'typebox'
+import { parseSize } from '../../../support/config/units.ts'
+import type { Precondition } from '../../../dynamo/coordinator/operations.ts'
+import { hash64, hexOf } from '../../../core/hash64.ts'
+import {
+  type BucketSettings,
+  changesNothing,
+  externalSettings,
+  fixedSettingChanged,
+  type Level,
+  PRESETS,
+  whyContradictory,
+} from '../../../core/membership/bucket-settings.ts'
+import type { BucketState, NodeApi } from '../../node/api.ts'
+import { optional, text } from '../../../support/schemas/parts.ts'
+import { BucketSizeJson } from '../../../support/schemas/status.ts'
+import { checkNames } from '../../service/checks.ts'
+import type { KvService } from '../../service/kv-service.ts'
+import { refusalOfAccess } from '../authorization.ts'
+import { whyPreconditionFailed } from '../conditions.ts'
+import { headerDocs, jsonDoc } from '../docs.ts'
+import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../failures.ts'
+import { jsonRoutes, sendJson } from '../json-routes.ts'
+import { parseDurationMs, parseLevel } from '../option-values.ts'
+import { flagParameter } from '../parameters.ts'
+import { type Problem, Refusal, sendProblem } from '../problems.ts'
+import { readFlag, readPrecondition } from '../request-headers.ts'
+import {
+  BucketChangesJson,
+  type BucketChangesShape,
+  BucketJson,
+  BucketPath,
+  BucketsJson,
+  BucketsQuery,
+} from '../schemas.ts'
+
+const CONDITIONS = Type.Object({
+  'if-match': optional(text('The ETag of the bucket’s settings, or `*` for any configured bucket.')),
+  'if-none-match': optional(text('`*`: only if the bucket is not configured.')),
+})
+
+/** What deleting and clearing a bucket have in common. */
+const DROPPING = {
+  permission: 'admin',
+  params: BucketPath,
+  querystring: Type.Object({
+    withoutAbsent: flagParameter(
+      '`true` goes ahead while every key has a quorum. Absent members drop what they hold when they return.',
+    ),
+  }),
+  headers: CONDITIONS,
+  problems: [
+    'bad-key',
+    'key-too-long',
+    'precondition-failed',
+    'upgrade-required',
+    'too-many-deletions',
+    'members-unreachable',
+  ],
+} as const
+
+interface BucketRoute {
+  Params: { readonly bucket: string }
+}
+
+interface DroppingRoute extends BucketRoute {
+  Querystring: { readonly withoutAbsent?: string }
+}
+
+export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
+  const route = jsonRoutes(app, 'buckets')
+  route<{ Querystring: { readonly all?: string; readonly salvage?: string } }>('GET', '/v1/buckets', {
+    permission: 'authenticated',
+    summary: 'Lists buckets',
+    operationId: 'listBuckets',
+    querystring: BucketsQuery,
+    answer: jsonDoc(
+      'The configured buckets that the token may read. All other buckets use the cluster’s defaults.',
+      BucketsJson,
+    ),
+    problems: ['upgrade-required', 'members-unreachable'],
+    handler: async ({ principal, query }, reply) => {
+      throwIfRejected(service.checkReady())
+      const salvage = readFlag('salvage', query.salvage, 'bad-query')
+      const all = readFlag('all', query.all, 'bad-query') || salvage ? await node.listAllBuckets(salvage) : null
+      if (all && all.type !== 'ok') return sendProblem(reply, problemOfBucket(all))
+      const buckets = (all?.buckets ?? node.listBuckets())
+        .filter(({ name }) => service.access.allows(principal, 'read', name))
+        .map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
+      return all ? { buckets, more: all.more, partial: all.partial } : { buckets }
+    },
+  })
+  route<BucketRoute>('GET', '/v1/buckets/:bucket', {
+    permission: 'read',
+    summary: 'Shows a bucket’s settings',
+    operationId: 'getBucket',
+    description: 'A bucket that was never configured uses the cluster’s defaults.',
+    params: BucketPath,
+    answer: jsonDoc(
+      'The current settings.',
+      BucketJson,
+      headerDocs('ETag', 'Quorate-Generation', 'Quorate-New-Buckets'),
+    ),
+    problems: ['bad-key', 'key-too-long'],
+    handler: (request, reply) => {
+      const { bucket } = request.params
+      throwIfRejected(service.admit(bucket))
+      const policy = service.newBuckets?.policyFor(bucket)
+      if (policy) reply.header('quorate-new-buckets', policy)
+      return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), node.getBucket(bucket))
+    },
+  })
+  route<BucketRoute>('GET', '/v1/buckets/:bucket/size', {
+    permission: 'read',
+    summary: 'Estimates a bucket’s keys and size',
+    operationId: 'getBucketSize',
+    params: BucketPath,
+    answer: jsonDoc('An estimate from the counters of the members and a sample of their records.', BucketSizeJson),
+    problems: ['bad-key', 'key-too-long'],
+    handler: ({ params: { bucket } }) => {
+      throwIfRejected(service.admit(bucket))
+      return node.bucketSize(bucket)
+    },
+  })
+  route<BucketRoute & { Body: BucketChangesShape }>('PUT', '/v1/buckets/:bucket', {
+    permission: 'admin',
+    permissionWithoutChange: 'read',
+    summary: 'Changes a bucket’s settings',
+    operationId: 'putBucket',
+    description:
+      'Omitted properties keep their values. `n`, `conflict`, `durability` and `eviction` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive. Durations and sizes may carry a unit (`"1h"`, `"512MiB"`), and `ttlSeconds` and `maxBytes` may be `"none"`. A request that would change nothing needs only the `read` permission.',
+    params: BucketPath,
+    headers: CONDITIONS,
+    body: BucketChangesJson,
+    answer: jsonDoc('The updated settings.', BucketJson, headerDocs('ETag')),
+    problems: [
+      'bad-key',
+      'key-too-long',
+      'bad-quorum',
+      'bucket-fixed',
+      'upgrade-required',
+      'precondition-failed',
+      'members-unreachable',
+    ],
+    preValidation: (request, reply, done) => {
+      const { principal, params, headers, body } = request
+      normalizeSpellings(body)
+      if (service.access.allows(principal, 'admin')) return done()
+      // A request without admin rights is answered here, so it never reaches the handler that makes changes.
+      throwIfRejected(service.admit(params.bucket))
+      const current = node.getBucket(params.bucket)
+      const precondition = readPrecondition(headers)
+      const fails = precondition !== undefined && !holds(precondition, current)
+      const isObject = typeof body === 'object' && body !== null && !Array.isArray(body)
+      const isHarmless = fails || (isObject && changesNothing(current, changesIn(body)))
+      const refusal = refusalOfAccess(service.access, request, isHarmless ? 'read' : 'admin')
+      if (refusal !== null) return done(refusal)
+      void (fails ? sendProblem(reply, preconditionFailed(request, current)) : sendSettings(reply, current))
+    },
+    handler: async (request, reply) => {
+      const { bucket } = request.params
+      throwIfRejected(checkNames(bucket))
+      const changes = changesIn(request.body)
+      const precondition = readPrecondition(request.headers)
+      throwIfRejected(service.checkReady())
+      requireConsistent(node.getBucket(bucket), changes)
+      const outcome = await node.putBucket(bucket, changes, precondition && ((state) => holds(precondition, state)))
+      if (outcome.type === 'precondition-failed')
+        return sendProblem(reply, preconditionFailed(request, outcome.current))
+      if (outcome.type !== 'ok') return sendProblem(reply, problemOfBucket(outcome))
+      return sendSettings(reply, { settings: outcome.settings, configured: true })
+    },
+  })
+  const dropKeys =
+    (what: 'deleting' | 'clearing') =>
+    async (request: FastifyRequest<DroppingRoute>, reply: FastifyReply): Promise<FastifyReply> => {
+      const { bucket } = request.params
+      throwIfRejected(service.admit(bucket))
+      const precondition = readPrecondition(request.headers)
+      const options = {
+        precondition: precondition && ((state: BucketState) => holds(precondition, state)),
+        withoutAbsent: readFlag('withoutAbsent', request.query.withoutAbsent, 'bad-query') === true,
+      }
+      const outcome = await (what === 'deleting'
+        ? node.deleteBucket(bucket, options)
+        : node.clearBucket(bucket, options))
+      if (outcome.type === 'precondition-failed')
+        return sendProblem(reply, preconditionFailed(request, outcome.current))
+      return outcome.type === 'deleted'
+        ? reply.code(204).header('cache-control', 'no-store').send()
+        : sendProblem(reply, problemOfBucketDeletion(outcome, what))
+    }
+  route<DroppingRoute>('DELETE', '/v1/buckets/:bucket', {
+    ...DROPPING,
+    answer: { description: 'The bucket is deleted, or it did not exist.', type: 'null' },
+    summary: 'Deletes a bucket',
+    operationId: 'deleteBucket',
+    description:
+      'Drops the bucket’s keys and settings. Every member must be reachable, unless `withoutAbsent` is set. The name can be used again at once, with any settings, and contexts from before the deletion count as empty. After the first deletion, the cluster cannot be rolled back to a version without this route.',
+    handler: dropKeys('deleting'),
+  })
+  route<DroppingRoute>('POST', '/v1/buckets/:bucket/clear', {
+    ...DROPPING,
+    answer: { description: 'The bucket’s keys are dropped.', type: 'null' },
+    summary: 'Drops all keys of a bucket',
+    operationId: 'clearBucket',
+    description:
+      'Drops the bucket’s keys and keeps its settings. Every member must be reachable, unless `withoutAbsent` is set. Contexts from before count as empty. It never undoes a concurrent deletion.',
+    handler: dropKeys('clearing'),
+  })
+}
+
+function sendSettings(reply: FastifyReply, state: BucketState): FastifyReply {
+  return sendJson(reply.header('etag', `"${entityTag(state)}"`), externalSettings(state.settings))
+}
+
+/** The body may not have been validated yet. An unknown preset stays in the result, as an unknown setting does. */
+function changesIn(body: BucketChangesShape): Partial<BucketSettings> {
+  const { preset, ...given } = body
+  return typeof preset === 'string' && Object.hasOwn(PRESETS, preset) ? { ...PRESETS[preset], ...given } : body
+}
+
+function preconditionFailed({ headers }: Pick<FastifyRequest, 'headers'>, current: BucketState): Problem {
+  const etag = entityTag(current)
+  const detail = whyPreconditionFailed(headers, 'bucket', etag, true)
+  return { code: 'precondition-failed', detail, headers: { etag: `"${etag}"` } }
+}
+
+/** Depends on the state alone, so that every node gives the same tag. */
+function entityTag({ settings, configured }: BucketState): string {
+  return hexOf(hash64(`${configured} ${JSON.stringify(externalSettings(settings), Object.keys(settings).sort())}`))
+}
+
+/** Evaluates a precondition. For `*`, a bucket counts as existing once it is configured. */
+function holds(precondition: Precondition, state: BucketState): boolean {
+  if (precondition.type === 'none') return !state.configured
+  return precondition.etags === '*' ? state.configured : precondition.etags.includes(entityTag(state))
+}
+
+/**
+ * Rewrites the spellings that request options allow to those of the schema. Anything else is left for validation to
+ * refuse.
+ */
+function normalizeSpellings(body: unknown): void {
+  if (typeof body !== 'object' || body === null) return
+  for (const [name, given] of Object.entries(body)) {
+    if (typeof given !== 'string') continue
+    if (name === 'r' || name === 'w') {
+      const level = parseLevel(given)
+      if (typeof level === 'string') Reflect.set(body, name, level)
+    } else if ((name === 'ttlSeconds' || name === 'maxBytes') && given.toLowerCase() === 'none') {
+      Reflect.set(body, name, null)
+    } else if (name === 'maxBytes') {
+      Reflect.set(body, name, parseSize(given) ?? given)
+    } else if (name.endsWith('Seconds') || name.endsWith('Ms')) {
+      const ms = parseDurationMs(given)
+      if (ms !== undefined) Reflect.set(body, name, name.endsWith('Ms') ? ms : ms / 1000)
+    }
+  }
+}
+
+function requireConsistent({ settings, configured }: BucketState, changes: Partial<BucketSettings>): void {
+  const next = { ...settings, ...changes }
+  requireLevel('r', next.r, next.n)
+  requireLevel('w', next.w, next.n)
+  // Let the node refuse a change to a fixed setting, because that error is more useful than a contradiction.
+  if (configured && fixedSettingChanged(settings, next)) return
+  const contradiction = whyContradictory(next)
+  if (contradiction !== null) throw new Refusal('bad-body', contradiction)
+}
+
+function requireLevel(name: string, level: Level, n: number): void {
+  if (typeof level === 'number' && level > n)
+    throw new Refusal('bad-quorum', `${name} must be at most the bucket's n, which is ${n} (got ${level})`)
+}

@@ -1,0 +1,167 @@
+// /v1/changes/{bucket}: a bucket's change feed, one page at a time or as a stream. POST and GET differ only in that a
+// body holds a cursor of any size.
+
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { Type } from 'typebox'
+import { EVENT_ID_INTERVAL_MS } from '../../../core/event-id-lag.ts'
+import { optional, type Shape, text } from '../../../support/schemas/parts.ts'
+import type { ChangesPage, ChangesResult } from '../../service/requests.ts'
+import { endingInList } from '../batch/formats.ts'
+import type { BodyBudget } from '../body-budget.ts'
+import { EVENT_STREAM_TYPE, EventStream, eventText, wantsEvents } from '../event-stream.ts'
+import { NO_ROOM, problemOfChanges, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../failures.ts'
+import { exemptFromPacing, whenGone } from '../incoming-request.ts'
+import { itemJson } from '../items.ts'
+import { type JsonRoute, jsonRoutes } from '../json-routes.ts'
+import { OPTIONS, schemasOf } from '../options.ts'
+import { type Problem, refusalOf } from '../problems.ts'
+import { readFlag, readOption, readShard, readWaitMs } from '../request-headers.ts'
+import { BucketPath, ChangesBody, ChangesJson, ChangesQuery } from '../schemas.ts'
+import type { WatchRouteDeps } from './watch.ts'
+
+export const CHANGES_PATH = '/v1/changes/'
+export const CHANGES_ROUTE: string = `${CHANGES_PATH}:bucket`
+
+export interface ChangesRouteDeps extends WatchRouteDeps {
+  /** The budget for the values in responses that are not sent yet. */
+  readonly responses: BodyBudget
+  /** Also logs an error that is a bug. */
+  readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
+}
+
+interface ChangesRoute {
+  Params: { readonly bucket: string }
+  Querystring: Shape<typeof ChangesQuery>
+  Body: Shape<typeof ChangesBody> | undefined
+}
+
+const DOCS = {
+  permission: 'read',
+  params: BucketPath,
+  querystring: ChangesQuery,
+  headers: Type.Object({
+    ...schemasOf('changes', 'header'),
+    'last-event-id': optional(text('The cursor to resume a stream from. It takes precedence over `cursor`.')),
+  }),
+  answer: {
+    description: 'The latest state of each key that has changed since the cursor.',
+    content: {
+      'application/json': { schema: ChangesJson },
+      [EVENT_STREAM_TYPE]: {
+        schema: text(
+          'With `Accept: text/event-stream`: an event for each change. An `id` follows each page, and works as a cursor. A failure ends the stream with the event `error`, whose data is a problem.',
+        ),
+      },
+    },
+  },
+  problems: [
+    'bad-key',
+    'bad-cursor',
+    'no-feed',
+    'cursor-expired',
+    'upgrade-required',
+    'wrong-bucket-mode',
+    'key-too-long',
+    'too-many-watchers',
+    'quorum-not-met',
+    'value-lost',
+  ],
+} as const
+
+export function changesRoutes(app: FastifyInstance, deps: ChangesRouteDeps): void {
+  const route = jsonRoutes(app, 'keys')
+  const handler: JsonRoute<ChangesRoute>['handler'] = (request, reply) => serve(deps, request, reply)
+  route<ChangesRoute>('POST', CHANGES_ROUTE, {
+    ...DOCS,
+    summary: 'Reads a bucket’s changes',
+    operationId: 'readChanges',
+    description:
+      'Needs the bucket setting `changesSeconds`. Each changed key comes at least once, from a strict read. A cursor works through any node, with the same bucket, prefix and shard. Keep the cursor of every page, also of an empty one. After `cursor-expired`, discard the copy and start without a cursor. The body takes precedence over the query.',
+    body: ChangesBody,
+    preValidation: (request, _reply, done) => {
+      request.body ??= {}
+      done()
+    },
+    handler,
+  })
+  route<ChangesRoute>('GET', CHANGES_ROUTE, {
+    ...DOCS,
+    summary: 'Streams a bucket’s changes',
+    operationId: 'streamChanges',
+    description: 'As POST, for clients such as EventSource. The cursor must fit into the request’s headers.',
+    exposeHeadRoute: false,
+    handler,
+  })
+}
+
+async function serve(
+  { node, service, streams, responses, onSent, problemOf }: ChangesRouteDeps,
+  request: FastifyRequest<ChangesRoute>,
+  reply: FastifyReply,
+): Promise<void> {
+  const { principal, headers, query, body = {}, raw } = request
+  const { bucket } = request.params
+  exemptFromPacing(raw)
+  throwIfRejected(service.admit(bucket))
+  const { prefix, limit, cursor: given, ...spelled } = { ...query, ...body }
+  const cursor = headers['last-event-id']?.toString() || given || null
+  const waitMs = readWaitMs(spelled.wait, 'wait' in body ? 'bad-body' : 'bad-query') ?? 0
+  const shard = readShard(spelled.shard, 'shard' in body ? 'bad-body' : 'bad-query')
+  const timeoutMs = readOption(OPTIONS.timeout, headers, query)
+  const expectConflict = readOption(OPTIONS.expectConflict, headers)
+  const skipsLost = readFlag('skipLost', query.skipLost, 'bad-query') && !wantsEvents(request)
+  let stream: EventStream | undefined
+  const feed = service.watchers.follow(
+    { principal, bucket, prefix, shard, limit, timeoutMs, expectConflict, skipsLost },
+    (why) => stream?.end(refusalOfRejected(why)),
+  )
+  if (feed.type !== 'open') throw refusalOfWatcher(feed)
+  const pageOf = (result: ChangesResult): ChangesPage => {
+    if (result.type === 'changes') return result
+    throw result.type === 'rejected' ? refusalOfRejected(result) : refusalOf(problemOfChanges(result, bucket))
+  }
+  try {
+    if (!wantsEvents(request)) {
+      // Only a waiting request is cancelled on disconnect, because a client that has half-closed also looks gone.
+      if (waitMs > 0) whenGone(raw, reply.raw, () => feed.close())
+      const json = pageJson(bucket, pageOf(await feed.next(cursor, waitMs)))
+      if (!responses.openFor(reply.raw)(json.length) && !reply.raw.destroyed) throw NO_ROOM
+      return void reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(json)
+    }
+    // Read the first page before starting the stream, so that a failure can still set the HTTP status.
+    let page = pageOf(await feed.next(cursor, 0, null))
+    const open = (stream = new EventStream(streams, reply, () => feed.close()))
+    onSent(request, 200)
+    whenGone(raw, reply.raw, () => open.end())
+    while (open.isOpen) {
+      await open.send(pageEvents(bucket, page))
+      // Send a fresh cursor at least four times per `changesSeconds`, so that the reader's last event id does not
+      // expire.
+      const idleMs = Math.min(streams.limits.streamCommentMs, node.getBucket(bucket).settings.changesSeconds * 250)
+      // An id may lag behind the changes of its page, so a newer one follows as soon as it can.
+      const mayIdLag = page.eventId !== undefined && page.changes.length > 0
+      const nextMs = Math.max(IDLE_MS_MIN, Math.ceil(mayIdLag ? Math.min(idleMs, EVENT_ID_INTERVAL_MS) : idleMs))
+      if (open.isOpen) page = pageOf(await feed.next(page.cursor, nextMs, page.eventId ?? page.cursor))
+    }
+  } catch (error) {
+    if (stream === undefined) throw error
+    stream.end(problemOf(error, request))
+  } finally {
+    feed.close()
+  }
+}
+
+const IDLE_MS_MIN = 100
+
+function pageJson(bucket: string, { changes, cursor, more, lost }: ChangesPage): Buffer {
+  const items = changes.map(({ key, state }) => Buffer.from(itemJson(bucket, key, state)))
+  return endingInList(`${JSON.stringify({ cursor, more, lost }).slice(0, -1)},"changes":[`, items)
+}
+
+/** Only the last event has an id, so a reader that is cut off within a page gets all of it again. */
+function pageEvents(bucket: string, { changes, cursor, eventId = cursor }: ChangesPage): Buffer {
+  const events = changes.map(({ key, state }, at) =>
+    eventText(at === changes.length - 1 ? eventId : null, itemJson(bucket, key, state)),
+  )
+  return Buffer.from(events.join('') || eventText(eventId, null))
+}

@@ -1,0 +1,146 @@
+// The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics, hot
+// keys), and the one that starts a repair round.
+
+import type { FastifyInstance } from 'fastify'
+import { Type } from 'typebox'
+import type { NodeApi } from '../../node/api.ts'
+import { optional, type Shape } from '../../../support/schemas/parts.ts'
+import {
+  ClusterJson,
+  HintsJson,
+  HotKeysJson,
+  OverviewJson,
+  PlacementJson,
+  type ProcessMetrics,
+  RepairDoneJson,
+  RepairJson,
+  RingJson,
+  StatsJson,
+  TransfersJson,
+} from '../../../support/schemas/status.ts'
+import type { AccessControl } from '../../service/access-control.ts'
+import { checkNames } from '../../service/checks.ts'
+import { TRAFFIC_BOUNDS } from '../../../support/telemetry/traffic.ts'
+import { jsonDoc } from '../docs.ts'
+import { throwIfRejected } from '../failures.ts'
+import { jsonRoutes } from '../json-routes.ts'
+import type { KeyParams } from '../key-target.ts'
+import { KeyPath, RingQuery } from '../schemas.ts'
+
+const HOT_KEYS_DEFAULT = 20
+const HOT_KEYS_MAX = 500
+
+const HotKeysQuery = Type.Object({
+  limit: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: HOT_KEYS_MAX,
+      description: `The most keys to list; ${HOT_KEYS_DEFAULT} by default.`,
+    }),
+  ),
+})
+
+export function clusterRoutes(
+  app: FastifyInstance,
+  node: NodeApi,
+  access: AccessControl,
+  ofProcess: () => ProcessMetrics,
+): void {
+  const route = jsonRoutes(app, 'cluster')
+  route('GET', '/v1/cluster', {
+    permission: 'authenticated',
+    operationId: 'getCluster',
+    summary: 'Shows the members',
+    answer: jsonDoc('The cluster and its members, as this node knows them.', ClusterJson),
+    handler: () => node.pollCluster(),
+  })
+  route<{ Querystring: Shape<typeof RingQuery> }>('GET', '/v1/ring', {
+    permission: 'authenticated',
+    operationId: 'getRing',
+    summary: 'Shows the ring',
+    querystring: RingQuery,
+    answer: jsonDoc('Each partition’s preference list, as indexes into members.', RingJson),
+    handler: (request) => node.ring(request.query.n),
+  })
+  route<{ Params: KeyParams }>('GET', '/v1/ring/:bucket/:key', {
+    permission: 'read',
+    operationId: 'getPlacement',
+    summary: 'Shows which nodes store a key',
+    params: KeyPath,
+    answer: jsonDoc('The key’s preference list, its fallbacks and the state of each replica.', PlacementJson),
+    problems: ['bad-key', 'key-too-long'],
+    handler: (request) => {
+      const { bucket, key } = request.params
+      throwIfRejected(checkNames(bucket, key))
+      return node.pollPlacement(bucket, key)
+    },
+  })
+  route('GET', '/v1/hints', {
+    permission: 'monitor',
+    operationId: 'getHints',
+    summary: 'Shows the hints that this node holds',
+    answer: jsonDoc('Hint counts and sizes, in total and by target node.', HintsJson),
+    handler: () => node.hints(),
+  })
+  route('GET', '/v1/transfers', {
+    permission: 'monitor',
+    operationId: 'getTransfers',
+    summary: 'Shows partition transfers between members',
+    answer: jsonDoc('Each member’s transfer progress, as reported by that member.', TransfersJson),
+    handler: () => node.transfers(),
+  })
+  const repair =
+    'Anti-entropy counters and the last round with each peer. The response to POST also lists the failures of the requested round.'
+  route('GET', '/v1/repair', {
+    permission: 'monitor',
+    operationId: 'getRepair',
+    summary: 'Shows anti-entropy status',
+    answer: jsonDoc(repair, RepairJson),
+    handler: () => node.repairStatus(),
+  })
+  route('POST', '/v1/repair', {
+    permission: 'admin',
+    operationId: 'startRepair',
+    summary: 'Runs an anti-entropy round with every reachable peer',
+    answer: jsonDoc(repair, RepairDoneJson),
+    problems: ['unsupported-media-type', 'unsupported-encoding', 'bad-body'],
+    handler: () => node.repairNow(),
+  })
+  route('GET', '/v1/stats', {
+    permission: 'monitor',
+    operationId: 'getStats',
+    summary: 'Shows statistics by area',
+    answer: jsonDoc('The data of /metrics, as JSON.', StatsJson),
+    handler: () => ({ node: node.name, ...node.stats(), process: ofProcess() }),
+  })
+
+  route('GET', '/v1/overview', {
+    permission: 'monitor',
+    operationId: 'getOverview',
+    summary: 'Shows the members with their capacity, hints, repair and traffic, and recent events',
+    description:
+      'Asks every reachable member, and waits at most 750 ms. Another member that is bootstrapping has the status `alive` here, and `progress.open` above 0.',
+    answer: jsonDoc('One report for each member.', OverviewJson),
+    handler: async () => ({
+      node: node.name,
+      dev: node.devLinks !== null,
+      latencyBounds: TRAFFIC_BOUNDS,
+      ...(await node.overview()),
+    }),
+  })
+
+  // A key's name may itself be a secret, as a session id is, so a token sees only the keys of buckets that it may read.
+  // The `monitor` scope alone sees none.
+  route<{ Querystring: { readonly limit?: number } }>('GET', '/v1/hot-keys', {
+    permission: 'authenticated',
+    operationId: 'getHotKeys',
+    summary: 'Shows the most requested keys of the cluster',
+    querystring: HotKeysQuery,
+    answer: jsonDoc('Request rates over the last three to four seconds, summed over the members.', HotKeysJson),
+    handler: async ({ principal, query }) => {
+      const { keys, unreported } = await node.hotKeys()
+      const readable = keys.filter(({ bucket }) => access.allows(principal, 'read', bucket))
+      return { keys: readable.slice(0, query.limit ?? HOT_KEYS_DEFAULT), unreported }
+    },
+  })
+}

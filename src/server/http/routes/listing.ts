@@ -1,0 +1,96 @@
+// GET /v1/kv/{bucket}: one page of a bucket's keys, with or without their values.
+
+import type { FastifyInstance } from 'fastify'
+import { Type } from 'typebox'
+import type { Shape } from '../../../support/schemas/parts.ts'
+import type { KvService } from '../../service/kv-service.ts'
+import type { BatchScheduler } from '../batch/scheduler.ts'
+import type { BodyBudget } from '../body-budget.ts'
+import { jsonDoc } from '../docs.ts'
+import { problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
+import { callerOf } from '../incoming-request.ts'
+import { jsonRoutes } from '../json-routes.ts'
+import { pageWithValues } from '../listing-values.ts'
+import { OPTIONS, schemasOf } from '../options.ts'
+import { refusalOf, sendProblem } from '../problems.ts'
+import { readFlag, readLevel, readOption, readTrace } from '../request-headers.ts'
+import { BucketPath, ListQuery, PageJson } from '../schemas.ts'
+
+export interface ListingRouteDeps {
+  readonly service: KvService
+  /** The budget for the values in responses that are not sent yet. */
+  readonly responses: BodyBudget
+  readonly scheduler: BatchScheduler
+}
+
+export function listingRoute(app: FastifyInstance, { service, responses, scheduler }: ListingRouteDeps): void {
+  const route = jsonRoutes(app, 'keys')
+  route<{ Params: { readonly bucket: string }; Querystring: Shape<typeof ListQuery> }>('GET', '/v1/kv/:bucket', {
+    permission: 'read',
+    summary: 'Lists keys',
+    operationId: 'listKeys',
+    description:
+      'Keys come in the order of their hashes, or with `order`, `start` or `end` in the order of their UTF-8 bytes, which needs the bucket setting `ordered`. Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket, prefix and order that produced it.',
+    params: BucketPath,
+    querystring: ListQuery,
+    headers: Type.Object(schemasOf('list', 'header')),
+    answer: jsonDoc('One page of keys.', PageJson),
+    problems: [
+      'bad-key',
+      'bad-quorum',
+      'bad-cursor',
+      'not-ordered',
+      'context-too-large',
+      'wrong-bucket-mode',
+      'wrong-cluster',
+      'key-too-long',
+      'quorum-not-met',
+      'value-lost',
+    ],
+    handler: async (request, reply) => {
+      const { principal, headers, params, query } = request
+      const { bucket } = params
+      // A bad name, or a node that is not ready, is reported before a bad header.
+      throwIfRejected(service.admit(bucket))
+      const r = readLevel(OPTIONS.r, headers, query)
+      // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
+      readOption(OPTIONS.sloppy, headers, query)
+      const timeoutMs = readOption(OPTIONS.timeout, headers, query)
+      const withValues = readFlag('values', query.values, 'bad-query')
+      const { prefix, order, start, end, limit, cursor } = query
+      const trace = readTrace(headers)
+      const listing = {
+        principal,
+        caller: callerOf(request.raw),
+        bucket,
+        prefix,
+        order,
+        start,
+        end,
+        limit,
+        cursor,
+        r,
+        timeoutMs,
+        trace,
+        expectConflict: readOption(OPTIONS.expectConflict, headers),
+        cursorPerKey: withValues,
+        salvage: readFlag('salvage', query.salvage, 'bad-query'),
+      }
+      const outcome = await service.call('list', listing)
+      if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
+      if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome, bucket))
+      if (!withValues)
+        return {
+          keys: outcome.keys,
+          cursor: outcome.cursor,
+          more: outcome.more,
+          resyncing: outcome.resyncing,
+          partial: outcome.partial,
+        }
+      const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
+      const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
+      if (!Buffer.isBuffer(page)) throw refusalOf(page)
+      return reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(page)
+    },
+  })
+}

@@ -1,0 +1,197 @@
+// The routes that plan or start a membership change: leave, remove, replace, and a change of weight or zone. Except for
+// a plan, a 200 means that the change is recorded. Only a replacement that waits for its new node can be cancelled.
+
+import type { FastifyInstance, FastifyReply } from 'fastify'
+import { type Static, type TSchema, Type } from 'typebox'
+import type { Change } from '../../../core/membership/changes.ts'
+import type { NodeApi } from '../../node/api.ts'
+import { optional, text, flag, orNull, only } from '../../../support/schemas/parts.ts'
+import { MemberPlanJson } from '../../../support/schemas/status.ts'
+import { jsonDoc } from '../docs.ts'
+import { problemOfCancel, problemOfMembers, unknownMember } from '../failures.ts'
+import { jsonRoutes } from '../json-routes.ts'
+import { Refusal, sendProblem } from '../problems.ts'
+import { quoted } from '../wording.ts'
+
+// These are the rules of --name, --zone and --weight.
+const NAME = '[A-Za-z0-9][A-Za-z0-9._-]{0,62}'
+const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", with a letter or digit first'
+const newName = { pattern: `^${NAME}$`, 'x-expected': NAME_RULE }
+const weight = Type.Number({
+  minimum: 0.01,
+  maximum: 100,
+  description: 'The member’s relative share of the data: twice the weight, twice the data.',
+})
+const zone = Type.String({
+  pattern: `^(?:${NAME})?$`,
+  'x-expected': NAME_RULE,
+  description: 'The failure domain. An empty string means no zone.',
+})
+/** The name of an existing member. Any other name is a 404. */
+const name = Type.String({ minLength: 1, maxLength: 63 })
+/** Lists are bounded because the new placement is computed synchronously. */
+const bounded = <T extends TSchema>(item: T): Type.TOptional<Type.TArray<T>> =>
+  optional(Type.Array(item, { maxItems: 100 }))
+const attributes = { weight: optional(weight), zone: optional(orNull(zone)) }
+
+const planBody = only({
+  join: bounded(only({ name: Type.String(newName), ...attributes })),
+  leave: bounded(name),
+  remove: bounded(name),
+  replace: bounded(only({ name, with: Type.String(newName) })),
+  set: bounded(only({ name, ...attributes })),
+})
+const force = optional(flag())
+const removeBody = orNull(only({ force }))
+const leaveBody = orNull(
+  only({
+    name: optional(text('If given, the request is refused unless the receiving node has this name.')),
+  }),
+)
+const replacement = Type.String({
+  ...newName,
+  description: 'The name of the replacement node. Start it with `--join`, before or after this request.',
+})
+const replaceBody = only({ with: replacement, force })
+const attributesBody = only(attributes)
+const MemberPath: TSchema = Type.Object({ member: name })
+
+interface OfMember {
+  Params: { readonly member: string }
+}
+
+const CHANGING = {
+  permission: 'admin',
+  answer: jsonDoc('The partition replicas that move, in total and by member.', MemberPlanJson),
+} as const
+
+export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
+  const change = async (reply: FastifyReply, changes: readonly Change[], isMade: boolean): Promise<unknown> => {
+    const outcome = await node.changeMembers(changes, isMade)
+    return outcome.type === 'ok' ? outcome.plan : sendProblem(reply, problemOfMembers(outcome))
+  }
+
+  /** An omitted attribute keeps its current value, or its pending value if a change is in progress. */
+  const setting = (member: string, { weight, zone }: Static<typeof attributesBody>): Change => {
+    const known = node.cluster().members.find((one) => one.name === member)
+    if (!known) throw unknownMember(member)
+    return {
+      type: 'set',
+      name: member,
+      weight: weight ?? known.weight,
+      zone: (zone === undefined ? known.zone : zone) ?? '',
+    }
+  }
+
+  /** An unreachable member cannot hand off its data, so it is removed instead of leaving. */
+  const replacing = (member: string, replacement: string, isForced: boolean): Change => {
+    const { members, change: inProgress } = node.cluster()
+    const place = members.find((one) => one.name === member)
+    if (!place) throw unknownMember(member)
+    if (members.some((one) => one.name === replacement) && inProgress?.joining.includes(replacement) !== true)
+      throw new Refusal(
+        'member-exists',
+        `${replacement} is already a member and holds data; name a new node, or let ${member} leave or remove it without a replacement`,
+      )
+    const isGone = place.status === 'unreachable' && place.reachableFrom !== 'others'
+    return isGone
+      ? { type: 'remove', name: member, isForced, replacement }
+      : { type: 'leave', name: member, replacement }
+  }
+
+  const route = jsonRoutes(app, 'cluster')
+  route<{ Body: Static<typeof planBody> }>('POST', '/v1/cluster/plan', {
+    ...CHANGING,
+    operationId: 'planMembers',
+    summary: 'Previews membership changes without applying them',
+    problems: ['unknown-member', 'member-exists'],
+    body: planBody,
+    handler: ({ body: { join = [], leave = [], remove = [], replace = [], set = [] } }, reply) => {
+      const changes: Change[] = [
+        ...join.map(({ name, weight = 1, zone }) => ({ type: 'join', name, weight, zone: zone ?? '' }) as const),
+        ...leave.map((member) => ({ type: 'leave', name: member }) as const),
+        ...remove.map((member) => ({ type: 'remove', name: member, isForced: true }) as const),
+        ...replace.map(({ name: member, with: replacement }) => replacing(member, replacement, true)),
+        ...set.map(({ name, ...changed }) => setting(name, changed)),
+      ]
+      return change(reply, changes, false)
+    },
+  })
+  route<{ Body: Static<typeof leaveBody> }>('POST', '/v1/cluster/leave', {
+    ...CHANGING,
+    operationId: 'leaveCluster',
+    summary: 'Makes this node hand off its data, leave the cluster and exit',
+    problems: ['unknown-member', 'quorum-at-risk'],
+    body: leaveBody,
+    handler: ({ body }, reply) => {
+      // The request may have reached the wrong node: an address such as 127.0.0.1 is a different node on each machine.
+      if (body?.name !== undefined && body.name !== node.name)
+        throw new Refusal(
+          'unknown-member',
+          `this is ${node.name}, not ${quoted(body.name)}; send the request to the node that is to leave`,
+        )
+      return change(reply, [{ type: 'leave', name: node.name }], true)
+    },
+  })
+  route<OfMember>('POST', '/v1/cluster/members/:member/leave', {
+    ...CHANGING,
+    operationId: 'leaveMember',
+    summary: 'Makes a member hand off its data, leave the cluster and exit',
+    problems: ['unknown-member', 'quorum-at-risk', 'members-unreachable'],
+    params: MemberPath,
+    body: orNull(only({})),
+    handler: ({ params: { member } }, reply) => {
+      // The leave would wait for the unreachable member, and block every later membership change.
+      if (node.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))
+        throw new Refusal(
+          'members-unreachable',
+          `${member} is unreachable, so it cannot hand off its data; start it again, or remove it if it is gone for good`,
+          { fields: { members: [member], outcome: 'not-applied' }, headers: { 'retry-after': '1' } },
+        )
+      return change(reply, [{ type: 'leave', name: member }], true)
+    },
+  })
+  route<OfMember & { Body: Static<typeof removeBody> }>('POST', '/v1/cluster/members/:member/remove', {
+    ...CHANGING,
+    operationId: 'removeMember',
+    summary: 'Removes a permanently failed member; data that only it held is lost',
+    problems: ['unknown-member', 'quorum-at-risk'],
+    params: MemberPath,
+    body: removeBody,
+    handler: ({ params: { member }, body }, reply) =>
+      change(reply, [{ type: 'remove', name: member, isForced: body?.force === true }], true),
+  })
+  route<OfMember & { Body: Static<typeof replaceBody> }>('POST', '/v1/cluster/members/:member/replace', {
+    ...CHANGING,
+    operationId: 'replaceMember',
+    summary: 'Replaces a member with a new node; the member leaves, or is removed if it is unreachable',
+    problems: ['unknown-member', 'quorum-at-risk', 'member-exists'],
+    params: MemberPath,
+    body: replaceBody,
+    handler: ({ params: { member }, body }, reply) =>
+      change(reply, [replacing(member, body.with, body.force === true)], true),
+  })
+  route<OfMember>('DELETE', '/v1/cluster/members/:member/replace', {
+    permission: 'admin',
+    operationId: 'cancelReplacement',
+    summary: 'Withdraws a replacement that has not begun to move data',
+    description:
+      'All other members must be reachable and have feature level 4. Afterwards the cluster cannot be rolled back to a lower level.',
+    problems: ['unknown-member', 'no-replacement', 'replacement-begun', 'members-unreachable', 'upgrade-required'],
+    params: MemberPath,
+    answer: jsonDoc('The partition replicas of each member, none of which move.', MemberPlanJson),
+    handler: async ({ params: { member } }, reply) => {
+      const outcome = await node.cancelReplacement(member)
+      return outcome.type === 'cancelled' ? change(reply, [], false) : sendProblem(reply, problemOfCancel(outcome))
+    },
+  })
+  route<OfMember & { Body: Static<typeof attributesBody> }>('PATCH', '/v1/cluster/members/:member', {
+    ...CHANGING,
+    operationId: 'setMember',
+    summary: 'Changes a member’s weight or zone',
+    problems: ['unknown-member', 'quorum-at-risk'],
+    params: MemberPath,
+    body: attributesBody,
+    handler: ({ params: { member }, body }, reply) => change(reply, [setting(member, body)], true),
+  })
+}

@@ -1,0 +1,328 @@
+// The Disk port on one directory of a real file system. It never retries a failed write, but it does wait for a free
+// file descriptor, because nothing has been attempted at that point.
+// Invariants: a rejected append either leaves the file unchanged or makes every later append fail; a sync covers every
+// append that was called before it.
+
+import { constants, read, write, writev } from 'node:fs'
+import { type FileHandle, open, readdir, rename, rm, statfs } from 'node:fs/promises'
+import { constants as osConstants } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Disk, DiskFile, OpenMode, Space } from '../../support/ports/disk.ts'
+import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
+import { lockDirectory, type Release } from './directory-lock.ts'
+import { inReadSlot } from './read-slots.ts'
+import { systemCode } from './system-error.ts'
+
+/** Up to this size, copying the chunks into one buffer is cheaper than a vectored write. */
+const GATHER_BYTES_MAX = 64 * 1024
+const VECTOR_MAX = 512
+
+/**
+ * On Linux, O_DSYNC writes and syncs in one call: "as though each write(2) was followed by a call to fdatasync(2)"
+ * (open(2)). That saves a second trip through the thread pool. On other systems it may guarantee less than fdatasync
+ * (macOS does not flush the drive's cache), so they use two calls.
+ */
+const SYNCED_WRITES = process.platform === 'linux' ? constants.O_DSYNC : 0
+/**
+ * Zeros that are preallocated after the end of a WAL segment. An append that neither grows the file nor allocates
+ * blocks has no metadata to sync, which halves its CPU time and its latency.
+ */
+const SPACE_AHEAD = Buffer.alloc(256 << 10)
+/** A larger append preallocates nothing, because the next one of its size would not fit into the zeros. */
+const PREALLOCATING_BYTES_MAX = SPACE_AHEAD.length
+
+const FLAGS: Readonly<Record<OpenMode, number>> = {
+  existing: constants.O_RDWR,
+  create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL,
+  'create-log': constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | SYNCED_WRITES,
+}
+
+export class FileDisk implements Disk {
+  /** What `FileDisk.open` did to the modes of existing data. */
+  readonly permissions: PermissionReport
+  readonly #path: string
+  readonly #directory: FileHandle
+  readonly #release: Release
+
+  private constructor(path: string, directory: FileHandle, release: Release, permissions: PermissionReport) {
+    this.permissions = permissions
+    this.#path = path
+    this.#directory = directory
+    this.#release = release
+  }
+
+  /**
+   * Creates the directory if it is missing, locks it and makes it private. Rejects with `config` if it is locked or
+   * cannot be used.
+   */
+  static async open(path: string): Promise<FileDisk> {
+    const release = await lockDirectory(path)
+    try {
+      const permissions = await restrictPermissions(path)
+      return new FileDisk(path, await open(path, 'r'), release, permissions)
+    } catch (error) {
+      await release()
+      throw await directoryFailure(path, error)
+    }
+  }
+
+  /** Lists regular files only, since the root of a volume may have a `lost+found` directory. */
+  async list(): Promise<readonly string[]> {
+    const entries = await withDescriptor(() => readdir(this.#path, { withFileTypes: true }))
+    return entries.flatMap((entry) => (entry.isFile() && !entry.name.startsWith('.') ? [entry.name] : [])).sort()
+  }
+
+  async open(name: string, mode: OpenMode): Promise<DiskFile> {
+    const attempt = (): Promise<FileHandle> => open(this.#file(name), FLAGS[mode], PRIVATE_FILE_MODE)
+    // Opening an existing file may have to read its inode from the disk.
+    const handle = await withDescriptor(mode === 'existing' ? () => inReadSlot(attempt) : attempt).catch(
+      (error: unknown) => {
+        throw asNoSpace(error)
+      },
+    )
+    return new RealFile(handle, (await handle.stat()).size, mode === 'create-log')
+  }
+
+  async rename(from: string, to: string): Promise<void> {
+    await rename(this.#file(from), this.#file(to))
+  }
+
+  async remove(name: string): Promise<void> {
+    await rm(this.#file(name))
+  }
+
+  async rewrite(name: string, position: number, bytes: Uint8Array): Promise<void> {
+    await using handle = await withDescriptor(() => open(this.#file(name), FLAGS.existing))
+    for (let at = 0; at < bytes.length;) at += await writeChunks(handle.fd, [bytes.subarray(at)], position + at)
+    await handle.datasync()
+  }
+
+  async syncDirectory(): Promise<void> {
+    await this.#directory.sync()
+  }
+
+  async space(): Promise<Space> {
+    return spaceOf(await statfs(this.#path))
+  }
+
+  /** Releases the directory lock. Open files stay usable until they are closed. */
+  async close(): Promise<void> {
+    await this.#directory.close()
+    await this.#release()
+  }
+
+  #file(name: string): string {
+    if (name === '' || name.startsWith('.') || name.includes('/')) throw new RangeError(`not a file name: ${name}`)
+    return join(this.#path, name)
+  }
+}
+
+/**
+ * Blocks are counted in fragments. `bsize` is only the preferred size of a transfer, and on virtiofs, NFS or ZFS it can
+ * be hundreds of times larger. Early releases of Node 24 report no `frsize`.
+ */
+export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number; blocks: number }): Space {
+  const unit = stats.frsize || stats.bsize
+  return { free: stats.bavail * unit, total: stats.blocks * unit }
+}
+
+/** Compared by number, because Node has no name for EDQUOT. */
+const LIMIT_ERRNOS: readonly unknown[] = [-osConstants.errno.EDQUOT, -osConstants.errno.EFBIG]
+
+/**
+ * An exhausted quota or file size limit is a full disk to the caller: nothing is broken, and the write may succeed
+ * later.
+ */
+function asNoSpace(error: unknown): unknown {
+  if (!(error instanceof Error && 'errno' in error && LIMIT_ERRNOS.includes(error.errno))) return error
+  const message = `the disk quota or the file size limit is reached (${error.message})`
+  return Object.assign(new Error(message, { cause: error }), { code: 'ENOSPC', syscall: 'write' })
+}
+
+const DESCRIPTOR_RETRY_MS = 50
+
+/**
+ * Waits until a descriptor is free. The descriptor budget makes that rare, but the whole system can run out too
+ * (ENFILE).
+ */
+async function withDescriptor<T>(work: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await work()
+    } catch (error) {
+      const code = systemCode(error)
+      if (code !== 'EMFILE' && code !== 'ENFILE') throw error
+      await delay(DESCRIPTOR_RETRY_MS)
+    }
+  }
+}
+
+class RealFile implements DiskFile {
+  readonly #handle: FileHandle
+  readonly #isLog: boolean
+  #preallocates: boolean
+  #size: number
+  /** The physical end of the file, including preallocated space. */
+  #end: number
+  /** Serializes appends and truncations. */
+  #tail: Promise<void> = Promise.resolve()
+  // Counts failed appends. Appends that were queued after a failed one must fail too, because their offsets are now
+  // wrong.
+  #failures = 0
+  #broken: Error | null = null
+
+  constructor(handle: FileHandle, size: number, isLog: boolean) {
+    this.#handle = handle
+    this.#size = size
+    this.#end = size
+    this.#isLog = isLog
+    this.#preallocates = isLog
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  append(chunks: readonly Uint8Array[]): Promise<void> {
+    const position = this.#size
+    let length = 0
+    for (const chunk of chunks) length += chunk.length
+    this.#size += length
+    const failures = this.#failures
+    return this.#next(async () => {
+      if (failures !== this.#failures) throw new Error('an append before this one failed')
+      try {
+        const gathered = gather(chunks, length)
+        // Do not preallocate on the first append: recovery treats a segment longer than its header as in use.
+        const mayPreallocate = this.#preallocates && position > 0 && length <= PREALLOCATING_BYTES_MAX
+        if (mayPreallocate && position + length > this.#end) await this.#writeWithSpace(gathered, position)
+        else await this.#writeAll(gathered, position)
+        if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()
+      } catch (error) {
+        this.#failures++
+        this.#size = position
+        await this.#undo(position)
+        throw error
+      }
+    })
+  }
+
+  async #undo(size: number): Promise<void> {
+    try {
+      await this.#handle.truncate(size)
+      this.#end = size
+    } catch (error) {
+      // The new error has no `code`, so that a caller cannot mistake it for a retryable ENOSPC.
+      this.#broken = new Error('a failed append could not be undone', { cause: error })
+    }
+  }
+
+  async read(position: number, length: number): Promise<Uint8Array> {
+    await this.#tail
+    const buffer = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.#size - position)))
+    let filled = 0
+    while (filled < buffer.length) {
+      const bytesRead = await inReadSlot(() => readInto(this.#handle.fd, buffer, filled, position + filled))
+      if (bytesRead === 0) break
+      filled += bytesRead
+    }
+    return buffer.subarray(0, filled)
+  }
+
+  sync(): Promise<void> {
+    return this.#tail.then(() => {
+      if (this.#broken !== null) throw this.#broken
+      return this.#handle.datasync()
+    })
+  }
+
+  truncate(size: number): Promise<void> {
+    this.#size = Math.min(this.#size, size)
+    return this.#next(async () => {
+      await this.#handle.truncate(size)
+      this.#end = size
+    })
+  }
+
+  async close(): Promise<void> {
+    await this.#tail
+    try {
+      if (this.#end > this.#size && this.#broken === null) {
+        await this.#handle.truncate(this.#size)
+        await this.#handle.datasync()
+      }
+    } finally {
+      await this.#handle.close()
+    }
+  }
+
+  #next(operation: () => Promise<void>): Promise<void> {
+    const run = this.#tail.then(() => {
+      if (this.#broken !== null) throw this.#broken
+      return operation()
+    })
+    this.#tail = run.catch(() => {})
+    return run
+  }
+
+  async #writeAll(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    let at = position
+    let rest = chunks
+    while (rest.length > 0) {
+      const bytesWritten = await writeChunks(this.#handle.fd, rest, at)
+      at += bytesWritten
+      rest = dropBytes(rest, bytesWritten)
+    }
+    if (at > this.#end) this.#end = at
+  }
+
+  async #writeWithSpace(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    try {
+      await this.#writeAll([...chunks, SPACE_AHEAD], position)
+    } catch (error) {
+      if (systemCode(error) !== 'ENOSPC') throw error
+      // The zeros that did fit hold the disk's last blocks, which a checkpoint needs in order to free more.
+      this.#preallocates = false
+      await this.#handle.truncate(position)
+      this.#end = position
+      // Rewrite everything without the preallocation, so that nothing depends on what the first attempt left.
+      await this.#writeAll(chunks, position)
+    }
+  }
+}
+
+/** Uses the callback API: `FileHandle` promises cost several times as much, and this runs for every WAL batch. */
+function writeChunks(fd: number, chunks: readonly Uint8Array[], position: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const done = (error: Error | null, bytes: number): void => (error ? reject(asNoSpace(error)) : resolve(bytes))
+    const first = chunks[0]
+    if (chunks.length === 1 && first) write(fd, first, 0, first.length, position, done)
+    else writev(fd, chunks, position, done)
+  })
+}
+
+function readInto(fd: number, buffer: Buffer, from: number, position: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    read(fd, buffer, from, buffer.length - from, position, (error, bytes) => (error ? reject(error) : resolve(bytes)))
+  })
+}
+
+function gather(chunks: readonly Uint8Array[], length: number): readonly Uint8Array[] {
+  if (chunks.length === 1 && length > 0) return chunks
+  const filled = chunks.filter((chunk) => chunk.length > 0)
+  return filled.length > 1 && (length <= GATHER_BYTES_MAX || filled.length > VECTOR_MAX)
+    ? [Buffer.concat(filled)]
+    : filled
+}
+
+function dropBytes(chunks: readonly Uint8Array[], bytes: number): readonly Uint8Array[] {
+  let left = bytes
+  let index = 0
+  for (; index < chunks.length; index++) {
+    const chunk = chunks[index] as Uint8Array
+    if (left < chunk.length) return [chunk.subarray(left), ...chunks.slice(index + 1)]
+    left -= chunk.length
+  }
+  return []
+}

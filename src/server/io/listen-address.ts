@@ -1,0 +1,100 @@
+// Facts about an address that a node listens on: how far it can be reached, a free port on it, and why it cannot be
+// bound.
+
+import { lookup } from 'node:dns/promises'
+import { BlockList, createServer, isIP } from 'node:net'
+import { QuorateError } from '../../errors.ts'
+import { describeCode, systemCode } from './system-error.ts'
+
+const LOOPBACK = new BlockList()
+LOOPBACK.addSubnet('127.0.0.0', 8, 'ipv4')
+LOOPBACK.addAddress('::1', 'ipv6')
+
+const WILDCARD = new BlockList()
+WILDCARD.addAddress('0.0.0.0', 'ipv4')
+WILDCARD.addAddress('::', 'ipv6')
+
+export interface ListenAddress {
+  /** A name or an IP address, without brackets. */
+  readonly host: string
+  readonly port: number
+  /** The flags that set the two, for error messages. */
+  readonly hostFlag: string
+  readonly portFlag: string
+}
+
+/** `host:port`, with brackets around an IPv6 address. */
+export function joinAddress(host: string, port: number): string {
+  return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** Whether `host` stands for every interface, in any spelling. */
+export function isWildcard(host: string): boolean {
+  return contains(WILDCARD, host)
+}
+
+/** Whether only this machine can reach a listener on `host`. Rejects if the name does not resolve. */
+export async function isLoopback(host: string): Promise<boolean> {
+  return (await lookup(host, { all: true })).every(({ address }) => contains(LOOPBACK, address))
+}
+
+function contains(list: BlockList, host: string): boolean {
+  const family = isIP(host)
+  return family !== 0 && list.check(host, family === 6 ? 'ipv6' : 'ipv4')
+}
+
+/** The given port or, for port 0, one that is free now. */
+export async function choosePort(address: ListenAddress): Promise<number> {
+  return address.port === 0 ? bindBriefly(address) : address.port
+}
+
+/** Rejects with `config` if the port cannot be bound now. */
+export async function requireFreePort(address: ListenAddress): Promise<void> {
+  await explainingListen(address, bindBriefly(address))
+}
+
+function bindBriefly({ host, port }: ListenAddress): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const server = createServer((socket) => socket.destroy())
+    server.once('error', reject)
+    server.listen({ host, port }, () => {
+      const bound = server.address()
+      server.close(() => resolve(bound !== null && typeof bound === 'object' ? bound.port : 0))
+    })
+  })
+}
+
+/**
+ * Awaits `work`. A failure to resolve or bind `address` becomes a `config` error that names the cause and the flag to
+ * change.
+ */
+export async function explainingListen<T>(address: ListenAddress, work: Promise<T>): Promise<T> {
+  try {
+    return await work
+  } catch (error) {
+    const code = systemCode(error)
+    const syscall = error instanceof Error && 'syscall' in error ? error.syscall : null
+    if (code === null || (syscall !== 'listen' && syscall !== 'getaddrinfo')) throw error
+    const { host, port, hostFlag } = address
+    const cause =
+      syscall === 'getaddrinfo'
+        ? `the name ${host} does not resolve (${code}). Give ${hostFlag} a name or an address of this machine`
+        : bindCause(code, address)
+    throw new QuorateError('config', `cannot listen on ${joinAddress(host, port)}: ${cause}`, { cause: error })
+  }
+}
+
+function bindCause(code: string, { host, port, hostFlag, portFlag }: ListenAddress): string {
+  switch (code) {
+    case 'EADDRINUSE':
+      return `the port is in use already (${code}). Stop the process that holds it, or choose another with ${portFlag}`
+    case 'EADDRNOTAVAIL':
+      return `${host} is not an address of this machine (${code}). Give ${hostFlag} a local address or 0.0.0.0, and use --advertise for the address that others connect to`
+    case 'EACCES':
+      return `${describeCode(code)}${port < 1024 ? '; ports below 1024 need privileges' : ''}. Choose another with ${portFlag}`
+    case 'EAFNOSUPPORT':
+      return `this machine has no IPv6 (${code}). Give ${hostFlag} an IPv4 address`
+    default:
+      return `${describeCode(code)}. Check ${hostFlag} and ${portFlag}`
+  }
+}

@@ -1,0 +1,103 @@
+// Keeps a value that is read from files up to date. The files are polled and compared by content: change notifications
+// miss a swapped symbolic link, as in Kubernetes volumes, and do not work on network file systems.
+// Invariant: files that cannot be read or parsed never replace the last good value.
+
+import { constants } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { messageOf, QuorateError } from '../../errors.ts'
+import { reasonOf } from './system-error.ts'
+
+export const WATCHED_FILE_BYTES_MAX: number = 4 * 2 ** 20
+const POLL_MS = 1000
+/** How often a problem that persists is reported again. */
+const REMINDER_MS = 60_000
+
+export interface WatchedFilesOptions<T> {
+  readonly paths: readonly string[]
+  /**
+   * Gets the contents in the order of `paths`, and the value in use unless this is the first. Throws an error whose
+   * message says what is wrong with them; they are then parsed again at each poll.
+   */
+  readonly parse: (contents: readonly Buffer[], current?: T) => T
+  readonly pollMs?: number | undefined
+}
+
+export interface FileListener<T> {
+  /** Also called when the files are good again after a problem. */
+  readonly onChange: (value: T) => void
+  readonly onProblem: (problem: string) => void
+}
+
+export class WatchedFiles<T> {
+  readonly #options: WatchedFilesOptions<T>
+  /** What `#value` was parsed from. Null while the files have a problem. */
+  #contents: readonly Buffer[] | null
+  #value: T
+  #reported = { problem: '', atMs: 0 }
+  #timer: NodeJS.Timeout | null = null
+
+  /** Rejects with `config` if the files cannot be read or parsed. */
+  static async open<T>(options: WatchedFilesOptions<T>): Promise<WatchedFiles<T>> {
+    try {
+      const contents = await Promise.all(options.paths.map(readSmallFile))
+      return new WatchedFiles(options, contents, options.parse(contents))
+    } catch (error) {
+      throw new QuorateError('config', messageOf(error), { cause: error })
+    }
+  }
+
+  private constructor(options: WatchedFilesOptions<T>, contents: readonly Buffer[], value: T) {
+    this.#options = options
+    this.#contents = contents
+    this.#value = value
+  }
+
+  get value(): T {
+    return this.#value
+  }
+
+  /** Polls until `stop`. It does not keep the process alive. */
+  watch(listener: FileListener<T>): void {
+    const poll = async (): Promise<void> => {
+      await this.#poll(listener)
+      this.#timer?.refresh()
+    }
+    this.#timer = setTimeout(() => void poll(), this.#options.pollMs ?? POLL_MS).unref()
+  }
+
+  stop(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer)
+    this.#timer = null
+  }
+
+  async #poll({ onChange, onProblem }: FileListener<T>): Promise<void> {
+    try {
+      const contents = await Promise.all(this.#options.paths.map(readSmallFile))
+      if (contents.every((content, index) => this.#contents?.[index]?.equals(content))) return
+      this.#value = this.#options.parse(contents, this.#value)
+      this.#contents = contents
+      this.#reported.problem = ''
+      onChange(this.#value)
+    } catch (error) {
+      this.#contents = null
+      const now = { problem: messageOf(error), atMs: performance.now() }
+      if (now.problem === this.#reported.problem && now.atMs - this.#reported.atMs < REMINDER_MS) return
+      this.#reported = now
+      onProblem(now.problem)
+    }
+  }
+}
+
+/** Throws an error that names the path and the cause, and has the system's error as its `cause`. */
+export async function readSmallFile(path: string): Promise<Buffer> {
+  try {
+    // Without O_NONBLOCK, opening a named pipe would wait for a writer.
+    await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK)
+    const stats = await file.stat()
+    if (!stats.isFile()) throw new Error('it is not a regular file')
+    if (stats.size > WATCHED_FILE_BYTES_MAX) throw new Error(`it is larger than ${WATCHED_FILE_BYTES_MAX} bytes`)
+    return await file.readFile()
+  } catch (error) {
+    throw new Error(`${path} cannot be read: ${reasonOf(error)}`, { cause: error })
+  }
+}

@@ -1,0 +1,230 @@
+// The interface that a running node offers to its HTTP server and to tests.
+
+import type { BucketChange } from '../../dynamo/cluster/bucket-registry.ts'
+import type { Sealer } from '../../core/causality/context-token.ts'
+import type { Change } from '../../core/membership/changes.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import type { BucketPrecondition, BucketState } from '../../dynamo/cluster/bucket-catalog.ts'
+import type { BucketDeletion, DeletionOptions } from '../../dynamo/cluster/bucket-deletion.ts'
+import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
+import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
+import type { ScriptRequest } from '../../support/protocol/messages.ts'
+import type {
+  BucketSize,
+  ClusterStatus,
+  HintStatus,
+  HotKeyReport,
+  KeyPlacement,
+  MemberPlan,
+  Overview,
+  RepairOutcome,
+  RepairStatus,
+  RingStatus,
+  TransfersStatus,
+} from '../../support/schemas/status.ts'
+import type { ChangesOptions, ChangesOutcome } from '../../extensions/watch/feed.ts'
+import type { WatchListener } from '../../extensions/watch/watches.ts'
+
+export interface NotServing {
+  readonly type: 'not-serving'
+  readonly detail: string
+}
+
+export type MembersOverview = Pick<Overview, 'cluster' | 'reports' | 'events'>
+
+export type CancelOutcome =
+  | { readonly type: 'cancelled' }
+  | { readonly type: 'unknown-member' | 'no-replacement' | 'replacement-begun'; readonly name: string }
+  | {
+      readonly type: 'members-unreachable'
+      readonly members: readonly string[]
+      readonly outcome: 'not-applied' | 'unknown'
+    }
+  | { readonly type: 'upgrade-required'; readonly feature: string; readonly members: readonly string[] }
+  | { readonly type: 'not-serving'; readonly detail: string }
+
+export type MembersOutcome =
+  | { readonly type: 'ok'; readonly plan: MemberPlan }
+  | { readonly type: 'unknown-member'; readonly name: string }
+  /** The change has an invalid member name or zone. */
+  | { readonly type: 'bad-change'; readonly name: string }
+  /**
+   * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
+   * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
+   * would set off, if that is the cause.
+   */
+  | {
+      readonly type: 'quorum-at-risk'
+      readonly partitions: number
+      readonly stays: string | null
+      readonly away: readonly string[]
+      readonly pending: readonly string[]
+    }
+  | NotServing
+
+export type { BucketState, ChangesOptions, ChangesOutcome, ScriptRequest, WatchListener }
+
+export interface ListedBucket extends BucketState {
+  readonly name: string
+}
+
+export type DeleteBucketOutcome = BucketDeletion | NotServing
+
+export type BucketOutcome = BucketChange | NotServing | UpgradeRequired
+
+/** The modes that `--new-buckets` can give a bucket in place of the default. */
+export type NewBucketMode = 'lww' | 'atomic'
+
+export type FirstWriteOutcome =
+  /** The bucket is configured, or has changed in another way, so the write should be checked again. */
+  | { readonly type: 'ready' }
+  /** The bucket has no keys and was not created. With `limit`, that is because the cluster has so many buckets. */
+  | { readonly type: 'no-such-bucket'; readonly limit?: number }
+  | { readonly type: 'timeout' }
+  | Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>
+
+/** Why an operation that needs other members could not be carried out. */
+type NotAgreed = Extract<BucketOutcome, { readonly type: 'members-unreachable' | 'not-serving' | 'upgrade-required' }>
+
+/** `more` is true if unconfigured buckets were left out because there are too many. */
+export type AllBuckets =
+  | {
+      readonly type: 'ok'
+      readonly buckets: readonly ListedBucket[]
+      readonly more: boolean
+      readonly partial?: boolean
+    }
+  | NotAgreed
+
+export type RevisionFloorOutcome = { readonly type: 'ok'; readonly floor: number } | NotAgreed
+
+export interface KeyEstimate {
+  readonly keys: number
+  /** The number of keys that have a TTL. `meanTtlMs` is their mean remaining time. */
+  readonly withTtl: number
+  readonly meanTtlMs: number
+}
+
+export interface DevLinks {
+  readonly cut: readonly (readonly [string, string])[]
+  readonly delayMs: number
+  readonly dropRate: number
+}
+
+/** Which repairs run. False pauses one. */
+export interface DevRepair {
+  readonly handoff: boolean
+  readonly antiEntropy: boolean
+}
+
+export interface DevRepairSwitches {
+  get(): DevRepair
+  set(wanted: DevRepair): void
+}
+
+export type Readiness =
+  | { readonly ready: true }
+  /** `finishes` is true if the node is shutting down but still serves requests that had begun to arrive. */
+  | { readonly ready: false; readonly reason: string; readonly finishes?: boolean }
+
+/** The further checks of `/readyz`, which `readiness.ts` implements. */
+export interface ReadinessChecks {
+  readonly quorum: boolean
+  readonly joined: boolean
+  readonly complete: boolean
+}
+
+export interface NodeApi {
+  readonly name: string
+  readonly version: string
+  readonly coordinator: Coordinator
+  /**
+   * Watches a key until the returned function is called. The listener is never called synchronously. It gets the outcome of a
+   * read that began after this call, and then each outcome that has another ETag or type than the last. Reads that fail are
+   * repeated.
+   */
+  watch(subject: { readonly bucket: string; readonly key: string }, listener: WatchListener): () => void
+  /** One page of a bucket's change feed. */
+  changes(options: ChangesOptions): Promise<ChangesOutcome>
+  /** Runs `flush` after the I/O of this turn of the event loop, and before the links send. */
+  endOfTurn(flush: () => void): void
+  /** A power of two that no value on this node exceeds, and at least 64 KiB. */
+  readonly largestValueBytes: number
+  /** Known once the cluster is formed (`ready`). */
+  readonly clusterId: string | null
+  readonly sealer: Sealer
+  /** Whether the storage has been recovered from disk, so that peers can connect. */
+  readonly isRecovered: boolean
+  /**
+   * The node is ready once it has joined, unless it is draining or its clock or disk is faulty. Otherwise gives a
+   * readable reason.
+   */
+  readiness(): Readiness
+  /** Why the node is not ready, or fails one of these further checks. Null if it passes. */
+  whyNotReady(checks: ReadinessChecks): Promise<string | null>
+  listBuckets(): readonly ListedBucket[]
+  /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
+  listAllBuckets(salvage?: boolean): Promise<AllBuckets>
+  getBucket(bucket: string): BucketState
+  /** 0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent. */
+  generationOf(bucket: string): number
+  /** Predicts the effect of membership changes, and starts them if `isMade`. */
+  changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
+  /** Withdraws the member's pending replacement. */
+  cancelReplacement(member: string): Promise<CancelOutcome>
+  /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
+  putBucket(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketOutcome>
+  /** Configures an unconfigured bucket: as `siblings` if it has keys, and otherwise with `mode`, unless that is null. */
+  prepareFirstWrite(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome>
+  /** Deletes a bucket's keys and settings. */
+  deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
+  /** Like `deleteBucket`, but keeps the settings. */
+  clearBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
+  /**
+   * A number at or above every revision that the reachable members know. With `raiseTo`, all keys that are created later get
+   * higher revisions than that, which needs every member.
+   */
+  revisionFloor(raiseTo?: number): Promise<RevisionFloorOutcome>
+  /** The cluster status from this node's own knowledge. */
+  cluster(): ClusterStatus
+  /** The work on this node that waits for an unreachable member, with advice. */
+  waits(): readonly string[]
+  /** Like `cluster`, but also asks each member whether it is bootstrapping. */
+  pollCluster(): Promise<ClusterStatus>
+  ring(n?: number): RingStatus
+  /** A key's placement from this node's own knowledge. */
+  place(bucket: string, key: string): KeyPlacement
+  /** Like `place`, but also asks each replica whether the key's partition is bootstrapping. */
+  pollPlacement(bucket: string, key: string): Promise<KeyPlacement>
+  /** Asks every member for its progress in the current membership change. */
+  transfers(): Promise<TransfersStatus>
+  hints(): HintStatus
+  /** Asks every member for the keys that were requested most through it. */
+  hotKeys(): Promise<HotKeyReport>
+  /**
+   * Sends a request about a Lua script to the other reachable members. Resolves with the first script source that one
+   * returns.
+   */
+  askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
+  /** Estimates a bucket's keys in the whole cluster from the records on this node. */
+  estimateKeys(bucket: string): KeyEstimate
+  /** Estimates a bucket's keys and size from the records on every reachable member. */
+  bucketSize(bucket: string): Promise<BucketSize>
+  /** Asks every reachable member for its vital signs. */
+  overview(): Promise<MembersOverview>
+  repairStatus(): RepairStatus
+  /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
+  repairNow(): Promise<RepairOutcome>
+  /** The other known members, and whether each is reachable. */
+  peers(): readonly { readonly name: string; readonly reachable: boolean }[]
+  /** The members whose feature level is known to be lower, in name order. */
+  readonly membersBelow: (level: number) => readonly string[]
+  /** Gauges and counters for /v1/stats, as plain JSON grouped by area. */
+  stats(): Record<string, unknown>
+  /** Injects network faults. Null unless the node runs in dev mode. */
+  readonly devLinks: ((links: DevLinks) => void) | null
+  /** Pauses repairs on this node. Null unless the node runs in dev mode. */
+  readonly devRepair: DevRepairSwitches | null
+  /** This node's clock, for HTTP dates and TTLs. */
+  nowMs(): number
+}

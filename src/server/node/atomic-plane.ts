@@ -1,0 +1,137 @@
+// Builds the parts of the data plane that serve atomic buckets, and registers their peer requests.
+
+import { Acceptor } from '../../extensions/atomic/acceptor.ts'
+import { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinator.ts'
+import { Ballots } from '../../extensions/atomic/ballots.ts'
+import { registerAtomicBatchHandler } from '../../extensions/atomic/batch-handler.ts'
+import { Collisions } from '../../extensions/atomic/collisions.ts'
+import { GenerationFloors } from '../../extensions/atomic/generation-floors.ts'
+import { Locks } from '../../extensions/atomic/locks.ts'
+import { Proposer, type ProposerDeps } from '../../extensions/atomic/proposer.ts'
+import { Router } from '../../extensions/atomic/router.ts'
+import { Sweeper } from '../../extensions/atomic/sweeper.ts'
+import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
+import { CONTENTION_LEVEL } from '../../core/atomic/lock.ts'
+import { RUNS } from '../../core/atomic/register.ts'
+import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import type { Refusal } from '../../support/protocol/messages.ts'
+import type { ReplicaService } from '../../dynamo/replica/replica-service.ts'
+import type { Refused } from '../../dynamo/replica/replica.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+export interface AtomicPlane {
+  readonly coordinator: AtomicCoordinator
+  readonly ballots: Ballots
+  readonly router: Router
+  readonly locks: Locks
+  readonly sweeper: Sweeper
+  readonly floors: GenerationFloors
+  /** Learns the revision floor of a bucket's current generation now, because more members may be down later. */
+  readonly learnFloor: (bucket: string) => Promise<void>
+  /** Does the same for a few of the buckets whose floor this node lacks. */
+  readonly learnMissingFloors: (signal: AbortSignal) => Promise<void>
+}
+
+const FLOORS_PER_PASS = 32
+const FLOOR_BUDGET_MS = 1000
+
+export function buildAtomicPlane(
+  shared: KeyCoordinatorDeps & Pick<ProposerDeps, 'keys' | 'programs'>,
+  service: ReplicaService,
+  lifecycle: LifecycleState,
+  below: StorageLayer & ControlPlane,
+): AtomicPlane {
+  const { storage, replica, bootstrap, clusterViewCache, clusterView, featureLevels, requests, buckets } = below
+  const { clock, random, replicas, hybrid } = shared
+  const ballots = new Ballots(storage)
+  let runId: number | undefined
+  const run = (): number => (runId ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS)
+  const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots, run })
+  const levelOf = (member: string): number => featureLevels.of(member)
+  const floors = new GenerationFloors({
+    storage,
+    ballots,
+    replicas,
+    others: () => clusterViewCache.table?.names.filter((name) => name !== clusterView().self) ?? [],
+    levelOf,
+    clusterView,
+    isRebuilding: () => bootstrap.isOfStorage,
+    budgetMs: FLOOR_BUDGET_MS,
+  })
+  buckets.promises.onRollover((bucket, ended) => floors.noteRollover(bucket, ended))
+  const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
+  let floorsTried = 0
+  const deps = {
+    ...shared,
+    acceptor,
+    ballots,
+    floors,
+    collisions: new Collisions(clock),
+    takeover: { at: -Infinity },
+    clusterView,
+    levelOf,
+    olderMembers: featureLevels.olderMembers,
+    canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
+    run,
+    mayKeepDecisions: () => featureLevels.cluster >= CONTENTION_LEVEL,
+    nowMs: () => msFromHybrid(hybrid.read(clock.now())),
+    background: lifecycle.background.own,
+    beginWork: () => lifecycle.background.begin(),
+    isServing: () => lifecycle.whyNotServing() === null,
+  }
+  const proposer = new Proposer(deps)
+  const router = new Router(deps, proposer)
+  const locks = new Locks(deps, router, proposer)
+  proposer.onLockMet((name, lock, waitedMs) => deps.background(locks.resolveIfAbandoned(name, lock, waitedMs)))
+
+  // If the promise rejects, the request may have taken effect, so it must not be answered with a refusal. The link then
+  // sends no reply.
+  const corrected = <Reply extends object>(answer: Reply | Refused): Reply | Refusal =>
+    isRefused(answer) ? requests.refuse(answer.reason) : answer
+  requests.registerDirect('prepare', (_from, request, budgetMs) => corrected(acceptor.prepare(request, budgetMs)))
+  requests.registerDirect('accept', (_from, request, budgetMs) => corrected(acceptor.accept(request, budgetMs)))
+  registerAtomicBatchHandler(requests, acceptor)
+  requests.registerDirect('command', (_from, request, budgetMs, sentAt) => {
+    // A node that is draining, or whose clock is wrong, leaves proposing to the next primary replica. A node that is
+    // leaving the cluster still proposes, because it may be the only primary.
+    const view = clusterViewCache.current()
+    if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
+    return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))
+  })
+  requests.register('attempt', (_from, { attempt }) => ({ type: 'attempt', isRunning: locks.running.has(attempt) }))
+  requests.registerGuarded('floor', (from, request) => {
+    const { bucket, generation } = parseStoredName(request.bucket ?? '')
+    return buckets.generationOf(bucket) < generation
+      ? requests.refuse('stale-settings')
+      : floors.answer(from.name, request)
+  })
+
+  return {
+    coordinator: new AtomicCoordinator({
+      ...deps,
+      router,
+      locks,
+      claim: (bucket) => buckets.reservation.claim(bucket),
+    }),
+    ballots,
+    router,
+    locks,
+    sweeper: new Sweeper({ ...deps, locks }, proposer),
+    floors,
+    learnFloor: async (bucket) => void (await floors.learn(currentNameOf(bucket))),
+    learnMissingFloors: async (signal) => {
+      const missing = buckets.rolledOver.map(currentNameOf).filter((stored) => !floors.isKnown(stored))
+      const until = clock.monotonic() + FLOOR_BUDGET_MS
+      const mayGoOn = (): boolean => !signal.aborted && clock.monotonic() < until
+      for (let left = Math.min(missing.length, FLOORS_PER_PASS); left > 0 && mayGoOn(); left--)
+        await floors.learn(missing[floorsTried++ % missing.length] as string)
+    },
+  }
+}
+
+function isRefused(answer: object): answer is Refused {
+  return 'reason' in answer
+}

@@ -1,0 +1,41 @@
+// Composes a node from four layers, each of which uses only those before it.
+// Invariant: composing sends and serves nothing; the lifecycle starts and stops what is built here.
+
+import type { VitalsReply } from '../../support/protocol/vitals-messages.ts'
+import { buildControlPlane, type ControlPlane } from './control-plane.ts'
+import { buildDataPlane, type DataPlane } from './data-plane.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import type { NodeOptions } from './options.ts'
+import { ownVitals } from './vitals.ts'
+import { buildRepairLayer, type RepairLayer } from './repair-layer.ts'
+import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
+
+/** Everything that exists once the storage is open. */
+export interface Components extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
+  readonly vitals: (withRefused?: boolean) => VitalsReply
+}
+
+export async function openComponents(options: NodeOptions, lifecycle: LifecycleState): Promise<Components> {
+  const storage = await openStorageLayer(options, lifecycle)
+  const control = buildControlPlane(options, lifecycle, storage)
+  const data = buildDataPlane(options, lifecycle, { ...storage, ...control })
+  const repair = buildRepairLayer(options, lifecycle, { ...storage, ...control, ...data })
+  const layers = { ...storage, ...control, ...data, ...repair }
+  const vitals = (withRefused = false): VitalsReply => ownVitals(options, lifecycle, layers, withRefused)
+  // A member answers even while it is not serving clients, so that the operator can see why.
+  control.requests.register('vitals', (from, { withRefused }) => {
+    if (storage.clusterViewCache.current() === null) return control.requests.refuse('not-serving')
+    return { ...vitals(withRefused), progress: repair.repairScheduler.progressFor(from.name) }
+  })
+  control.requests.register('sentinel', (from, announcement) => {
+    options.onSentinel?.(from.name, announcement)
+    return { type: 'sentinel' }
+  })
+  control.requests.registerGuarded('absence', (_from, request) => repair.absences.answer(request))
+  control.requests.registerGuarded('removals', (from, { removals }) => {
+    repair.removalNotices.receive(from.name, removals)
+    return { type: 'removals' }
+  })
+  control.requests.assertComplete()
+  return { ...layers, vitals }
+}

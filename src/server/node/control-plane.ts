@@ -1,0 +1,240 @@
+// Builds the second layer of a node: peer links, membership, failure detection and bucket settings. Components are
+// built in dependency order; the calls that go the other way are registered at the end.
+
+import { BucketRegistry } from '../../dynamo/cluster/bucket-registry.ts'
+import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
+import type { ClusterParts } from '../../dynamo/cluster/parts.ts'
+import { PushPullSync } from '../../dynamo/cluster/push-pull-sync.ts'
+import { DiskHistory } from '../../dynamo/cluster/disk-history.ts'
+import { claimIn, DiskWatermarks } from '../../dynamo/cluster/disk-watermarks.ts'
+import { FEATURE_LEVEL, FeatureLevels } from '../../dynamo/cluster/feature-levels.ts'
+import { Gossip } from '../../dynamo/cluster/gossip.ts'
+import { Intents } from '../../dynamo/cluster/intents.ts'
+import { attachToLinks } from '../../dynamo/cluster/link-hooks.ts'
+import { LostCluster } from '../../dynamo/cluster/lost-cluster.ts'
+import { Membership } from '../../dynamo/cluster/membership.ts'
+import { MembershipChanges } from '../../dynamo/cluster/membership-changes.ts'
+import { PeerClocks } from '../../dynamo/cluster/peer-clocks.ts'
+import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
+import { Reachability } from '../../dynamo/cluster/reachability.ts'
+import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
+import { newIdentity, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
+import { VerdictGossip } from '../../dynamo/cluster/verdict-gossip.ts'
+import { type BucketSettings, DEFAULT_BUCKET, externalSettings } from '../../core/membership/bucket-settings.ts'
+import { FailureDetector } from '../../core/membership/failure-detector.ts'
+import type { MemberTable } from '../../core/membership/member-table.ts'
+import { PeerLinks } from '../../dynamo/link/links.ts'
+import { frameBounds } from '../../dynamo/link/settings.ts'
+import { PeerRequests } from '../../support/protocol/peer-requests.ts'
+import { SetAside } from '../../dynamo/repair/set-aside.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import type { NodeOptions } from './options.ts'
+import { type SharedHosts, watchSharedHosts } from './shared-hosts.ts'
+import { tracedHandler } from './spans.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+export interface ControlPlane extends ClusterParts {
+  /** Later layers subscribe to these. */
+  readonly membershipChanges: MembershipChanges
+  /** Later layers register their handlers here. */
+  readonly requests: PeerRequests
+  readonly setAside: SetAside
+  /** Also logs a warning that is new. */
+  readonly sharedHosts: () => SharedHosts
+}
+
+export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleState, below: StorageLayer): ControlPlane {
+  const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
+  const { heartbeatMs, failureTimeoutMs, clockBoundMs, repairBudgetMs: budgetMs } = options.timings
+  const { storage, identity, clusterViewCache, bootstrap, writes, recoveredLsn, endedRuns } = below
+  const { hybrid, clockWatch, serving, fail: onFatal } = lifecycle
+  const background = lifecycle.background.own
+  const table = (): MemberTable | null => clusterViewCache.table
+  const members = (): readonly string[] => clusterViewCache.table?.names ?? []
+  const ownLevel = options.featureLevel ?? FEATURE_LEVEL
+
+  const links = new PeerLinks({
+    clock,
+    transport: options.transport,
+    random,
+    logger,
+    listenAddress: options.peerAddress,
+    seeds: options.join,
+    secrets: options.secrets,
+    settings: { heartbeatMs, failureTimeoutMs, ...frameBounds(limits.siblingBytesMax), partBytes: limits.partBytes },
+    ...(options.schedule && { schedule: options.schedule }),
+  })
+  const peerClocks = new PeerClocks({ self, clock, hybrid, clockWatch, clockBoundMs, table })
+  const detector = new FailureDetector(self, { minMs: heartbeatMs, maxMs: failureTimeoutMs })
+  const reachability = new Reachability({
+    self,
+    storage: identity,
+    clock,
+    random,
+    peers: links,
+    detector,
+    members,
+    heartbeatMs,
+    reportValidMs: failureTimeoutMs,
+    background,
+    giveUp: (member) => links.giveUp(member),
+  })
+  const closeLinks = (): void => background(links.close())
+  const featureLevels = new FeatureLevels({ storage, self, ownLevel, table })
+  const advertisedLevel = (member: string): number => featureLevels.advertisedBy(member)
+  const diskHistory = new DiskHistory({
+    storage,
+    endedRuns,
+    self,
+    clusterName,
+    run: links.incarnation,
+    isServingWithPeers: () => serving() && links.members.length > 0,
+    onRecorded: () => links.members.forEach((member) => links.probe(member)),
+    closeLinks,
+    onFatal,
+  })
+  const diskWatermarks = new DiskWatermarks({
+    storage,
+    storageOf: (member) => table()?.storageOf(member),
+    onVerdict: () => verdictGossip.tell(links.members),
+  })
+  const verdictGossip: VerdictGossip = new VerdictGossip({
+    peers: links,
+    watermarks: diskWatermarks,
+    history: diskHistory,
+    ownClaim: { name: self, storage: identity, run: links.incarnation, recovered: recoveredLsn, endedRuns },
+    advertisedLevel,
+    budgetMs,
+  })
+  const lostCluster = new LostCluster({
+    storage,
+    logger,
+    self,
+    clusterName,
+    table,
+    nowMs: () => clock.now(),
+    closeLinks,
+    onFatal,
+  })
+  const membership: Membership = new Membership({
+    storage,
+    logger,
+    self: {
+      name: self,
+      storage: identity,
+      peerAddress: advertisedPeerAddress ?? options.peerAddress,
+      clientAddress,
+      weight: options.weight,
+      zone: options.zone ?? '',
+    },
+    params: { clusterName, partitions: options.partitions, defaults: JSON.stringify(externalSettings(DEFAULT_BUCKET)) },
+    expect: options.expect,
+    monotonic: () => clock.monotonic(),
+    silenceMs: 2 * failureTimeoutMs,
+    debounceMs: heartbeatMs / 2,
+    linkedStorageOf: (member) => (links.reachable(member) ? links.storageOf(member) : null),
+    indirectStorageOf: (member) => reachability.storageElsewhere(member),
+    isOutdated: (hello) => diskWatermarks.refuses(claimIn(hello)),
+    needsRemoved: (member) => removedMembers.needed.includes(member),
+    isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
+    onFatal,
+    onFirstEntry: () => lostCluster.noteFirstMembership(),
+    onForeignTable: (peer, theirs) => lostCluster.stopIfFragmentOf(peer, theirs),
+    onNewStorage: () => bootstrap.begin(rebuildIdOf(identity)),
+    resetIdentity: async () => void (await newIdentity(storage, random)),
+  })
+  const levelOf = (member: string): number => featureLevels.of(member)
+  const intents = new Intents({ self, clock, peers: links, members, levelOf, budgetMs: failureTimeoutMs })
+  const defaults = (): BucketSettings => bucketDefaults(membership)
+  const buckets = new BucketRegistry({
+    storage,
+    peers: links,
+    clock,
+    members,
+    self,
+    identity,
+    clusterView: clusterViewCache.current,
+    isRebuilding: () => bootstrap.isOfStorage,
+    defaults,
+    intents,
+    budgetMs,
+    membersBelow: featureLevels.membersBelow,
+    reservedMode: options.reservedMode,
+    advertisedLevel,
+  })
+  const pushPull = new PushPullSync({ peers: links, membership, buckets, background, budgetMs })
+  const gossip = new Gossip({
+    clock,
+    random,
+    detector,
+    linked: () => links.members,
+    beat: (member) => links.probe(member),
+    table,
+    receive: (from, news) => membership.receive(from, { type: 'formed', table: news }),
+    pushPull: (member) => background(pushPull.sync(member, 'members', null)),
+    debounceMs: heartbeatMs / 50,
+    holdMs: heartbeatMs * 10,
+  })
+  const removedMembers = new RemovedMembers({
+    self,
+    storage,
+    peers: links,
+    membership,
+    buckets,
+    pushPull,
+    advertisedLevel,
+    budgetMs,
+  })
+  const requests = new PeerRequests({ serving, membership, buckets })
+  const built = {
+    links,
+    peerClocks,
+    detector,
+    reachability,
+    diskHistory,
+    diskWatermarks,
+    verdictGossip,
+    featureLevels,
+    lostCluster,
+    membership,
+    intents,
+    buckets,
+    pushPull,
+    gossip,
+    removedMembers,
+  }
+
+  const membershipChanges = new MembershipChanges({ ...built, clusterViewCache })
+  membershipChanges.subscribe(({ beginsTransition }) => {
+    if (beginsTransition) bootstrap.noteTransition()
+    removedMembers.update()
+    background(removedMembers.check())
+  })
+  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket has begun a new generation'))
+  const setAside = new SetAside({ storage, clock, buckets })
+  setAside.onSaved(({ text, ...fields }) => logger.warn(fields, `this node ${text}`))
+  reachability.onNews(() => gossip.spreadRumors())
+  registerClusterHandlers(requests, built, {
+    isRebuilding: () => bootstrap.isOfStorage,
+    isResyncing: () => below.resync.isActive,
+  })
+  const hello = {
+    name: self,
+    storage: identity,
+    clientAddress,
+    clusterName,
+    software: options.version,
+    recovered: recoveredLsn,
+    endedRuns,
+    featureLevel: ownLevel,
+    ...(options.clientTls === true && { clientTls: true }),
+  }
+  const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
+  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving })
+  const sharedHosts = watchSharedHosts(
+    () =>
+      membership.table && membership.ring && [membership.ring, membership.table.members, buckets.replicationFactors],
+    (warning) => logger.warn({}, warning),
+  )
+  return { ...built, membershipChanges, requests, sharedHosts, setAside }
+}

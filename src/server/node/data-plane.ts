@@ -1,0 +1,189 @@
+// Builds the third layer of a node: the replica service that answers coordinators, and the coordinator that answers
+// clients.
+
+import { HotKeys, KEYS_PER_MEMBER_MAX } from '../../extensions/cache/hot-keys.ts'
+import { LeaseTable } from '../../extensions/cache/lease-table.ts'
+import { Leases } from '../../extensions/cache/leases.ts'
+import { FEATURE_LEVEL } from '../../dynamo/cluster/feature-levels.ts'
+import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.ts'
+import { DotAllocator } from '../../dynamo/coordinator/dot-allocator.ts'
+import { KeyCoordinator, type KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
+import { list, type ListingDeps } from '../../dynamo/coordinator/listing.ts'
+import { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import { type FinalizingDeps, onceFinalized } from '../../dynamo/coordinator/bucket-finalization.ts'
+import { NONE_RETIRED } from '../../core/causality/actor.ts'
+import type { Actor } from '../../core/causality/dot.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { CoarseClock } from '../../dynamo/link/coarse-clock.ts'
+import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
+import { RESYNC_LEVEL } from '../../support/protocol/key-messages.ts'
+import { KeyIndexes } from '../../dynamo/replica/key-indexes.ts'
+import { listKeys } from '../../dynamo/replica/list.ts'
+import { registerReplicaHandlers } from '../../dynamo/replica/peer-handlers.ts'
+import { ReplicaService } from '../../dynamo/replica/replica-service.ts'
+import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
+import { bucketsHeldHere } from './bucket-listing.ts'
+import { sizeHere } from './bucket-size.ts'
+import type { ControlPlane } from './control-plane.ts'
+import { dispatcher } from './dispatch.ts'
+import { type HintWriteDeps, keepHint } from './hint-writes.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import type { NodeOptions } from './options.ts'
+import type { StorageLayer } from './storage-layer.ts'
+import { buildWatchLayer, type WatchLayer } from './watch-layer.ts'
+
+export interface DataPlane extends WatchLayer {
+  readonly replicas: Replicas
+  readonly coordinator: Coordinator
+  /** The part of `coordinator` that serves `siblings` and `lww` buckets, below the coalescing of reads. */
+  readonly keyCoordinator: KeyCoordinator
+  readonly hotKeys: HotKeys
+  readonly atomic: AtomicPlane
+  readonly leases: Leases
+  /** The last actor whose retirement a counter has asked for. */
+  readonly wantedRetired: () => Actor
+  readonly hintWrites: HintWriteDeps
+  readonly readRepairs: () => number
+}
+
+export function buildDataPlane(
+  options: NodeOptions,
+  lifecycle: LifecycleState,
+  below: StorageLayer & ControlPlane,
+): DataPlane {
+  const { clock, random, timings } = options
+  const { storage, clusterViewCache, clusterView, bootstrap, replica, writes, links, buckets, pushPull } = below
+  const { hybrid } = lifecycle
+  const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
+  const monotonic = (): number => clock.monotonic()
+
+  replica.evictor.follow(() => buckets.withEviction)
+  const service = new ReplicaService({
+    clusterView: clusterViewCache.current,
+    replica,
+    storage,
+    serving: lifecycle.serving,
+    isResyncing: (partition) => below.resync.isResyncing(partition),
+    mayMissRollover: () => bootstrap.isOfStorage && !pushPull.hasHeardEveryCover,
+  })
+  const keyIndexes = new KeyIndexes(storage.memtable, clock, lifecycle.background.signal)
+  const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }
+  const listHere = listKeys.bind(null, listDeps)
+  const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= RESYNC_LEVEL
+  registerReplicaHandlers(below.requests, { service, listHere, knowsResync })
+  below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
+  below.requests.registerGuarded('size', (_from, { bucket }) => sizeHere(below, bucket, nowMs()))
+
+  const { hybridNow } = below.peerClocks
+  const replicas = new Replicas({
+    clusterView,
+    peers: links,
+    service,
+    corrections: pushPull,
+    monotonic,
+    hybridNow,
+    schedule: options.schedule ?? afterMicrotasks,
+    keysMin: options.limits.batchKeysMin,
+    levelOf: (member) => (member === options.name ? FEATURE_LEVEL : below.featureLevels.of(member)),
+  })
+  const hintWrites = { ...below, clock, replicas }
+  let readRepairs = 0
+  const deps: KeyCoordinatorDeps = {
+    clusterView: clusterViewCache.current,
+    notServing: lifecycle.whyNotServing,
+    membersBelow: below.featureLevels.membersBelow,
+    replicas,
+    clock: new CoarseClock(clock),
+    hybrid,
+    pauses: lifecycle.pauses,
+    random,
+    dotAllocator: new DotAllocator(random, () => clusterView().epochBounds.epoch),
+    clockBoundMs: timings.clockBoundMs,
+    hedgeMs: timings.hedgeMs,
+    reachGraceMs: timings.reachGraceMs,
+    readAllRate: options.repairOptions.readAllRate,
+    readRepair: options.repairOptions.readRepair,
+    onReadRepair: () => void readRepairs++,
+    keepHint: (write, target) => {
+      if (options.repairOptions.handoff) keepHint(hintWrites, write, target)
+    },
+    onFullyReplicated: (elapsedMs) => lifecycle.replicationLatency.observe(elapsedMs / 1000),
+    inProgress: (dot) => {
+      const end = lifecycle.background.begin()
+      writes.begin(dot)
+      return () => {
+        writes.end(dot)
+        end()
+      }
+    },
+  }
+  const keys = new KeyCoordinator(deps)
+  const atomic = buildAtomicPlane({ ...deps, keys, programs: options.programs }, service, lifecycle, below)
+  let wantedRetired = NONE_RETIRED
+  const dataTypes = new DataTypeCoordinator(
+    {
+      ...deps,
+      replica,
+      isFull: () => storage.isFull,
+      background: lifecycle.background.own,
+      wantRetired: (actor) => void (wantedRetired = actor > wantedRetired ? actor : wantedRetired),
+    },
+    keys,
+  )
+  below.requests.registerDirect('increment', (_from, request, budgetMs, sentAt) => {
+    const served = dataTypes.increments.serve(request, budgetMs, msFromHybrid(sentAt))
+    return typeof served === 'string' ? below.requests.refuse(served) : served
+  })
+  const engines = { versions: keys, registers: atomic.coordinator, 'data-types': dataTypes }
+  const hotKeys = new HotKeys({
+    clock,
+    nowMs,
+    clusterView: clusterViewCache.current,
+    notServing: lifecycle.whyNotServing,
+    read: (options) => engines[policyOf(buckets.settingsOf(options.bucket).settings).servedBy].get(options),
+    hedgeMs: timings.hedgeMs,
+    memoryBytesMax: options.limits.bytesMax,
+  })
+  buckets.onDeleted((bucket) => hotKeys.bucketDeleted(bucket))
+  below.requests.registerGuarded('rates', () => ({ type: 'rates', keys: hotKeys.hottest(KEYS_PER_MEMBER_MAX) }))
+  below.requests.register('script', (_from, request) => ({
+    type: 'script',
+    source: options.programs?.answer(request) ?? null,
+  }))
+  const table = new LeaseTable({ monotonic, latestTimestamp: (name) => replica.latestTimestamp(name) })
+  below.requests.registerGuarded('lease', (_from, request) => ({ type: 'lease', isTaken: table.handle(request) }))
+  const leases = new Leases({
+    ...deps,
+    clock,
+    clusterView,
+    peers: links,
+    table,
+    nowMs,
+    isReady: lifecycle.isReady,
+    reserve: (plan, lease) => keys.reserve(plan, lease),
+    read: (options) => hotKeys.get(options),
+  })
+  const listing: ListingDeps = { ...deps, listHere, getAtomic: (options) => atomic.coordinator.get(options) }
+  const finalizing: FinalizingDeps = {
+    clock,
+    isFinalized: (bucket) => buckets.isFinalized(bucket),
+    generationOf: (bucket) => buckets.generationOf(bucket),
+    onInFlight: (change) => void (lifecycle.inFlight += change),
+  }
+  const run = dispatcher({ ...deps, buckets, engines, hotKeys, leases, list: (options) => list(listing, options) })
+  const coordinator = coordinatorOf(onceFinalized(finalizing, run))
+  return {
+    ...buildWatchLayer(options, lifecycle, { ...below, coordinator, replicas, listDeps }),
+    replicas,
+    coordinator,
+    keyCoordinator: keys,
+    hotKeys,
+    leases,
+    atomic,
+    hintWrites,
+    wantedRetired: () => wantedRetired,
+    readRepairs: () => readRepairs,
+  }
+}

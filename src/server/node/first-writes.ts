@@ -1,0 +1,106 @@
+// Configures a bucket for its first write, under `--new-buckets` (service/new-buckets.ts).
+//
+// Nothing records that an unconfigured bucket has keys, so the members are asked. A bucket with keys is configured as
+// `siblings`, which it already is, so that its later writes need not ask again. An empty one is created as by an operator,
+// and the two-phase commit of that (cluster/bucket-finalizer.ts) decides between concurrent first writes.
+
+import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
+import { storedNameOf } from '../../core/bucket-generation.ts'
+import { readersOverlapWrites } from '../../core/quorum/cover.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { BucketOutcome, FirstWriteOutcome, NewBucketMode, NodeApi } from './api.ts'
+import { type HeldBuckets, pollHeldBuckets } from './bucket-listing.ts'
+import type { Components } from './components.ts'
+
+/** Members exchange the bucket table whole, and a first write needs no `admin` scope. */
+export const CREATED_BUCKETS_MAX = 10_000
+
+const READY = { type: 'ready' } as const
+
+export class FirstWrites {
+  readonly #node: Pick<NodeApi, 'putBucket'>
+  readonly #components: Components
+  readonly #clock: Clock
+  readonly #budgetMs: number
+  /** By mode and bucket. */
+  readonly #running = new Map<string, Promise<FirstWriteOutcome>>()
+  /** By bucket, the writes that wait. They go on as soon as any node has created it, while this one may be backing off. */
+  readonly #waiting = new Map<string, Set<(outcome: FirstWriteOutcome) => void>>()
+  #lastPoll: Promise<unknown> = Promise.resolve()
+  #nextPoll: Promise<HeldBuckets> | null = null
+
+  constructor(node: Pick<NodeApi, 'putBucket'>, components: Components, clock: Clock, budgetMs: number) {
+    this.#node = node
+    this.#components = components
+    this.#clock = clock
+    this.#budgetMs = budgetMs
+    components.buckets.onChange((bucket, _before, { settings }) => {
+      if (settings.conflict !== 'siblings') for (const resume of this.#waiting.get(bucket) ?? []) resume(READY)
+    })
+  }
+
+  /** See `NodeApi.prepareFirstWrite`. */
+  async prepare(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome> {
+    const id = `${mode} ${bucket}`
+    const running = this.#running.get(id) ?? this.#configure(bucket, mode).finally(() => this.#running.delete(id))
+    this.#running.set(id, running)
+    const late = Promise.withResolvers<FirstWriteOutcome>()
+    const timer = this.#clock.after(timeoutMs, () => late.resolve({ type: 'timeout' }))
+    const waiting = this.#waiting.get(bucket) ?? new Set()
+    this.#waiting.set(bucket, waiting.add(late.resolve))
+    const outcome = await Promise.race([running, late.promise]).finally(() => {
+      timer.cancel()
+      if (waiting.delete(late.resolve) && waiting.size === 0) this.#waiting.delete(bucket)
+    })
+    // Whatever became of this attempt, another node's may have succeeded.
+    return this.#components.buckets.configured.has(bucket) ? READY : outcome
+  }
+
+  async #configure(bucket: string, mode: NewBucketMode | null): Promise<FirstWriteOutcome> {
+    const { buckets, clusterView, membership } = this.#components
+    const { stored, missing } = await this.#poll()
+    const { configured, reserved = false } = buckets.stateOf(bucket)
+    if (configured || reserved) return READY
+    const generation = buckets.generationOf(bucket)
+    const put = (conflict: NewBucketMode | 'siblings'): Promise<BucketOutcome> =>
+      this.#node.putBucket(
+        bucket,
+        { conflict },
+        (now) => !now.configured && buckets.generationOf(bucket) === generation,
+      )
+    // A bucket with keys can take the write even if too few members are there to configure it.
+    const keepMode = async (): Promise<FirstWriteOutcome> => {
+      const outcome = await put('siblings')
+      return outcome.type === 'no-cover' ? READY : this.#outcomeOf(outcome)
+    }
+    if (stored.has(storedNameOf(bucket, generation))) return keepMode()
+    if (mode === null)
+      return readersOverlapWrites(clusterView().ring, bucketDefaults(membership), missing)
+        ? { type: 'no-such-bucket' }
+        : { type: 'no-cover', members: missing }
+    if (buckets.configured.size >= CREATED_BUCKETS_MAX) return { type: 'no-such-bucket', limit: CREATED_BUCKETS_MAX }
+    const outcome = await put(mode)
+    return outcome.type === 'bucket-fixed' ? keepMode() : this.#outcomeOf(outcome)
+  }
+
+  #outcomeOf(outcome: BucketOutcome): FirstWriteOutcome {
+    if (outcome.type === 'ok' || outcome.type === 'precondition-failed') return READY
+    // A member that was never reached counts as feature level 0, so report it as unreachable instead of outdated.
+    const { links } = this.#components
+    return outcome.type === 'upgrade-required' && !outcome.members.some((member) => links.reachable(member))
+      ? { type: 'members-unreachable', members: outcome.members }
+      : outcome
+  }
+
+  /** One poll runs at a time, and all callers that arrive meanwhile share the next, so writes cannot multiply the peer traffic. */
+  #poll(): Promise<HeldBuckets> {
+    const poll = async (): Promise<HeldBuckets> => {
+      this.#nextPoll = null
+      const held = await pollHeldBuckets(this.#components, this.#budgetMs)
+      // A member does not list a bucket that it knows to be configured, and this node may have missed the creation.
+      await this.#components.buckets.exchangeTables(held.answered)
+      return held
+    }
+    return (this.#nextPoll ??= this.#lastPoll = this.#lastPoll.then(poll, poll))
+  }
+}

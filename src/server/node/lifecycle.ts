@@ -1,0 +1,368 @@
+// The lifecycle of a node: it opens the components, joins the cluster, serves, drains and stops, and reports why it is
+// not serving. The same code runs in production and in the simulator.
+//
+// Invariant: no client is served before the storage is recovered, the cluster is known, and the clock has passed any
+// time that this node may have reported before it restarted.
+
+import { ClockWatch } from '../../dynamo/cluster/clock-watch.ts'
+import { TIME_AHEAD_BOUNDS } from '../../dynamo/cluster/peer-clocks.ts'
+import { Pauses } from '../../dynamo/coordinator/pauses.ts'
+import { MalformedBytes } from '../../core/bytes.ts'
+import { HybridClock } from '../../core/causality/hybrid-clock.ts'
+import { nodeNameOf } from '../../core/ring/hosts.ts'
+import { rememberPlacement } from '../../core/ring/placement.ts'
+import { codeOf, QuorateError } from '../../errors.ts'
+import { sleep } from '../../support/ports/clock.ts'
+import { SteadyTime } from '../../dynamo/repair/steady-time.ts'
+import { LatencyRecorder } from '../../support/telemetry/latency.ts'
+import type { Readiness } from './api.ts'
+import { AutoRemoval } from './auto-removal.ts'
+import { Background } from './background.ts'
+import { reviewHeldChanges } from './held-change-review.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import type { NodeOptions } from './options.ts'
+import { openComponents, type Components } from './components.ts'
+
+const SHUTTING_DOWN = 'this node is shutting down'
+const JOIN_PROBLEMS_SHOWN_MAX = 3
+
+export class NodeLifecycle implements LifecycleState {
+  readonly background: Background
+  readonly clockWatch: ClockWatch
+  readonly replicationLatency: LatencyRecorder = new LatencyRecorder()
+  readonly hybrid: HybridClock
+  readonly steadyTime: SteadyTime
+  readonly pauses: Pauses
+  inFlight = 0
+  readonly #options: NodeOptions
+  readonly #fatalListeners: ((error: QuorateError) => void)[] = []
+  readonly #servingListeners: ((components: Components) => void)[] = []
+  #components: Components | null = null
+  #state: 'starting' | 'serving' | 'finishing' | 'draining' | 'stopped' = 'starting'
+  #failure: QuorateError | null = null
+  #stopping: Promise<void> | null = null
+
+  constructor(options: NodeOptions) {
+    this.#options = options
+    this.background = new Background(options)
+    const { clockBoundMs, clockStepHoldMs } = options.timings
+    this.clockWatch = new ClockWatch(clockBoundMs, options.clock)
+    this.hybrid = new HybridClock(clockBoundMs)
+    this.steadyTime = new SteadyTime(options.clock, clockBoundMs, clockStepHoldMs)
+    this.pauses = new Pauses(options.clock, options.processCpuMs)
+  }
+
+  /** Null until the storage is recovered. */
+  get components(): Components | null {
+    return this.#components
+  }
+
+  /** Calls `listener` once if the node must stop, for example because its disk failed or the cluster refuses it. */
+  onFatal(listener: (error: QuorateError) => void): void {
+    this.#fatalListeners.push(listener)
+    if (this.#failure) listener(this.#failure)
+  }
+
+  /**
+   * Calls `listener`, possibly several times, once this member is leaving the cluster and another process of its node
+   * is not. The node must have started.
+   */
+  onLeavingSiblings(listener: () => void): void {
+    const { name } = this.#options
+    const check = (): void => {
+      const table = this.#components?.membership.table
+      const isSibling = (member: string): boolean => nodeNameOf(member) === nodeNameOf(name)
+      if (!table?.transitions.isLeaving(name)) return
+      if (table.names.some((member) => isSibling(member) && !table.transitions.leaving.includes(member))) listener()
+    }
+    this.#components?.membership.onChange(check)
+    check()
+  }
+
+  /** Calls `listener` when the node starts to serve. It must be registered before that. */
+  onServing(listener: (components: Components) => void): void {
+    this.#servingListeners.push(listener)
+  }
+
+  /** Resolves once the node is serving. Rejects with a `QuorateError` if it never can. */
+  async start(): Promise<void> {
+    const { clock, timings, logger } = this.#options
+    const startedAt = clock.monotonic()
+    const components = await openComponents(this.#options, this)
+    this.#components = components
+    if (components.storage.durable) {
+      const { isNew, wasClean, tornBytes, keys, hints, elapsedMs } = components.storage.recovery
+      const what = isNew ? 'a new storage' : wasClean ? 'recovered, closed cleanly' : 'recovered, not closed cleanly'
+      logger.info({ keys, hints, tornBytes, elapsedMs: Math.round(elapsedMs) }, what)
+    }
+    this.#throwIfStopped()
+    components.lostCluster.load()
+    components.diskHistory.load()
+    components.membership.load()
+    await components.links.start()
+    await components.membership.entry?.start()
+    const { membership, storage, bootstrap } = components
+    let lastLogged: string | null = null
+    for (let hasPlacements = false; !membership.belongs;) {
+      this.#throwIfStopped()
+      hasPlacements ||= await this.#learnPlacements(components)
+      const waitingFor = this.#waitingFor
+      // Log each new reason, so that the operator can see why the node does not become ready.
+      if (waitingFor !== null && waitingFor !== lastLogged)
+        logger.info({ join: this.#options.join }, `waiting: ${waitingFor}`)
+      lastLogged = waitingFor
+      await sleep(clock, timings.heartbeatMs / 5)
+      membership.entry?.ask()
+      await membership.entry?.form()
+      await membership.entry?.replaceOldStorage(clock.monotonic() - startedAt > 2 * timings.failureTimeoutMs)
+    }
+    await storage.synced(storage.lastLsn)
+    if (storage.recovery.isNew || storage.recovery.corrupted.length > 0) await this.#fetchBuckets(components)
+    if (!storage.recovery.isNew) {
+      await this.#awaitAdmission(components)
+      await this.#catchUpOnBuckets(components)
+    }
+    // Before the restart, this node may have reported a time that it adopted from a peer whose clock was ahead. Wait
+    // until the local clock has passed that time, so that an expired value does not become live again.
+    const stableAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
+    if (!storage.recovery.isNew && clock.monotonic() < stableAt) await sleep(clock, stableAt - clock.monotonic())
+    while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
+    this.#throwIfStopped()
+    await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
+    components.buckets.reservation.withdrawBroken()
+    // Reserving the mode needs all members. Do it before reporting ready, so that the cluster can lose a member right
+    // afterwards.
+    if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
+    for (; this.#whyDirectoryIsRefused !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
+    this.#throwIfStopped()
+    this.#state = 'serving'
+    components.diskHistory.recordRunIfDue()
+    this.pauses.start()
+    components.repairScheduler.begin()
+    this.background.every('members', timings.heartbeatMs, () => {
+      membership.keepPlacements(components.buckets.replicationFactors)
+      membership.tick()
+      this.background.own(components.removedMembers.check())
+      components.sharedHosts()
+      components.reachability.tick()
+      components.absences.tick()
+      components.gossip.tick()
+      components.buckets.reservation.withdrawBroken()
+      this.#watchClock(components)
+      return Promise.resolve()
+    })
+    this.background.every('buckets', timings.failureTimeoutMs, async (signal) => {
+      await components.buckets.tick()
+      await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
+      await this.#reserveMode(components)
+      await components.atomic.learnMissingFloors(signal)
+    })
+    this.background.every('held changes', timings.heartbeatMs, () => reviewHeldChanges(components, this.#options))
+    if (this.#options.autoRemoval) {
+      const removal = new AutoRemoval(components, this.#options, this.#options.autoRemoval)
+      this.background.every('removal', timings.heartbeatMs, async () => (this.isReady() ? removal.pass() : undefined))
+    }
+    for (const listener of this.#servingListeners) listener(components)
+    logger.info({ filling: bootstrap.isActive, keys: storage.memtable.totalKeys }, 'serving')
+  }
+
+  /**
+   * Waits for peer handshakes before serving: only peers can detect a stale backup or a cloned data directory. Running
+   * peers all answer at about the same time, so the wait ends soon after the first handshake. If no peer answers, the
+   * node serves alone.
+   */
+  async #awaitAdmission({ links, membership }: Components): Promise<void> {
+    const { clock, timings, name } = this.#options
+    const isAdmittedByAll = (): boolean =>
+      membership.peers.every((peer) => peer.name === name || links.reachable(peer.name))
+    let until = clock.monotonic() + 2 * timings.failureTimeoutMs
+    while (!isAdmittedByAll() && clock.monotonic() < until) {
+      if (links.members.length > 0) until = Math.min(until, clock.monotonic() + timings.heartbeatMs)
+      await sleep(clock, timings.heartbeatMs / 20)
+      this.#throwIfStopped()
+    }
+  }
+
+  /**
+   * Exchanges bucket tables with the linked peers, so that a node that missed a deletion, or runs on a backup from before
+   * it, does not serve the deleted keys. A peer that is slow to answer delays the start by one heartbeat at most.
+   */
+  async #catchUpOnBuckets({ pushPull, links }: Components): Promise<void> {
+    const synced = Promise.all(links.members.map((member) => pushPull.sync(member, 'settings', null)))
+    await this.#waitFor(synced, this.#options.timings.heartbeatMs)
+  }
+
+  async #reserveMode({ buckets, atomic }: Components): Promise<void> {
+    const { reservedMode } = this.#options
+    if (reservedMode === undefined) return
+    await buckets.reserve()
+    await atomic.learnFloor(reservedMode.bucket)
+  }
+
+  /** Waits at most `limitMs` for `work`, which then continues in the background. */
+  async #waitFor(work: Promise<unknown>, limitMs: number): Promise<void> {
+    const waiting = new AbortController()
+    this.background.own(work.then(() => waiting.abort()))
+    await sleep(this.#options.clock, limitMs, waiting.signal)
+  }
+
+  /**
+   * Fetches the bucket settings, so that a new or corrupted storage does not serve with the defaults. Gives up if no
+   * peer answers.
+   */
+  async #fetchBuckets({ buckets, pushPull, links, membership }: Components): Promise<void> {
+    const { clock, timings, name } = this.#options
+    const until = clock.monotonic() + 2 * timings.failureTimeoutMs
+    const isAlone = (): boolean => membership.peers.every((member) => member.name === name)
+    while (!buckets.hasReceivedTable && !isAlone() && clock.monotonic() < until) {
+      for (const { member } of links.status()) this.background.own(pushPull.sync(member, 'settings', null))
+      await sleep(clock, timings.heartbeatMs / 20)
+      this.#throwIfStopped()
+    }
+  }
+
+  /** Reports the node as not ready, but still serves requests, such as one that has only partly arrived. */
+  finish(): void {
+    if (this.#state === 'serving') this.#state = 'finishing'
+  }
+
+  /** Refuses new requests, waits up to `deadlineMs` for those in flight, and then stops the node. */
+  async drain(deadlineMs: number): Promise<void> {
+    const { clock } = this.#options
+    const deadline = clock.monotonic() + deadlineMs
+    if (this.#state === 'serving' || this.#state === 'finishing') this.#state = 'draining'
+    const isBusy = (): boolean => this.inFlight > 0 || this.#components?.atomic.router.isNeededByPeers === true
+    while (isBusy() && clock.monotonic() < deadline) await sleep(clock, 10)
+    await this.stop()
+  }
+
+  stop(): Promise<void> {
+    return (this.#stopping ??= this.#stop())
+  }
+
+  async #stop(): Promise<void> {
+    this.#state = 'stopped'
+    const components = this.#components
+    await components?.links.close()
+    components?.gossip.stop()
+    await this.background.stop()
+    this.pauses.stop()
+    await components?.storage.close()
+  }
+
+  readonly serving = (): boolean =>
+    this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewPrimary)
+
+  readonly isReady = (): boolean => this.readiness().ready
+
+  /**
+   * Whether a node that is still starting may already answer peers. Writes need a joining node as soon as it is a
+   * member. A new storage can skip the startup waits: it has reported no time before, and it learns the bucket settings
+   * from the first `stale-settings` refusal.
+   */
+  get #isNewPrimary(): boolean {
+    if (!this.#components) return false
+    const { storage, membership } = this.#components
+    return storage.recovery.isNew && membership.belongs && !membership.isContested
+  }
+
+  #throwIfStopped(): void {
+    if (this.#failure) throw this.#failure
+    if (this.#state === 'stopped') throw new QuorateError('closed', 'this node was stopped before it served')
+  }
+
+  onStorageFailed(error: Error): void {
+    this.fail(diskFailure(error))
+  }
+
+  readonly fail = (error: QuorateError): void => {
+    if (this.#failure) return
+    this.#failure = error
+    const { logger } = this.#options
+    const cause = error.cause instanceof Error ? error.cause.message : undefined
+    if (error.code === 'left') logger.info({}, error.message)
+    else logger.error({ code: error.code, error: error.message, cause }, 'this node must stop')
+    for (const listener of this.#fatalListeners) listener(error)
+  }
+
+  readonly whyNotServing = (): string | null => {
+    if (this.#failure) return this.#failure.message
+    if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
+    if (this.#whyDirectoryIsRefused !== null) return this.#whyDirectoryIsRefused
+    if (this.#components?.membership.table?.transitions.isLeaving(this.#options.name))
+      return 'this node is leaving the cluster'
+    if (this.#isRemoved) return 'another node runs under this name'
+    if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
+    if (this.clockWatch.isOff)
+      return `this node's clock is ${Math.round(this.clockWatch.offsetMs)} ms away from its peers'`
+    return null
+  }
+
+  /** Null unless a peer has shown that the data directory belongs to another cluster, or is an old copy. */
+  get #whyDirectoryIsRefused(): string | null {
+    return this.#components?.lostCluster.reason ?? this.#components?.diskHistory.reason ?? null
+  }
+
+  /**
+   * Why this node is not a member yet. Until it has found a cluster, this includes problems with its --join addresses.
+   */
+  get #waitingFor(): string | null {
+    if (!this.#components) return null
+    const { membership, links } = this.#components
+    const { waitingFor } = membership
+    if (waitingFor === null || membership.params !== null) return waitingFor
+    return [waitingFor, ...links.joinProblems.slice(0, JOIN_PROBLEMS_SHOWN_MAX)].join('; ')
+  }
+
+  readiness(): Readiness {
+    const reason = this.whyNotServing()
+    if (reason !== null) return { ready: false, reason }
+    return this.#state === 'finishing' ? { ready: false, reason: SHUTTING_DOWN, finishes: true } : { ready: true }
+  }
+
+  /** A node whose clock seems wrong takes fresh samples from all peers: their clocks may have made the same step. */
+  #watchClock({ links }: Components): void {
+    this.steadyTime.now()
+    if (this.clockWatch.isOff) for (const member of links.members) links.probe(member)
+  }
+
+  /**
+   * Whether another node has taken this name. Once serving, this node believes that only if it has no links left: a
+   * single member may be mistaken, because it was paused during this node's restart and still holds the old link.
+   */
+  get #isRemoved(): boolean {
+    if (!this.#components?.membership.isContested) return false
+    return this.#state === 'starting' || this.#components.links.members.length === 0
+  }
+
+  /**
+   * Fetches cached placements from a member. Recomputing them after hundreds of membership changes would block for
+   * seconds.
+   */
+  async #learnPlacements({ links, membership }: Components): Promise<boolean> {
+    const { timings } = this.#options
+    const [member] = links.members
+    const partitions = membership.params?.partitions
+    if (member === undefined || partitions === undefined) return false
+    try {
+      const { reply } = await links.request(member, { type: 'placements' }, { budgetMs: timings.repairBudgetMs })
+      if (reply.type === 'refused') return false
+      for (const bytes of reply.placements) rememberPlacement(bytes, partitions)
+      return true
+    } catch (error) {
+      if (error instanceof QuorateError || error instanceof MalformedBytes) return false
+      throw error
+    }
+  }
+}
+
+/** Tells the operator what to do. The operating system's error is the cause of `error`. */
+function diskFailure(error: Error): QuorateError {
+  const { cause } = error
+  const isFull = codeOf(cause) === 'ENOSPC'
+  const what = isFull
+    ? 'the disk is full; this node stops, free space and start it again'
+    : 'the disk failed; this node stops'
+  const why = cause instanceof Error ? cause.message : error.message
+  return new QuorateError('storage-failed', `${what} (${why})`, { cause: error })
+}

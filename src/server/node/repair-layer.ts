@@ -1,0 +1,177 @@
+// Builds the last layer of a node: anti-entropy, hinted handoff, tombstone GC and the scheduler that runs them.
+
+import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
+import { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
+import { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
+import { BucketSweeper } from '../../dynamo/repair/bucket-sweeper.ts'
+import { TombstoneGc } from '../../dynamo/repair/tombstone-gc.ts'
+import { UseSharing } from '../../dynamo/repair/use-sharing.ts'
+import { SyncService } from '../../dynamo/repair/sync-service.ts'
+import { HintDelivery } from '../../dynamo/repair/hint-delivery.ts'
+import { HintHorizon } from '../../dynamo/repair/hint-horizon.ts'
+import { HintTrimming } from '../../dynamo/repair/hint-trimming.ts'
+import { PartitionHandoff } from '../../dynamo/repair/partition-handoff.ts'
+import { registerRepairHandlers } from '../../dynamo/repair/peer-handlers.ts'
+import { reclaim } from '../../dynamo/repair/reclaiming.ts'
+import { RebuildTracker } from '../../dynamo/repair/rebuild-tracker.ts'
+import { ReportedClocks } from '../../dynamo/repair/reported-clocks.ts'
+import { Absences } from './absences.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { DataPlane } from './data-plane.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import { RemovalNotices } from './removal-notices.ts'
+import { RepairReports } from './repair-reports.ts'
+import { RepairScheduler } from './repair-scheduler.ts'
+import { RepairSwitches } from './repair-switches.ts'
+import { hintReportOf } from './hint-status.ts'
+import { readForHint, sendHint } from './hint-writes.ts'
+import type { NodeOptions } from './options.ts'
+import type { StorageLayer } from './storage-layer.ts'
+import { valueSourcesOf } from './value-sources.ts'
+
+/** A node of feature level 1 would purge an expiry marker without waiting for touches, and would ignore its removals. */
+const EXPIRY_MARKERS_LEVEL = 2
+
+export interface RepairLayer {
+  readonly repairScheduler: RepairScheduler
+  readonly repairSwitches: RepairSwitches
+  readonly repairReports: RepairReports
+  readonly absences: Absences
+  readonly removalNotices: RemovalNotices
+}
+
+export function buildRepairLayer(
+  options: NodeOptions,
+  lifecycle: LifecycleState,
+  below: StorageLayer & ControlPlane & DataPlane,
+): RepairLayer {
+  const { clock, logger, limits, timings } = options
+  const { storage, clusterViewCache, clusterView, indexes, bootstrap, replica, writes, links, membership } = below
+  const budgetMs = timings.repairBudgetMs
+  const repair = {
+    clock,
+    clusterView: clusterViewCache.current,
+    storage,
+    replica,
+    indexes,
+    reported: new ReportedClocks(),
+    floors: below.floors,
+    setAside: below.setAside,
+  }
+
+  const rebuildTracker = new RebuildTracker({
+    storage,
+    bootstrap,
+    clusterView,
+    isClockRight: below.peerClocks.mayHoldData,
+    awaitedRemoved: () => below.removedMembers.awaited,
+    onHasAllData: (digest) => membership.hasAllData(digest),
+  })
+  const antiEntropy = new AntiEntropy({
+    ...repair,
+    peers: links,
+    bootstrap,
+    rebuildTracker,
+    budgetMs,
+    pageBytes: limits.syncBytesMax,
+    onBallotFloor: (ballot) => below.atomic.ballots.adoptFloor(ballot),
+  })
+  const logLimiter = new LogRateLimiter(() => clock.monotonic())
+  const handoff = new HintDelivery({
+    self: options.name,
+    storage,
+    peers: links,
+    budgetMs,
+    concurrency: 16,
+    now: () => clock.now(),
+    onDelivered: (ageMs) => lifecycle.replicationLatency.observe(ageMs / 1000),
+    onSkipped: ({ target, bucket, key }) => {
+      if (logLimiter.isDue(target))
+        logger.warn({ target, bucket, key }, 'a replica did not accept a hint; it will be retried')
+    },
+    send: (hint, withinMs) => sendHint(below.hintWrites, hint, withinMs),
+  })
+  // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of members must
+  // agree with this node's clock.
+  const mayMark = (): boolean =>
+    below.featureLevels.cluster >= EXPIRY_MARKERS_LEVEL &&
+    2 * (lifecycle.clockWatch.agreeing + 1) > clusterView().ring.members.length
+  const hintTrimming = new HintTrimming({
+    ...repair,
+    reachable: (member) => below.replicas.reachable(member),
+    markBeforeMs: () => (mayMark() ? lifecycle.steadyTime.now() - 2 * timings.clockBoundMs : -Infinity),
+    read: (member, hint, digest) => readForHint(below.hintWrites, member, hint, { digest, budgetMs }),
+  })
+  const hintHorizon = new HintHorizon({
+    nowMs: () => lifecycle.steadyTime.now(),
+    members: () => membership.table?.names ?? [],
+    buckets: () => below.buckets.configured.values().map(({ settings }) => settings),
+    ask: (member) => hintReportOf(below, options, member),
+    holdMsMax: timings.tombstoneHoldMsMax,
+  })
+  const tombstoneGc = new TombstoneGc({
+    ...repair,
+    hintHorizon,
+    mayMark,
+    clockBoundMs: timings.clockBoundMs,
+    isClockOff: () => lifecycle.clockWatch.isOff,
+    steadyNow: () => lifecycle.steadyTime.now(),
+    onExpiredRegister: (name) => below.atomic.sweeper.offer(name),
+  })
+  const actorRetirement = new ActorRetirement({
+    ...repair,
+    antiEntropy,
+    acknowledged: () => membership.epochAcknowledged,
+    acknowledge: (digest) => membership.endEpoch(digest),
+    isWriting: (last) => writes.isAnyUpTo(last),
+    wantedRetired: below.wantedRetired,
+    endedActorsMax: limits.endedActorsMax,
+    epochMsMin: timings.epochMsMin,
+  })
+  const repairSwitches = new RepairSwitches(options, below)
+  const repairReports = new RepairReports(options)
+  const repairScheduler = new RepairScheduler({
+    ...below,
+    options,
+    switches: repairSwitches,
+    reports: repairReports,
+    background: lifecycle.background,
+    antiEntropy,
+    rebuildTracker,
+    handoff,
+    hintTrimming,
+    tombstoneGc,
+    partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
+    actorRetirement,
+    valueSources: valueSourcesOf(below, clock, budgetMs),
+    bucketSweeper: new BucketSweeper(repair),
+    reclaim: (signal) => reclaim(repair, signal),
+  })
+
+  const knowsEviction = (member: string): boolean => below.featureLevels.of(member) >= 1
+  const useSharing = new UseSharing({ ...repair, peers: links, budgetMs, knowsEviction })
+  replica.evictor.onUse = (bucket, hash, uses) => useSharing.note(bucket, hash, uses)
+  below.requests.registerGuarded('uses', (_from, request) => useSharing.receive(request))
+
+  below.membershipChanges.subscribe(() => repairScheduler.onMembersChanged())
+  below.buckets.onDeleted(() => repairScheduler.onBucketDeleted())
+  if (below.buckets.hasDeletions) repairScheduler.onBucketDeleted()
+  registerRepairHandlers(below.requests, {
+    syncService: new SyncService(repair, (member) => below.featureLevels.of(member)),
+    storage,
+    handoffBytesMax: limits.handoffBytesMax,
+    ballotFor: (member) => (below.featureLevels.of(member) >= 1 ? below.atomic.ballots.promises.highest : 0),
+    progressFor: (member) => repairScheduler.progressFor(member),
+  })
+  below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))
+  below.requests.register('repair-switches', (_from, request) => {
+    repairSwitches.receive(request)
+    return { type: 'repair-switches' }
+  })
+  links.onChange((member, isReachable) => {
+    if (isReachable) repairSwitches.tell(member)
+  })
+  const absences = new Absences({ ...below, options, antiEntropy, syncSoon: () => repairScheduler.syncSoon() })
+  const removalNotices = new RemovalNotices(options, links)
+  return { repairScheduler, repairSwitches, repairReports, absences, removalNotices }
+}

@@ -1,0 +1,395 @@
+// Schedules the background work of `repair` and counts its results: hinted handoff as soon as a target is reachable,
+// anti-entropy with each peer in turn, partition handoff, actor retirement, tombstone GC and the removal of deleted
+// buckets.
+//
+// Invariant: at most one anti-entropy round runs at a time.
+
+import { MalformedBytes } from '../../core/bytes.ts'
+import { QuorateError } from '../../errors.ts'
+import type { Traffic } from '../../dynamo/link/counters.ts'
+import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
+import { sleep } from '../../support/ports/clock.ts'
+import { PACE_LEVEL } from '../../support/protocol/vitals-messages.ts'
+import type { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
+import type { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
+import type { BucketSweeper } from '../../dynamo/repair/bucket-sweeper.ts'
+import type { TombstoneGc } from '../../dynamo/repair/tombstone-gc.ts'
+import type { HintDelivery } from '../../dynamo/repair/hint-delivery.ts'
+import type { HintTrimming } from '../../dynamo/repair/hint-trimming.ts'
+import type { PartitionHandoff } from '../../dynamo/repair/partition-handoff.ts'
+import type { RebuildTracker } from '../../dynamo/repair/rebuild-tracker.ts'
+import type { Progress, RepairStatus } from '../../support/schemas/status.ts'
+import type { ValueSources } from '../../dynamo/storage/value-store.ts'
+import type { Background } from './background.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { DataPlane } from './data-plane.ts'
+import type { NodeOptions } from './options.ts'
+import type { RepairReports } from './repair-reports.ts'
+import type { RepairSwitches } from './repair-switches.ts'
+import { stallsOf } from './stalls.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+export interface RepairSchedulerDeps extends StorageLayer, ControlPlane, DataPlane {
+  readonly options: NodeOptions
+  readonly background: Background
+  readonly switches: RepairSwitches
+  readonly reports: RepairReports
+  readonly antiEntropy: AntiEntropy
+  readonly rebuildTracker: RebuildTracker
+  readonly handoff: HintDelivery
+  readonly hintTrimming: HintTrimming
+  readonly tombstoneGc: TombstoneGc
+  readonly partitionHandoff: PartitionHandoff
+  readonly actorRetirement: ActorRetirement
+  readonly bucketSweeper: BucketSweeper
+  readonly valueSources: ValueSources
+  /** Frees the memory that buckets with eviction hold beyond their budgets, or for expired values. */
+  readonly reclaim: (signal: AbortSignal) => Promise<void>
+}
+
+interface PeerRounds {
+  /** When the last successful round ended, or null if there was none. */
+  lastAt: number | null
+  differing: number
+  /** Why the last round failed, or null if it succeeded. */
+  error: string | null
+  failedAt: number
+  /** The errors logged since the last successful round. */
+  readonly loggedErrors: Set<string>
+}
+
+/**
+ * The most distinct errors logged per peer. Messages can contain numbers, so deduplication alone does not bound them.
+ */
+const LOGGED_ERRORS_MAX = 8
+
+/**
+ * How many heartbeats to wait for more joining nodes before streaming. Nodes are often started together and join a few
+ * heartbeats apart. A round ends with the acknowledgement that closes the set of changes, so a later node would need a
+ * second transition, and much data would move twice.
+ */
+const JOINING_NODES_BEATS = 4
+
+/** How often a node logs its progress while it receives partitions. */
+const PROGRESS_LOG_MS = 10_000
+
+const REPAIR_FRAMES = ['compare', 'exchange', 'tree'].flatMap((type) => [`request.${type}`, `reply.${type}`])
+
+/** The size of all anti-entropy frames, whichever node started the sync. */
+function repairBytes(traffic: ReadonlyMap<string, Traffic>): number {
+  return REPAIR_FRAMES.reduce((sum, label) => sum + (traffic.get(label)?.bytes ?? 0), 0)
+}
+
+export class RepairScheduler {
+  readonly #deps: RepairSchedulerDeps
+  readonly #peers = new Map<string, PeerRounds>()
+  #isReclaiming = false
+  #rounds = 0
+  #comparisons = 0
+  #keysRepaired = 0
+  #failures = 0
+  /** When scheduling began. A member without a successful round counts as overdue from then. */
+  #begunAt: number | null = null
+  #progressLoggedAt = 0
+  #round: Promise<readonly string[]> | null = null
+  /** Another member waits for the next regular round, which must therefore run even if anti-entropy is paused. */
+  #isRoundAwaited = false
+  /** The running hint delivery for each target. */
+  readonly #delivering = new Map<string, Promise<void>>()
+  /** A bucket has been deleted since the last complete sweep began. */
+  #isSweepDue = false
+  #isSweeping = false
+  readonly #logLimiter = new LogRateLimiter(() => this.#deps.options.clock.monotonic())
+
+  constructor(deps: RepairSchedulerDeps) {
+    this.#deps = deps
+  }
+
+  begin(): void {
+    const { options, background, links, tombstoneGc, bootstrap, partitionHandoff, actorRetirement, clusterView } =
+      this.#deps
+    const { timings, repairOptions } = options
+    this.#begunAt = options.clock.monotonic()
+    this.#progressLoggedAt = this.#begunAt
+    this.#deps.switches.onResumed((repair) => background.wake(repair === 'handoff' ? 'hints' : 'anti-entropy'))
+    if (repairOptions.handoff) {
+      background.every('hints', timings.hintIntervalMs, () => {
+        if (this.#deps.switches.current.handoff) background.own(this.#deliverAll())
+        return Promise.resolve()
+      })
+      background.every('hint trimming', timings.purgeIntervalMs, (signal) => this.#deps.hintTrimming.pass(signal))
+      links.onChange((_member, reachable) => {
+        if (reachable) background.wake('hints')
+      })
+    }
+    this.#deps.storage.values?.begin(this.#deps.valueSources)
+    links.onChange((_member, reachable) => {
+      if (reachable) this.#deps.storage.values?.repairSoon(false)
+    })
+    this.#sweepIfDue()
+    background.every('partition handoff', timings.heartbeatMs, (signal) => {
+      this.#beginReclaiming()
+      this.#deps.reports.reportIfDue()
+      this.#logProgressIfDue()
+      for (const stall of this.stalls) if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
+      return partitionHandoff.pass(signal)
+    })
+    if (repairOptions.antiEntropy) {
+      background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => {
+        const mayRun = this.#deps.switches.current.antiEntropy || this.#isRoundAwaited
+        this.#isRoundAwaited = false
+        if (mayRun) await this.#roundWithAll()
+      })
+      let beatsWithJoiningNodes = 0
+      background.every('bootstrap', timings.heartbeatMs, async () => {
+        beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
+        const mayMoreJoin =
+          beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isOfStorage
+        if (bootstrap.isActive ? !mayMoreJoin : this.#isResyncDue) await this.#roundWithAll()
+      })
+      background.every('actor retirement', timings.heartbeatMs, async () => {
+        // The epoch cannot end while a member is unreachable, so do not sync on every heartbeat until it is back.
+        if ((await actorRetirement.pass()) === 'needs-sync' && this.#areAllReachable) await this.#roundWithAll()
+      })
+      background.every('tombstone GC', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
+    }
+  }
+
+  /** Starts the eviction task once the first bucket with eviction exists. */
+  #beginReclaiming(): void {
+    const { options, background, buckets, reclaim } = this.#deps
+    if (this.#isReclaiming || buckets.withEviction.size === 0) return
+    this.#isReclaiming = true
+    background.every('eviction', options.timings.heartbeatMs, reclaim)
+  }
+
+  /**
+   * Wakes actor retirement at once. Until replicas have retired the same actors, their digests differ and they exchange
+   * whole key states.
+   */
+  onMembersChanged(): void {
+    this.#deps.background.wake('actor retirement')
+  }
+
+  /** Starts the next regular round now, for a member that waits for it. */
+  syncSoon(): void {
+    this.#isRoundAwaited = true
+    this.#deps.background.wake('anti-entropy')
+  }
+
+  onBucketDeleted(): void {
+    this.#isSweepDue = true
+    this.#sweepIfDue()
+  }
+
+  #sweepIfDue(): void {
+    if (!this.#isSweepDue || this.#isSweeping || this.#begunAt === null) return
+    this.#isSweeping = true
+    this.#deps.background.own(this.#sweep().finally(() => (this.#isSweeping = false)))
+  }
+
+  async #sweep(): Promise<void> {
+    const { options, background, bucketSweeper } = this.#deps
+    try {
+      while (this.#isSweepDue && !background.signal.aborted) {
+        // Let the change of the bucket table finish first.
+        await sleep(options.clock, 0, background.signal)
+        this.#isSweepDue = false
+        await bucketSweeper.pass(background.signal)
+      }
+    } catch (error) {
+      // A storage that has failed or is closing stops the node, and the next start sweeps again.
+      if (!(error instanceof QuorateError)) throw error
+    }
+  }
+
+  /**
+   * Discards the Merkle trees, delivers hints, syncs with every reachable peer and runs tombstone GC. Resolves with the
+   * failures. It also starts a fast scrub of the value files, and does not wait for that.
+   */
+  async repairNow(signal: AbortSignal): Promise<readonly string[]> {
+    const { storage, indexes, tombstoneGc } = this.#deps
+    for (const partition of storage.partitions()) indexes.forget(partition)
+    storage.values?.repairSoon(true)
+    await this.#deliverAll()
+    const failed = await this.#roundWithAll()
+    await tombstoneGc.pass(signal)
+    return failed
+  }
+
+  /** Only a bucket with `memory` durability needs the resync to run before the next regular round. */
+  get #isResyncDue(): boolean {
+    const { resync, links, buckets } = this.#deps
+    return (
+      resync.untried.some((member) => links.reachable(member)) &&
+      buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+    )
+  }
+
+  get #areAllReachable(): boolean {
+    const { links, clusterView } = this.#deps
+    const { ring, self } = clusterView()
+    return ring.members.every((member) => member === self || links.reachable(member))
+  }
+
+  #roundWithAll(): Promise<readonly string[]> {
+    this.#round ??= this.#sequentialRounds().finally(() => {
+      this.#round = null
+    })
+    return this.#round
+  }
+
+  async #sequentialRounds(): Promise<readonly string[]> {
+    const { links, options, antiEntropy, resync } = this.#deps
+    const { ring, self, participants } = this.#deps.clusterView()
+    const failed: string[] = []
+    this.#rounds++
+    const others = ring.members.filter((member) => member !== self)
+    for (const peer of this.#peers.keys()) if (!others.includes(peer)) this.#peers.delete(peer)
+    // Members that are being removed take no part in syncs.
+    if (!others.some((member) => participants.includes(member))) await antiEntropy.singleNodeRound()
+    resync.finishIfSynced()
+    // Start at a random peer, so that the nodes do not all sync with the same one first.
+    const from = Math.floor(options.random.next() * others.length)
+    for (const peer of [...others.slice(from), ...others.slice(0, from)]) {
+      if (!links.reachable(peer)) continue
+      try {
+        const outcome = await antiEntropy.round(peer)
+        resync.noteRound(peer, outcome)
+        this.#comparisons++
+        this.#keysRepaired += outcome.keysMerged
+        this.#deps.reports.noteSync(peer, outcome.keysMerged)
+        const lastAt = options.clock.monotonic()
+        this.#peers.set(peer, {
+          lastAt,
+          differing: outcome.differing,
+          error: null,
+          failedAt: 0,
+          loggedErrors: new Set(),
+        })
+      } catch (error) {
+        // A peer that is unreachable or sends malformed data must not prevent syncs with the others.
+        if (!(error instanceof QuorateError || error instanceof MalformedBytes)) throw error
+        this.#failed(peer, error)
+        failed.push(`${peer}: ${error.message}`)
+        if (error instanceof QuorateError && error.code === 'storage-failed') return failed
+      }
+    }
+    return failed
+  }
+
+  #failed(peer: string, error: QuorateError | MalformedBytes): void {
+    const { clock, logger } = this.#deps.options
+    const { lastAt = null, differing = 0, loggedErrors = new Set<string>() } = this.#peers.get(peer) ?? {}
+    this.#failures++
+    this.#peers.set(peer, { lastAt, differing, error: error.message, failedAt: clock.monotonic(), loggedErrors })
+    // The link layer already logs closed links.
+    const isGone = error instanceof QuorateError && error.code === 'closed'
+    if (isGone || loggedErrors.has(error.message) || loggedErrors.size >= LOGGED_ERRORS_MAX) return
+    loggedErrors.add(error.message)
+    logger.warn(
+      { peer, error: error.message },
+      'anti-entropy sync with a peer failed; retrying, without logging this error again',
+    )
+  }
+
+  get #lastError(): string | null {
+    const failing = [...this.#peers].filter(([, { error }]) => error !== null)
+    const last = failing.sort(([, a], [, b]) => b.failedAt - a.failedAt)[0]
+    return last === undefined ? null : `${last[0]}: ${last[1].error}`
+  }
+
+  /** Delivers to each target independently, so that a slow target or a growing queue delays no other. */
+  async #deliverAll(): Promise<void> {
+    await Promise.all(
+      this.#deps.storage.hints.targets().map((target) => {
+        const running =
+          this.#delivering.get(target) ?? this.#deliver(target).finally(() => this.#delivering.delete(target))
+        this.#delivering.set(target, running)
+        return running
+      }),
+    )
+  }
+
+  /** Delivers hints until none is left or the target stops accepting them. */
+  async #deliver(target: string): Promise<void> {
+    const { handoff, links, clusterView, reports } = this.#deps
+    // This node can hold a hint for itself, if its own replica refused a write that another primary accepted.
+    const here = target === clusterView().self
+    for (let more = true; more && (here || links.reachable(target));) more = await handoff.deliver(target)
+    reports.noteDelivery(target, handoff.takeDelivered(target))
+  }
+
+  get stalls(): string[] {
+    return stallsOf(this.#deps)
+  }
+
+  get progress(): Progress {
+    const { bootstrap, rebuildTracker, partitionHandoff, options } = this.#deps
+    const { arrived, keys, bytes } = rebuildTracker.progress
+    // The count is unknown until the first round, so report at least one while bootstrapping.
+    const awaited = bootstrap.isActive ? rebuildTracker.awaitedPartitions : 0
+    const open = bootstrap.isActive ? Math.max(1, awaited) : 0
+    const pace = open > 0 ? rebuildTracker.progress.pace(options.clock.monotonic(), awaited) : undefined
+    return { open, done: arrived.size, keys, bytes, leaving: partitionHandoff.left, ...(pace && { pace }) }
+  }
+
+  get packedKeys(): number {
+    return this.#deps.rebuildTracker.progress.packedKeys
+  }
+
+  /** The progress as this member can read it. */
+  progressFor(member: string): Progress {
+    const { progress } = this
+    if (this.#deps.featureLevels.of(member) >= PACE_LEVEL) return progress
+    const { pace: _, ...counts } = progress
+    return counts
+  }
+
+  #logProgressIfDue(): void {
+    const { bootstrap, rebuildTracker, options } = this.#deps
+    const now = options.clock.monotonic()
+    if (!bootstrap.isActive) {
+      this.#progressLoggedAt = now
+      return
+    }
+    rebuildTracker.progress.sample(now)
+    if (now - this.#progressLoggedAt < PROGRESS_LOG_MS) return
+    this.#progressLoggedAt = now
+    const { open, done, keys, bytes, pace } = this.progress
+    // A bootstrap that is held up has a warning of its own.
+    if (pace && pace.bytesPerSecond > 0)
+      options.logger.info({ open, done, keys, packedKeys: this.packedKeys, bytes, ...pace }, 'receiving partitions')
+  }
+
+  status(): RepairStatus {
+    const { links, options, tombstoneGc, clusterView, bootstrap, rebuildTracker } = this.#deps
+    const now = options.clock.monotonic()
+    const { ring, self } = clusterView()
+    const oldestAt = ring.members
+      .filter((member) => member !== self)
+      .map((member) => this.#peers.get(member)?.lastAt ?? this.#begunAt ?? now)
+      .reduce<number | null>((least, at) => Math.min(least ?? at, at), null)
+    return {
+      running: this.#round !== null,
+      rounds: this.#rounds,
+      filling: bootstrap.isActive ? Math.max(1, this.progress.open, rebuildTracker.openPartitions) : 0,
+      resyncingWith: this.#deps.resync.awaited,
+      comparisons: this.#comparisons,
+      keysRepaired: this.#keysRepaired,
+      bytesSent: repairBytes(links.counters.sent),
+      bytesReceived: repairBytes(links.counters.received),
+      readRepairs: this.#deps.readRepairs(),
+      collected: tombstoneGc.purged,
+      oldestComparisonMs: oldestAt === null ? null : Math.round(now - oldestAt),
+      roundFailures: this.#failures,
+      peers: [...this.#peers].map(([node, { lastAt, differing, error }]) => ({
+        node,
+        lastRoundMs: lastAt === null ? null : Math.round(now - lastAt),
+        differing,
+        error,
+      })),
+      lastError: this.#lastError,
+    }
+  }
+}

@@ -1,0 +1,100 @@
+// Builds the first layer of a node: the recovered storage and the local replica on top of it.
+
+import { ClusterViewCache } from '../../dynamo/cluster/cluster-view.ts'
+import { endLastRun } from '../../dynamo/cluster/disk-history.ts'
+import { identityOf, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
+import { WritesInProgress } from '../../dynamo/coordinator/writes-in-progress.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { RunPosition } from '../../support/protocol/history-messages.ts'
+import { BootstrapState } from '../../dynamo/replica/bootstrap-state.ts'
+import { PartitionIndexes } from '../../dynamo/replica/partition-index.ts'
+import { Replica } from '../../dynamo/replica/replica.ts'
+import { ResyncState } from '../../dynamo/replica/resync-state.ts'
+import { Storage } from '../../dynamo/storage/storage.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import type { NodeOptions } from './options.ts'
+
+export interface StorageLayer {
+  readonly storage: Storage
+  /** The identity under which peers know the storage. */
+  readonly identity: string
+  /** The end of the WAL as recovered, before this process appended anything. */
+  readonly recoveredLsn: number
+  /** The earlier runs of the data directory. */
+  readonly endedRuns: readonly RunPosition[]
+  /** Empty until the control plane knows the cluster. */
+  readonly clusterViewCache: ClusterViewCache
+  /** Throws a `cluster` error until the node has joined a cluster. */
+  readonly clusterView: () => ClusterView
+  readonly indexes: PartitionIndexes
+  readonly bootstrap: BootstrapState
+  readonly resync: ResyncState
+  readonly replica: Replica
+  /** Writes coordinated here; they continue after the client has its answer. */
+  readonly writes: WritesInProgress
+}
+
+export async function openStorageLayer(options: NodeOptions, lifecycle: LifecycleState): Promise<StorageLayer> {
+  const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage, allowGarbage } = options
+  const startedAt = clock.monotonic()
+  const storage = await Storage.open({
+    disk,
+    clock,
+    random,
+    logger,
+    processMemory,
+    collectGarbage,
+    allowGarbage,
+    ...limits,
+  })
+  const recoveredLsn = storage.lastLsn
+  storage.onFailed((error) => lifecycle.onStorageFailed(error))
+  const endedRuns = endLastRun(storage)
+  const identity = await identityOf(storage, random)
+  const clusterViewCache = new ClusterViewCache(options.name)
+  const clusterView = clusterViewCache.required
+  // The cluster's partition count overrides the configured one. Merkle trees are only built once it is known.
+  const indexes = new PartitionIndexes(
+    storage.memtable,
+    () => clusterViewCache.table?.params.partitions ?? options.partitions,
+  )
+  const bootstrap = new BootstrapState(storage, clusterViewCache.current)
+  const resync = new ResyncState({
+    storage,
+    clusterView,
+    startedAt,
+    onSynced: () => logger.info({}, 'synced with all members since the unclean shutdown'),
+  })
+  const replica = new Replica({
+    storage,
+    indexes,
+    bootstrap,
+    hybrid: lifecycle.hybrid,
+    clock,
+    limits: { ...limits, clockBoundMs: timings.clockBoundMs },
+    peakTimeMs: () => lifecycle.steadyTime.peakMs,
+    isClockOff: () => lifecycle.clockWatch.isOff,
+  })
+  const { corrupted } = storage.recovery
+  if (corrupted.length > 0) {
+    logger.error(
+      { damaged: corrupted },
+      'stored data is corrupt; the files are quarantined and all partitions will be rebuilt from peers',
+    )
+    await replica.rebuildAfterCorruption(rebuildIdOf(identity))
+  }
+  const writes = new WritesInProgress()
+  return {
+    storage,
+    identity,
+    recoveredLsn,
+    endedRuns,
+    clusterViewCache,
+    clusterView,
+    indexes,
+    bootstrap,
+    resync,
+    replica,
+    writes,
+  }
+}

@@ -1,0 +1,45 @@
+// Tells the storage whether each bucket's values belong in memory or on disk, and lets it fetch a damaged value from other
+// replicas.
+
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { placeOfValues } from '../../core/membership/bucket-settings.ts'
+import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import { fetchValue, type ValueFetchDeps } from '../../dynamo/repair/value-fetch.ts'
+import type { ValueSources } from '../../dynamo/storage/value-store.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { DataPlane } from './data-plane.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+/**
+ * Values move to disk only from this feature level on. A member of level 1 may still be rolled back, and cannot decode
+ * a reference to a lost value.
+ */
+export const VALUE_FILES_LEVEL = 2
+
+/** A fetch takes at most a third of `budgetMs`, because a peer may be waiting for it within that budget. */
+export function valueSourcesOf(
+  { clusterViewCache, featureLevels, replicas }: StorageLayer & ControlPlane & DataPlane,
+  clock: Clock,
+  budgetMs: number,
+): ValueSources {
+  const clusterView = clusterViewCache.current
+  const read: ValueFetchDeps['read'] = (member, name, dot) =>
+    new Promise((resolve) => {
+      if (!replicas.reachable(member)) return resolve(null)
+      const ownCopyOnly = featureLevels.of(member) >= VALUE_FILES_LEVEL
+      const question = { name, expect: null, mustInclude: DotSet.of(dot), ownCopyOnly }
+      replicas.read(member, question, clock.monotonic() + budgetMs / 3, (answer) =>
+        resolve(answer.type === 'answered' ? { keyState: answer.keyState, hasSeen: answer.missing.isEmpty } : null),
+      )
+    })
+  return {
+    placeOf: (bucket) => {
+      const inForce = clusterView()?.settingsOf(bucket)
+      if (inForce === undefined || inForce.isDeleted || inForce.version === NOT_FINALIZED) return 'stay'
+      const place = placeOfValues(inForce.settings)
+      return place === 'memory' || featureLevels.cluster >= VALUE_FILES_LEVEL ? place : 'stay'
+    },
+    fetchCopy: (value) => fetchValue({ clusterView, read }, value),
+  }
+}

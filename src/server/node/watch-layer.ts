@@ -1,0 +1,132 @@
+// Builds the components that react to record changes: the indexes of ordered buckets, watches and the change feed.
+
+import { setMaxListeners } from 'node:events'
+import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import { storedNameOf } from '../../core/bucket-generation.ts'
+import { EVENT_ID_LEVEL } from '../../support/protocol/watch-messages.ts'
+import { changesHere } from '../../dynamo/replica/changes.ts'
+import type { ListDeps } from '../../dynamo/replica/list.ts'
+import { PurgeFloors } from '../../dynamo/replica/purge-floors.ts'
+import { RecentChanges } from '../../dynamo/replica/recent-changes.ts'
+import { tryToStore } from '../../dynamo/storage/storage.ts'
+import { CursorStore } from '../../extensions/watch/cursor-store.ts'
+import { EventIds } from '../../extensions/watch/event-ids.ts'
+import { changes, type ChangesOptions, type ChangesOutcome, type FeedDeps } from '../../extensions/watch/feed.ts'
+import { Interests } from '../../extensions/watch/interests.ts'
+import { Subscriptions } from '../../extensions/watch/subscriptions.ts'
+import { Watches } from '../../extensions/watch/watches.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { LifecycleState } from './lifecycle-state.ts'
+import type { NodeOptions } from './options.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+export interface WatchLayer {
+  readonly watches: Watches
+  readonly changes: (options: ChangesOptions) => Promise<ChangesOutcome>
+  readonly floors: PurgeFloors
+}
+
+interface Below extends StorageLayer, ControlPlane {
+  readonly coordinator: Coordinator
+  readonly replicas: Replicas
+  readonly listDeps: ListDeps
+}
+
+export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState, below: Below): WatchLayer {
+  const { clock, name: self, limits } = options
+  const { storage, buckets, requests, replicas, replica, indexes, listDeps } = below
+  const { keyIndexes } = listDeps
+  const { signal } = lifecycle.background
+  // Every waiting consumer listens for the shutdown.
+  setMaxListeners(0, signal)
+  const shared = {
+    ...{ clock, signal, replicas, budgetMs: options.timings.repairBudgetMs, get: below.coordinator.get.bind(null) },
+    levelOf: (member: string): number => below.featureLevels.of(member),
+    storedNameOf: (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket)),
+  }
+  const subscriptions = new Subscriptions({
+    ...shared,
+    clusterView: below.clusterViewCache.current,
+    registerHere: (request) => interests.register(self, request),
+  })
+  const interests: Interests = new Interests({
+    ...{ ...shared, self },
+    synced: () => storage.synced(storage.lastLsn),
+    nudgeSelf: (subjects) => subscriptions.nudge(subjects),
+  })
+  const cursors = new CursorStore({
+    ...shared,
+    storage,
+    clusterView: below.clusterViewCache.current,
+    steadyNow: () => lifecycle.steadyTime.now(),
+    nodeBytesMax: Math.min(limits.bytesMax, limits.diskBytesMax ?? Infinity),
+  })
+  const floors = new PurgeFloors(storage, (bucket) => buckets.settingsOf(bucket))
+  const recent = new RecentChanges(storage, indexes.partitions)
+  const here = changesHere.bind(null, {
+    ...listDeps,
+    storage,
+    floors,
+    recent,
+    isLeaving: (one) => replica.isLeaving(one),
+  })
+
+  storage.onRecord = (partition, bucket, key, change, received) => {
+    if (change !== 'replaced') keyIndexes.update(partition, bucket, key, change === 'created')
+    if (change !== 'removed') recent.add(partition, bucket, key, received)
+    interests.changed(bucket, key)
+  }
+  const follow = (): void => {
+    const all = [...buckets.configured].map(
+      ([name, entry]) => [storedNameOf(name, entry.generation), entry.settings] as const,
+    )
+    const withFeed = new Set(all.filter(([, { changesSeconds }]) => changesSeconds > 0).map(([stored]) => stored))
+    keyIndexes.follow(new Map(all.filter(([, { ordered }]) => ordered)))
+    recent.follow(withFeed)
+    tryToStore(() => floors.follow(withFeed))
+  }
+  let followed = buckets.configured
+  follow()
+  buckets.onChange((bucket) => {
+    const hasNewSettings = followed !== buckets.configured
+    followed = buckets.configured
+    if (hasNewSettings) follow()
+    subscriptions.renew(bucket)
+  })
+  const onMembers = (): void => {
+    subscriptions.renew()
+    void cursors.repair()
+  }
+  below.membershipChanges.subscribe(onMembers)
+  below.links.onChange((member, reachable) => {
+    if (reachable) onMembers()
+    else subscriptions.lost(member)
+  })
+
+  requests.register('watch', (from, request) => interests.register(from.name, request))
+  requests.register('nudge', (_from, { subjects }) => {
+    subscriptions.nudge(subjects)
+    return { type: 'nudge' }
+  })
+  requests.register('cursor', (_from, request) => cursors.answer(request))
+  requests.registerGuarded('changes', async (_from, request, budgetMs) => {
+    const reply = await here(request, budgetMs)
+    return reply.type === 'refused' ? requests.refuse(reply.reason) : reply
+  })
+  const feed: FeedDeps = {
+    ...{
+      ...shared,
+      subscriptions,
+      changesHere: here,
+      clusterView: below.clusterView,
+      notServing: lifecycle.whyNotServing,
+    },
+    eventIds: new EventIds(clock, cursors),
+    eventIdCharsMax: () => (below.featureLevels.cluster >= EVENT_ID_LEVEL ? limits.eventIdCharsMax : Infinity),
+    epoch: options.feedEpoch ?? 0,
+    clusterId: () => below.membership.table?.clusterId ?? '',
+    largestValueBytes: () => storage.memtable.largestValueBytes,
+  }
+  return { watches: new Watches({ ...shared, subscriptions }), changes: (asked) => changes(feed, asked), floors }
+}

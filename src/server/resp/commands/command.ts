@@ -1,0 +1,166 @@
+// The types of commands. A key command only plans: it turns its words into steps, and their results into a reply. So
+// one definition serves a single command, a transaction, and either kind of bucket.
+
+import type { Socket } from 'node:net'
+import type { Cells } from '../../../core/atomic/steps.ts'
+import type { Receiver } from '../../../core/receiver.ts'
+import type { NodeApi } from '../../node/api.ts'
+import type { KvService } from '../../service/kv-service.ts'
+import type { RedisCounters } from '../../../support/telemetry/traffic.ts'
+import type { Databases } from '../databases.ts'
+import type { Draft, Drafts } from '../draft.ts'
+import type { KeyOperation, Result, Target } from '../key-operation.ts'
+import type { RespLimits } from '../limits.ts'
+import type { Words } from '../parser.ts'
+import type { Program } from '../program-codec.ts'
+import type { Protocol, Reply } from '../reply.ts'
+import type { ScriptCache } from '../script-cache.ts'
+
+/** All that a key command may depend on. It is minimal, because the command may run on another node. */
+export interface Context {
+  readonly node: Pick<NodeApi, 'nowMs'>
+  readonly limits: Pick<RespLimits, 'valueBytesMax'>
+  /** Returns a number from 0 up to, but not including, 1. */
+  readonly random: () => number
+}
+
+/** Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. */
+export type Sequence = (cells: Cells, nowMs: number, holder?: Holder) => Promise<Run>
+
+/** A `PartialReply`, which holds a run's replies and counts its new values. */
+export interface Holder {
+  readonly isStopped: boolean
+  keep(reply: Reply): Reply
+  holdOther(bytes: number): void
+}
+
+export interface Run {
+  /**
+   * The replies and changes count only with `done`. `lacks-key`: the commands used a key that they were not given.
+   * `stopped`: the holder has no room.
+   */
+  readonly type: 'done' | 'lacks-key' | 'reply-too-large' | 'drafts-too-large' | 'stopped' | 'late'
+  readonly replies: readonly Reply[]
+  readonly changes: Cells
+  /** In the order of their first use. */
+  readonly keys: readonly string[]
+}
+
+/** State shared by all connections to a port. */
+export interface Shared extends Context {
+  readonly node: Pick<
+    NodeApi,
+    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket' | 'membersBelow'
+  >
+  /** The node's `RedisPrograms`. */
+  readonly programs: {
+    readonly scripts: ScriptCache
+    readonly random: () => number
+    sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence>
+  }
+  readonly counters: RedisCounters
+  /** The port's `Refusals`. */
+  readonly refusals: { note(name: string, reply: Reply): void }
+  readonly service: KvService
+  readonly databases: Databases
+  readonly limits: RespLimits
+  readonly isMultiLoose: boolean
+  readonly port: number
+  readonly mode: 'standalone' | 'sentinel'
+  readonly commands: ReadonlyMap<string, Command>
+}
+
+/** The state of a connection that commands can change. */
+export interface ClientState {
+  readonly id: number
+  /** `openedAt` is on the clock of `performance.now`. */
+  readonly link: { readonly socket: Socket; readonly openedAt: number }
+  target: Target
+  database: number
+  protocol: Protocol
+  name: Buffer | null
+  /** Only on the Sentinel port. Each channel and pattern maps to whether it covers `+switch-master`. */
+  subscriptions?: { readonly channels: Map<string, boolean>; readonly patterns: Map<string, boolean> }
+  /** Only on the Sentinel port: the names by which this connection has asked for the master. */
+  masterNames?: Set<string>
+}
+
+/** The environment in which a command runs. */
+export interface Execution {
+  readonly shared: Shared
+  readonly target: Target
+  readonly protocol: Protocol
+  /** The connection's `KeyQueues`. */
+  readonly queues: {
+    submit(target: Target, operation: KeyOperation, receiver: Receiver<readonly Result[]>): void
+    inTurn<Outcome>(keys: readonly string[], work: () => Promise<Outcome>): Promise<Outcome>
+  }
+  /** Counts bytes that the reply will contain. False if they would make it too large. */
+  hold(bytes: number): boolean
+  /** Raises what the command counts towards the connection's memory to this size, unless `hold` has counted more. */
+  holdAtLeast(bytes: number): void
+  /** Calls `work` in a time slice, once the connection has room for another large reply. It must not throw. */
+  runCostly(work: () => void): void
+}
+
+export interface CommandPlan {
+  readonly operations: readonly KeyOperation[]
+  /** Gets the results of all steps, in order. */
+  readonly reply: (results: readonly Result[]) => Reply
+  /** Whether the reply can take long to build even if the values are small. */
+  readonly isCostly?: boolean
+}
+
+interface Described {
+  /** The number of words including the command's name. As in Redis, −n means at least n. */
+  readonly arity: number
+  /** The arity of each supported subcommand. */
+  readonly subcommands?: Readonly<Record<string, number>>
+}
+
+export interface KeyCommand extends Described {
+  readonly kind: 'key'
+  readonly access: 'readonly' | 'write'
+  /** For a command with several keys: the distance in words between them. The first argument is always a key. */
+  readonly keyStep?: 1 | 2
+  /** The feature level that every member needs for this command. */
+  readonly level?: number
+  readonly plan: (words: Words, context: Context) => CommandPlan
+  /** For a command whose change depends on the value: runs it on a copy of the key, at a primary (`programs.ts`). */
+  readonly change?: (words: Words, draft: Draft) => Reply
+  /** For a command that changes its keys together (`joint.ts`). Its `plan` applies only if they are all the same. */
+  readonly changeAll?: (words: Words, drafts: Drafts) => Reply
+  /** Takes the place of `changeAll` in a cache, which has no transactions. */
+  readonly runInCache?: (words: Words, execution: Execution) => Promise<Reply>
+}
+
+/** EVAL and its variants. */
+export interface ScriptCommand extends Described {
+  readonly kind: 'script'
+  readonly access: 'readonly' | 'write'
+}
+
+/** Runs after all earlier commands of its connection have ended, and before any later one starts. */
+export interface ScanCommand extends Described {
+  readonly kind: 'scan'
+  readonly access: 'readonly' | 'write'
+  readonly run: (words: Words, execution: Execution) => Promise<Reply>
+}
+
+/** A command that this node answers immediately. */
+export interface LocalCommand extends Described {
+  readonly kind: 'local'
+  /** Whether the command works without a valid token. */
+  readonly isOpen?: true
+  /** Whether the command changes the principal or database. A transaction cannot contain such a command. */
+  readonly changesTarget?: true
+  readonly run: (words: Words, client: ClientState, shared: Shared) => Reply
+}
+
+/** `session.ts` runs these itself. */
+export interface ControlCommand extends Described {
+  readonly kind: 'control'
+  readonly isOpen?: true
+}
+
+export type Command = KeyCommand | ScriptCommand | ScanCommand | LocalCommand | ControlCommand

@@ -1,0 +1,139 @@
+// The commands that change several keys together. In an atomic database each is a transaction.
+
+import { SET } from '../../../core/atomic/collections.ts'
+import { Collection } from '../../../core/atomic/decoded-collection.ts'
+import { GET, STAT, type Step } from '../../../core/atomic/steps.ts'
+import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
+import { needsAtomic } from '../databases.ts'
+import type { Drafts } from '../draft.ts'
+import { exclusiveJob, type Job, jobOnKeys, runOperations, type Task } from '../execution.ts'
+import { needsTransactions, PartlyApplied, TOO_MANY_KEYS } from '../failures.ts'
+import type { Result } from '../key-operation.ts'
+import { READ_MEMBERS_MAX } from '../limits.ts'
+import type { Words } from '../parser.ts'
+import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
+import { olderMembersOf, runAlone } from '../several-keys.ts'
+import { contentOf, keyOf, wordOf, wrongArity } from './arguments.ts'
+import { collectionIn, contentWith, SETS_LEVEL } from './collections.ts'
+import type { Context, KeyCommand, Shared } from './command.ts'
+import { DELETE, keysOf, onKey, programPlan, TOO_MANY_MEMBERS, writing } from './plans.ts'
+
+const NO_SUCH_KEY = new ReplyError('ERR no such key')
+
+/** Pairs of a key and its step. */
+function putsOf(words: Words, context: Context): (readonly [string, Step])[] {
+  if (words.length % 2 === 0) throw wrongArity('msetnx')
+  return Array.from({ length: words.length >> 1 }, (_, at) => [
+    keyOf(words[2 * at + 1]),
+    { ...GET, op: 'put', content: contentOf(words[2 * at + 2], context) },
+  ])
+}
+
+const msetnx: KeyCommand = {
+  ...writing(-3, (words, context) => {
+    const [, put] = putsOf(words, context).at(-1) as [string, Step]
+    return onKey(words, [{ ...put, condition: 'absent' }], ({ status }) => Number(status === 'done'), 'MSETNX')
+  }),
+  keyStep: 2,
+  changeAll(words, drafts) {
+    const puts = putsOf(words, drafts).map(([key, put]) => [drafts.of(key), put] as const)
+    if (puts.some(([draft]) => draft.cell.value !== null)) return 0
+    for (const [draft, put] of puts) draft.apply(put)
+    return 1
+  },
+}
+
+function renaming(condition: 'always' | 'absent'): KeyCommand {
+  const replyOf = (isMoved: boolean): Reply => (condition === 'always' ? OK : Number(isMoved))
+  const copyOf = ({ content, expiresAtMs }: Result): Step => {
+    if (content === null) throw NO_SUCH_KEY
+    return { ...GET, op: 'put', condition, content, expiresAtMs }
+  }
+  return {
+    ...writing(3, (words) =>
+      onKey(words, [STAT], ({ existed }) => (existed ? replyOf(false) : NO_SUCH_KEY), wordOf(words[0]).toUpperCase()),
+    ),
+    keyStep: 1,
+    changeAll(words, drafts) {
+      const [source, target] = [drafts.of(keyOf(words[1])), drafts.of(keyOf(words[2]))]
+      const copy = copyOf(source.apply(GET))
+      const isMoved = source !== target && target.apply(copy).status === 'done'
+      if (isMoved) source.apply(DELETE)
+      return replyOf(isMoved)
+    },
+    async runInCache(words, execution) {
+      const run = async (word: Buffer | undefined, ...steps: Step[]): Promise<Result> =>
+        (await runOperations([{ key: keyOf(word), steps, atomicFeature: 'RENAME' }], execution))[0] as Result
+      // With a step that is no plain read, the primary reads from a quorum. R=1 could give an old value to copy.
+      const { status } = await run(words[2], copyOf(await run(words[1], { ...GET, condition: 'exists' })))
+      try {
+        if (status === 'done') await run(words[1], DELETE)
+      } catch (error) {
+        throw new PartlyApplied(asReply(error))
+      }
+      return replyOf(status === 'done')
+    },
+  }
+}
+
+function sunionstore(words: Words, drafts: Drafts): Reply {
+  const target = drafts.of(keyOf(words[1]))
+  const union = new Map<string, true>()
+  const { valueBytesMax } = drafts.limits
+  // Keys with the same bytes may share their decoded set.
+  const merged = new Set<unknown>()
+  let [members, bytes] = [0, 0]
+  for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word))))) {
+    if (source.cell.value === null) continue
+    if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
+    const set = collectionIn(SET, source.apply(GET))
+    if (merged.has(set)) continue
+    merged.add(set)
+    members += set.size
+    for (const { name } of set.members()) {
+      const sizeBefore = union.size
+      if (union.set(name, true).size > sizeBefore) bytes += name.length + '"",'.length
+    }
+    // The encoding of these members is too large already.
+    if (bytes > valueBytesMax) break
+  }
+  const content = contentWith(Collection.empty(SET), union, valueBytesMax)
+  target.apply(content === null ? DELETE : { ...GET, op: 'put', content })
+  return union.size
+}
+
+export const JOINT_COMMANDS: Readonly<Record<string, KeyCommand>> = {
+  msetnx,
+  rename: renaming('always'),
+  renamenx: renaming('absent'),
+  sunionstore: {
+    ...writing(-3, (words) => programPlan(keyOf(words[1]), words)),
+    keyStep: 1,
+    level: SETS_LEVEL,
+    changeAll: sunionstore,
+  },
+}
+
+/** Null unless the command changes several different keys together. Its `task` needs the connection to itself. */
+export function jointWorkOf(
+  command: KeyCommand,
+  words: Words,
+  bucket: string,
+  shared: Shared,
+): { readonly task: Task; readonly job: Job } | null {
+  const { changeAll, runInCache } = command
+  const keys = changeAll ? [...new Set(keysOf(command, words).map((word) => keyOf(word)))] : []
+  if (keys.length < 2) return null
+  const [name, older] = [wordOf(words[0]).toUpperCase(), olderMembersOf(bucket, shared)]
+  if (older?.length === 0) {
+    if (keys.length > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+    const task: Task = (execution) => runAlone({ words, keys, isWrite: true }, execution)
+    return { task, job: jobOnKeys(keys, task, shared) }
+  }
+  const task: Task = async (execution) => {
+    const mode = await shared.databases.open(bucket, execution.target.principal, 'write')
+    if (mode === 'cache' && runInCache) return runInCache(words, execution)
+    throw mode === 'lww' && runInCache ? needsAtomic(name, bucket) : needsTransactions(`${name} on several keys`, older)
+  }
+  return { task, job: exclusiveJob(task) }
+}

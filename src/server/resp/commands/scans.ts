@@ -1,0 +1,196 @@
+// The commands that list a whole database. A SCAN cursor is an offset in hash space, so it holds no state and works
+// through any node. It is below 2^53, because some clients keep it in a floating-point number.
+//
+// Binary keys are stored under other names (`binary-keys.ts`), so a pattern that starts with text needs a second listing.
+// The cursors of that one start at `LIST_OFFSETS`.
+
+import type { Page } from '../../../dynamo/coordinator/operations.ts'
+import { COLLECTION_TYPES } from '../../../core/atomic/collections.ts'
+import { checkPrefix } from '../../service/checks.ts'
+import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
+import type { ListRequest } from '../../service/requests.ts'
+import { keyOfName, prefixesOfNames } from '../binary-keys.ts'
+import { holdsOtherKeys } from '../databases.ts'
+import { runOperations } from '../execution.ts'
+import { errorOf, errorOfRejected, PartlyApplied, REPLY_TOO_LARGE } from '../failures.ts'
+import { binaryOf, Glob } from '../glob.ts'
+import { DONE } from '../key-operation.ts'
+import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
+import { PagePool } from '../page-pool.ts'
+import type { Words } from '../parser.ts'
+import { PartialReply } from '../partial-reply.ts'
+import { asReply, encodedArrayOf, encodeElements, OK, type Reply, ReplyError } from '../reply.ts'
+import { slices } from '../time-slices.ts'
+import { cursorOf, integerOf, SYNTAX, wordOf } from './arguments.ts'
+import type { Execution, ScanCommand } from './command.ts'
+import { typeOf } from './keys.ts'
+import { DELETE, STRLEN } from './plans.ts'
+
+const EVERY_KEY = new Glob(Buffer.from('*'))
+const COUNT_DEFAULT = 10
+const pagePool = new PagePool()
+
+function prefixesOf({ prefix }: Glob): readonly string[] {
+  return prefixesOfNames(checkPrefix(prefix) === null ? prefix : '')
+}
+
+async function pageOf(
+  { shared, target }: Execution,
+  at: Pick<ListRequest, 'prefix' | 'cursor' | 'fromOffset' | 'limit'>,
+): Promise<Page> {
+  const { databases, service } = shared
+  const { bucket, principal, caller } = target
+  if (caller.presence === 'gone') throw new ReplyError('ERR the connection is closed')
+  await databases.open(bucket, principal, 'read')
+  const page = await service.call('list', { ...target, ...at })
+  if (page.type !== 'page') throw errorOf(page)
+  if (page.keys.length > 0 && databases.modeOf(bucket) === 'absent') throw holdsOtherKeys(bucket)
+  return page
+}
+
+/** The keys that match. It does not wait for the client to read earlier replies, because the page is in `pagePool`. */
+async function matching(names: readonly string[], glob: Glob): Promise<readonly string[]> {
+  if (glob === EVERY_KEY || names.length === 0) return names
+  const filter = (): string[] => glob.filter(names, (name) => binaryOf(keyOfName(name)))
+  return new Promise((resolve) => slices.run(() => resolve(Promise.try(filter))))
+}
+
+async function forEachPage(
+  execution: Execution,
+  glob: Glob,
+  use: (names: readonly string[]) => Promise<void> | void,
+): Promise<void> {
+  // A function that waits keeps its variables, so each page has a call of its own, which returns the next cursor.
+  const usePage = async (prefix: string, cursor: string): Promise<string | null> => {
+    using _room = await pagePool.reserve(LIST_LIMIT_MAX)
+    const page = await pageOf(execution, { prefix, cursor, limit: LIST_LIMIT_MAX })
+    await use(await matching(page.keys, glob))
+    return page.cursor
+  }
+  for (const prefix of prefixesOf(glob))
+    for (let cursor: string | null = ''; cursor !== null;) cursor = await usePage(prefix, cursor)
+}
+
+export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: number; type: string | null } {
+  const options = { count: COUNT_DEFAULT, type: null as string | null }
+  // A command can repeat MATCH thousands of times, and only the last one counts.
+  let pattern: Buffer | undefined
+  for (let at = 0; at < words.length; at += 2) {
+    const [option, value] = [wordOf(words[at]), words[at + 1]]
+    if (value === undefined) throw SYNTAX
+    if (option === 'match') pattern = value
+    else if (option === 'type') options.type = wordOf(value)
+    else if (option === 'count' && integerOf(value) > 0n) options.count = Number(integerOf(value))
+    else throw SYNTAX
+  }
+  return { ...options, glob: pattern ? new Glob(pattern) : EVERY_KEY }
+}
+
+async function scan(words: Words, execution: Execution): Promise<Reply> {
+  const cursor = cursorOf(words[1])
+  const options = scanOptionsOf(words.slice(2))
+  const prefixes = prefixesOf(options.glob)
+  using _room = await pagePool.reserve(Math.min(options.count + 1, LIST_LIMIT_MAX))
+  const found: string[] = []
+  const from = Math.min(cursor, prefixes.length * LIST_OFFSETS - 1)
+  for (const [index, prefix] of prefixes.entries()) {
+    const start = index * LIST_OFFSETS
+    if (from >= start + LIST_OFFSETS) continue
+    const [nextOffset, names] = await scanPage(execution, prefix, Math.max(0, from - start), options)
+    found.push(...names)
+    if (nextOffset > 0) return [String(start + nextOffset), found.map(keyOfName)]
+  }
+  return ['0', found.map(keyOfName)]
+}
+
+/** The next offset is 0 after the last page. */
+async function scanPage(
+  execution: Execution,
+  prefix: string,
+  fromOffset: number,
+  { glob, count, type }: ReturnType<typeof scanOptionsOf>,
+): Promise<[nextOffset: number, names: string[]]> {
+  // A page ends before its last key, which gives the next cursor. If all its keys share one offset, a larger page
+  // follows.
+  for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
+    const { keys, next } = await pageOf(execution, { prefix, fromOffset, limit })
+    if (type !== null && type !== 'string' && !COLLECTION_TYPES.some(({ name }) => name === type)) return [0, []]
+    if (next !== undefined && next.offset <= fromOffset) continue
+    const found = await matching(keys.slice(0, next?.keysBefore), glob)
+    const reads = type === null ? [] : found.map((key) => ({ key, steps: [STRLEN] }))
+    // A lost value counts as a string, because the databases that have collections keep no values on disk.
+    const types = (await runOperations(reads, execution, [DONE])).map(typeOf)
+    return [next?.offset ?? 0, found.filter((_, at) => type === null || types[at] === type)]
+  }
+  throw new ReplyError(`ERR SCAN cannot pass ${LIST_LIMIT_MAX} keys with the same hash; use KEYS`)
+}
+
+async function keys(words: Words, execution: Execution): Promise<Reply> {
+  using partial = new PartialReply(execution)
+  const pages: Buffer[] = []
+  let [count, bytes] = [0, 0]
+  await forEachPage(execution, new Glob(words[1] as Buffer), (page) => {
+    for (const key of page) if (!execution.hold(Buffer.byteLength(key) + ARGUMENT_OVERHEAD_BYTES)) throw REPLY_TOO_LARGE
+    if (partial.refusal) throw partial.refusal
+    const encoded = encodeElements(page.map(keyOfName), execution.protocol)
+    pages.push(encoded)
+    count += page.length
+    partial.holdOther((bytes += encoded.length))
+  })
+  return encodedArrayOf(count, pages)
+}
+
+async function dbsize(_words: Words, execution: Execution): Promise<Reply> {
+  let count = 0
+  await forEachPage(execution, EVERY_KEY, (page) => {
+    count += page.length
+  })
+  return count
+}
+
+/** Deletes the keys one by one. Given several buckets, it skips those that are not in use as databases. */
+async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
+  if (words.length > 2 || (words.length === 2 && !['sync', 'async'].includes(wordOf(words[1])))) throw SYNTAX
+  const { shared, target } = execution
+  const { service, databases } = shared
+  const isOne = buckets.length === 1
+  const used = buckets.filter((bucket) => isOne || ['atomic', 'lww'].includes(databases.conflictOf(bucket) ?? ''))
+  let rejection = service.checkReady()
+  for (const bucket of used.length > 0 ? used : [target.bucket])
+    rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
+  if (rejection !== null) throw errorOfRejected(rejection)
+  let hasDeleted = false
+  try {
+    for (const bucket of used) {
+      const there = { ...execution, target: { ...target, bucket } }
+      await forEachPage(there, EVERY_KEY, async (page) => {
+        await runOperations(
+          page.map((key) => ({ key, steps: [DELETE] })),
+          there,
+        )
+        hasDeleted ||= page.length > 0
+      })
+    }
+  } catch (error) {
+    throw hasDeleted && !(error instanceof PartlyApplied) ? new PartlyApplied(asReply(error)) : error
+  }
+  return OK
+}
+
+export const SCAN_COMMANDS: Readonly<Record<string, ScanCommand>> = {
+  scan: { kind: 'scan', access: 'readonly', arity: -2, run: scan },
+  keys: { kind: 'scan', access: 'readonly', arity: 2, run: keys },
+  dbsize: { kind: 'scan', access: 'readonly', arity: 1, run: dbsize },
+  flushdb: {
+    kind: 'scan',
+    access: 'write',
+    arity: -1,
+    run: (words, execution) => flush(words, execution, [execution.target.bucket]),
+  },
+  flushall: {
+    kind: 'scan',
+    access: 'write',
+    arity: -1,
+    run: (words, execution) => flush(words, execution, [...execution.shared.databases.buckets.values()]),
+  },
+}

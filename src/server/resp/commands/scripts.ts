@@ -1,0 +1,130 @@
+// EVAL and SCRIPT. A script that may write and has one key runs at a primary replica of that key, and one with several
+// keys runs as a transaction. A script whose keys are not declared first runs on this node, which reveals them.
+
+import { isUtf8 } from 'node:buffer'
+import { type Cells, GET } from '../../../core/atomic/steps.ts'
+import { checkKey } from '../../service/checks.ts'
+import { nameOfKey } from '../binary-keys.ts'
+import { exclusiveJob, isCostly, type Job, jobOf, jobOnKeys, runOperations } from '../execution.ts'
+import { errorOfRejected } from '../failures.ts'
+import { cellOf, type Result, type Target } from '../key-operation.ts'
+import { usesOnlyDeclaredKeys } from '../lua/declared-keys.ts'
+import type { Words } from '../parser.ts'
+import { inSlice } from '../partial-reply.ts'
+import type { Program } from '../program-codec.ts'
+import { OK, type Reply, ReplyError } from '../reply.ts'
+import { hasTransactions, runAlone } from '../several-keys.ts'
+import { integerOf, keyOf, wordOf } from './arguments.ts'
+import type { Execution, ScanCommand, ScriptCommand, Shared } from './command.ts'
+import { programPlan } from './plans.ts'
+import { subcommandOf } from './server.ts'
+
+const SUBCOMMANDS = { load: 3, exists: -3, flush: -2 }
+const NO_CELLS: Cells = new Map()
+
+/** Throws if the number of keys is wrong. */
+export function keyCountOf(words: Words): number {
+  const count = Number(integerOf(words[2]))
+  if (count > words.length - 3) throw new ReplyError("ERR Number of keys can't be greater than number of args")
+  if (count < 0) throw new ReplyError("ERR Number of keys can't be negative")
+  return count
+}
+
+/** Null unless the script declares exactly one key. */
+export function declaredKeyOf(words: Words): Buffer | null {
+  return wordOf(words[2]) === '1' ? (words[3] ?? null) : null
+}
+
+/** A member below feature level 3 takes a binary key in a script for a second key. */
+export function levelOfScript(words: Words): { readonly level: number } | null {
+  return words.slice(3, 3 + Number(wordOf(words[2]))).every(isUtf8) ? null : { level: 3 }
+}
+
+/** Without duplicates. A script may declare what is no valid key, as long as it does not use it. */
+export function declaredKeysOf(words: Words): string[] {
+  const declared = words.slice(3, 3 + Math.max(0, Number(wordOf(words[2]))))
+  return [...new Set(declared.map(nameOfKey))].filter((key) => checkKey(key) === null)
+}
+
+export function scriptJob(command: ScriptCommand, words: Words, { principal, bucket }: Target, shared: Shared): Job {
+  const isWrite = command.access === 'write' && shared.service.access.allows(principal, 'write', bucket)
+  const mayAddKeys = hasTransactions(bucket, shared)
+  if (!mayAddKeys || usesOnlyDeclaredKeys(words, shared)) {
+    const key = isWrite && declaredKeyOf(words)
+    if (key) return jobOf(programPlan(keyOf(key), words), shared)
+    const keys = mayAddKeys ? declaredKeysOf(words) : []
+    if (keys.length > 1) return jobOnKeys(keys, (execution) => runAlone({ words, keys, isWrite }, execution), shared)
+  }
+  return exclusiveJob((execution) => runScript(command, words, execution))
+}
+
+/** A script takes time and space in the cache even if it uses no key, so it needs a scope on the selected database. */
+function authorize({ shared, target }: Execution, permission: 'read' | 'write', operation: string): void {
+  const rejection = shared.service.access.authorize(target.principal, permission, { operation, bucket: target.bucket })
+  if (rejection !== null) throw errorOfRejected(rejection)
+}
+
+/** It needs the connection to itself. */
+export async function runScript({ access }: ScriptCommand, words: Words, execution: Execution): Promise<Reply> {
+  authorize(execution, 'read', 'script')
+  const { shared, target } = execution
+  const mayWrite = shared.service.access.allows(target.principal, 'write', target.bucket)
+  const [isWrite, mayAddKeys] = [access === 'write' && mayWrite, hasTransactions(target.bucket, shared)]
+  const keys = mayAddKeys || (isWrite && declaredKeyOf(words)) ? declaredKeysOf(words) : []
+  const seed = shared.programs.random()
+  const here = (cells: Cells): Promise<Reply> =>
+    runHere({ key: null, words, mayWrite, mayAddKeys, seed }, cells, shared)
+  let reply = keys.length > 0 ? { wanted: keys } : await here(NO_CELLS)
+  const [key, second] = wantedBy(reply) ?? []
+  if (key !== undefined && second === undefined) {
+    const plan = isWrite ? programPlan(key, words, mayAddKeys, seed) : null
+    const results = await runOperations(plan?.operations ?? [{ key, steps: [GET] }], execution)
+    if (plan === null) reply = await here(new Map([[key, cellOf(results[0] as Result)]]))
+    else reply = isCostly(plan, results) ? await inSlice(execution, () => plan.reply(results)) : plan.reply(results)
+  }
+  const used = wantedBy(reply)
+  if (used === null) return reply
+  // Which key a script uses can depend on the time.
+  if (!mayAddKeys) throw new ReplyError('CROSSSLOT a script can use only one key here; nothing was written')
+  return runAlone({ words, keys, isWrite, seed }, execution, used)
+}
+
+function wantedBy(reply: Reply): readonly string[] | null {
+  return typeof reply === 'object' && reply !== null && 'wanted' in reply ? reply.wanted : null
+}
+
+async function runHere(program: Program, cells: Cells, { programs, node }: Shared): Promise<Reply> {
+  const sequence = await programs.sequenceOf([program], Infinity)
+  const { type, keys, replies } = await sequence(cells, node.nowMs())
+  return type === 'lacks-key' ? { wanted: keys } : (replies[0] as Reply)
+}
+
+async function script(words: Words, execution: Execution): Promise<Reply> {
+  authorize(execution, 'read', 'script')
+  const { shared } = execution
+  const { scripts } = shared.programs
+  switch (subcommandOf(words, SUBCOMMANDS)) {
+    case 'load': {
+      const sha = await runHere({ key: null, words, mayWrite: false, mayAddKeys: false }, NO_CELLS, shared)
+      if (!(sha instanceof ReplyError)) await scripts.everywhere('add', words[2])
+      return sha
+    }
+    case 'exists':
+      return Promise.all(words.slice(2).map(async (sha) => Number(await scripts.find(wordOf(sha)))))
+    case 'flush': {
+      if (words.length > 3 || (words.length === 3 && !['sync', 'async'].includes(wordOf(words[2]))))
+        throw new ReplyError('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
+      authorize(execution, 'write', 'script-flush')
+      await scripts.everywhere('flush')
+      return OK
+    }
+  }
+}
+
+export const SCRIPT_COMMANDS: Readonly<Record<string, ScriptCommand | ScanCommand>> = {
+  eval: { kind: 'script', access: 'write', arity: -3 },
+  evalsha: { kind: 'script', access: 'write', arity: -3 },
+  eval_ro: { kind: 'script', access: 'readonly', arity: -3 },
+  evalsha_ro: { kind: 'script', access: 'readonly', arity: -3 },
+  script: { kind: 'scan', access: 'readonly', arity: -2, subcommands: SUBCOMMANDS, run: script },
+}

@@ -1,0 +1,44 @@
+// The commands on sets.
+
+import { SET } from '../../../core/atomic/collections.ts'
+import { parseInt64 } from '../../../core/atomic/steps.ts'
+import type { Draft } from '../draft.ts'
+import type { Words } from '../parser.ts'
+import type { Reply } from '../reply.ts'
+import { popCountOf } from './arguments.ts'
+import { bulkOf, changingSet, Editor, namesOf, readingMembers, removing, scanning, textsOf } from './collections.ts'
+import type { KeyCommand } from './command.ts'
+import { sampleOf, sampling } from './samples.ts'
+
+/** Redis keeps a set of up to this many integers sorted, and applications come to rely on that. */
+const SORTED_INTEGERS_MAX = 512
+
+function inRedisOrder(members: readonly string[]): readonly string[] {
+  const isSorted = members.length <= SORTED_INTEGERS_MAX && members.every((member) => parseInt64(member) !== null)
+  return isSorted ? members.toSorted((a, b) => Number(BigInt(a) - BigInt(b))) : members
+}
+
+function sadd(words: Words, draft: Draft): Reply {
+  return Editor.run(SET, draft, (set) => textsOf(words).filter((one) => !set.get(one) && set.set(one, true)).length)
+}
+
+function spop(words: Words, draft: Draft): Reply {
+  const count = popCountOf(words)
+  return Editor.run(SET, draft, (set) => {
+    const popped = namesOf(sampleOf(set.before, count ?? 1, draft))
+    set.delete(popped)
+    return count === null ? bulkOf(popped[0]) : { set: popped.map(bulkOf) }
+  })
+}
+
+export const SET_COMMANDS: Readonly<Record<string, KeyCommand>> = {
+  sismember: readingMembers(SET, 3, 'numbers', (set, [member = '']) => Number(set.has(member))),
+  smismember: readingMembers(SET, -3, 'numbers', (set, members) => members.map((member) => Number(set.has(member)))),
+  smembers: readingMembers(SET, 2, 'all', (set) => ({ set: inRedisOrder(namesOf(set.members())).map(bulkOf) })),
+  scard: readingMembers(SET, 2, 'numbers', (set) => set.size),
+  srandmember: sampling(SET),
+  sscan: scanning(SET),
+  sadd: changingSet(-3, sadd),
+  srem: changingSet(-3, removing(SET)),
+  spop: changingSet(-2, spop),
+}

@@ -1,0 +1,99 @@
+// Copies of keys, on which commands run synchronously. `atomic/serial-batch.ts` or a transaction stores the outcome.
+
+import { applyStep, type Cell, type Cells, GET, type Step, type StepResult } from '../../core/atomic/steps.ts'
+import type { Content } from '../../core/causality/version.ts'
+import { ValueTooLarge } from './reply.ts'
+
+export class Draft {
+  cell: Cell
+  /** Time stands still, as in a Redis script. */
+  readonly node: { nowMs(): number }
+  readonly limits: { readonly valueBytesMax: number }
+  readonly random: () => number
+
+  constructor(cell: Cell, nowMs: number, valueBytesMax: number, random: () => number) {
+    this.cell = cell
+    this.node = { nowMs: () => nowMs }
+    this.limits = { valueBytesMax }
+    this.random = random
+  }
+
+  apply(step: Step): StepResult {
+    const limited = step.op === 'append' ? { ...step, by: BigInt(this.limits.valueBytesMax) } : step
+    const { cell, result } = applyStep(this.cell, limited, this.node.nowMs())
+    this.cell = cell
+    return result
+  }
+
+  /** Sets the value and keeps the expiry. */
+  replace(content: Content): void {
+    this.requireRoom(content.bytes.length)
+    this.apply({ ...GET, op: 'replace', content })
+  }
+
+  /** Throws if a value of this size is too large. */
+  requireRoom(bytes: number): void {
+    const { valueBytesMax } = this.limits
+    if (bytes > valueBytesMax)
+      throw new ValueTooLarge(
+        `ERR a value has at most ${valueBytesMax} bytes, and this one would have ${bytes} or more`,
+      )
+  }
+}
+
+const ABSENT: Cell = { revision: 0, value: null }
+
+/**
+ * The copies of the keys that one command uses. A key whose state is not given counts as absent, so that one run of a
+ * script reveals as many of its keys as possible. The outcome of such a run is void.
+ */
+export class Drafts {
+  readonly node: Draft['node']
+  readonly limits: Draft['limits']
+  readonly random: () => number
+  readonly #cells: Cells
+  readonly #drafts = new Map<string, Draft>()
+
+  constructor(cells: Cells, nowMs: number, valueBytesMax: number, random: () => number) {
+    this.#cells = cells
+    this.node = { nowMs: () => nowMs }
+    this.limits = { valueBytesMax }
+    this.random = random
+  }
+
+  get size(): number {
+    return this.#drafts.size
+  }
+
+  /** In the order of their first use. */
+  get keys(): string[] {
+    return [...this.#drafts.keys()]
+  }
+
+  get lacksKey(): boolean {
+    return this.keys.some((key) => !this.#cells.has(key))
+  }
+
+  get changes(): Cells {
+    const changes = new Map<string, Cell>()
+    for (const [key, { cell }] of this.#drafts) if (cell !== this.#cellOf(key)) changes.set(key, cell)
+    return changes
+  }
+
+  of(key: string): Draft {
+    let draft = this.#drafts.get(key)
+    if (draft === undefined) {
+      draft = new Draft(this.#cellOf(key), this.node.nowMs(), this.limits.valueBytesMax, this.random)
+      this.#drafts.set(key, draft)
+    }
+    return draft
+  }
+
+  discardChanges(): void {
+    for (const [key, draft] of this.#drafts) draft.cell = this.#cellOf(key)
+  }
+
+  #cellOf(key: string): Cell {
+    return this.#cells.get(key) ?? ABSENT
+  }
+}

@@ -1,0 +1,124 @@
+// Maps the service's outcomes to error replies. The code tells a client what happened to its write: `UNKNOWN` means
+// that it may take effect, and every other code that it did not. `TRYAGAIN` means that a retry can succeed.
+
+import type { Failure } from '../../dynamo/coordinator/operations.ts'
+import type { BucketOutcome } from '../node/api.ts'
+import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+import type { ExecuteResult, ListResult, Rejected, TransactResult } from '../service/requests.ts'
+import { shortfallOf } from '../service/shortfall.ts'
+import { REPLY_BYTES_MAX } from './limits.ts'
+import { type Reply, ReplyError, ValueTooLarge } from './reply.ts'
+
+export const NO_AUTH: ReplyError = new ReplyError('NOAUTH Authentication required.')
+export const REPLY_TOO_LARGE: ReplyError = new ReplyError(
+  `ERR the reply would exceed ${REPLY_BYTES_MAX} bytes; ask for fewer keys at a time, for example with SCAN`,
+)
+
+export const TOO_MANY_KEYS: ReplyError = new ReplyError(
+  `TOOLARGE a transaction uses at most ${TRANSACTION_KEYS_MAX} keys; nothing was written`,
+)
+
+/** `older` are the members that keep an atomic database from running transactions, and null for any other database. */
+export function needsTransactions(what: string, older: readonly string[] | null): ReplyError {
+  return new ReplyError(
+    older === null
+      ? `CROSSSLOT ${what} needs a bucket with conflict=atomic; nothing was written`
+      : `UPGRADE ${what} needs a newer version of Quorate on every member; upgrade these first: ${older.join(', ')}`,
+  )
+}
+
+export class ValueLost extends ReplyError {
+  /** A command on several keys names the one whose value is lost. */
+  constructor(key?: string) {
+    const value = key === undefined ? 'the value' : `the value of ${JSON.stringify(key)}`
+    super(
+      `ERR value-lost: ${value} is damaged on the disk of every replica; SET or DEL the key, or restore it from a backup`,
+    )
+  }
+}
+
+export class UnknownOutcome extends ReplyError {
+  readonly why: string
+
+  constructor(why: string) {
+    super(`UNKNOWN the outcome is unknown, so the write may or may not take effect: ${why}`)
+    this.why = why
+  }
+}
+
+/** For a command that has changed some of its keys, or may have. */
+export class PartlyApplied extends ReplyError {
+  constructor(cause: ReplyError) {
+    const why = cause instanceof UnknownOutcome ? cause.why : cause.message
+    super(
+      `UNKNOWN the outcome is unknown, because the command may have changed some of its keys; one failed with: ${why}`,
+    )
+  }
+}
+
+export function tryAgain(why: string): ReplyError {
+  return new ReplyError(`TRYAGAIN ${why}`)
+}
+
+/** Whether the reply is an error for which the client is not to blame, or is that of an EXEC and holds one. */
+export function isFailure(reply: Reply): boolean {
+  if (Array.isArray(reply)) return reply.some(isFailure)
+  return reply instanceof ReplyError && /^(?:TRYAGAIN|UNKNOWN|OOM|ERR value-lost:) /.test(reply.message)
+}
+
+export function errorOfRejected({ reason, detail }: Rejected): ReplyError {
+  if (reason === 'unauthenticated') return NO_AUTH
+  if (reason === 'forbidden') return new ReplyError(`NOPERM ${detail}`)
+  if (reason === 'value-too-large') return new ValueTooLarge(`ERR ${detail}`)
+  if (reason === 'not-ready') return tryAgain(`this node is not ready: ${detail}`)
+  return reason === 'overloaded' ? tryAgain(detail) : new ReplyError(`ERR ${detail}`)
+}
+
+type Unsuccessful =
+  | Failure
+  | Exclude<
+      ExecuteResult | ListResult | TransactResult | BucketOutcome,
+      { readonly type: 'executed' | 'page' | 'committed' | 'ok' }
+    >
+
+export function errorOf(outcome: Unsuccessful): ReplyError {
+  switch (outcome.type) {
+    case 'rejected':
+      return errorOfRejected(outcome)
+    case 'quorum-not-met': {
+      const { counted, cause } = shortfallOf(outcome)
+      const why = `no quorum: ${cause ?? `${counted} of ${outcome.required} required replicas answered`}`
+      if ('outcome' in outcome && outcome.outcome === 'unknown') return new UnknownOutcome(why)
+      return tryAgain(`${why}; nothing was written`)
+    }
+    case 'storage-full': {
+      const why = 'too few replicas have capacity for this write; reads and DEL still work'
+      return outcome.outcome === 'unknown' ? new UnknownOutcome(why) : new ReplyError(`OOM ${why}`)
+    }
+    case 'not-serving':
+      return tryAgain(`this node is not ready: ${outcome.detail}`)
+    case 'clock-ahead':
+      return tryAgain('the key has a timestamp that is too far in the future; nothing was written')
+    case 'not-atomic':
+    case 'wrong-bucket-mode':
+      return tryAgain(
+        `the bucket was just deleted or replaced, and now has conflict=${outcome.conflict}; nothing was written`,
+      )
+    case 'members-unreachable':
+      return tryAgain(
+        `the first write to a database creates its bucket, which needs every member unless all are known to run release 0.4.0 or later; these are unreachable: ${outcome.members.join(', ')}`,
+      )
+    case 'upgrade-required':
+      return new ReplyError(
+        `ERR ${outcome.feature} needs a newer version of Quorate on every member; upgrade these first: ${outcome.members.join(', ')}`,
+      )
+    case 'value-lost':
+      return new ValueLost()
+    case 'transaction-too-large':
+      return new ReplyError(`TOOLARGE ${outcome.detail}; nothing was written`)
+    case 'bad-quorum':
+      return new ReplyError(`ERR ${outcome.detail}`)
+    default:
+      return new ReplyError(`ERR the cluster refused the command (${outcome.type}); nothing was written`)
+  }
+}

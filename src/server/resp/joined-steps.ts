@@ -1,0 +1,47 @@
+// Joins the steps of several operations on one key into one command.
+//
+// A read of a collection is a step that returns the whole value. Between two changes, as in a transaction or a pipeline,
+// that makes the primary encode and send a version of its own for each read. So where the command has a program anyway,
+// a read with a short reply runs as a program too, and only its reply travels.
+
+import type { Step } from '../../core/atomic/steps.ts'
+import { SETS_LEVEL } from './commands/collections.ts'
+import type { Shared } from './commands/command.ts'
+import type { KeyOperation, Result } from './key-operation.ts'
+import { SHORT_REPLIES_BYTES_MAX, SHORT_REPLY_ELEMENTS_MAX } from './limits.ts'
+import { programStep } from './program-codec.ts'
+
+/** The most that a number, or what surrounds a text, takes in a program's reply. */
+const ELEMENT_BYTES_MAX = 64
+
+export interface JoinedSteps {
+  readonly steps: readonly Step[]
+  /** Marks the results of the reads that ran as programs. */
+  readonly marked: (results: readonly Result[]) => readonly Result[]
+}
+
+/** Whether short reads run as programs in a command with these operations. */
+export function mayRunReads(operations: readonly KeyOperation[], { node }: Shared): boolean {
+  const hasProgram = operations.some(({ steps }) => steps.some(({ op }) => op === 'program'))
+  return hasProgram && node.membersBelow(SETS_LEVEL).length === 0
+}
+
+export function joinSteps(operations: readonly KeyOperation[], shared: Shared): JoinedSteps {
+  const steps: Step[] = []
+  const reads = new Set<number>()
+  let bytesLeft = mayRunReads(operations, shared) ? SHORT_REPLIES_BYTES_MAX : 0
+  for (const { key, steps: own, shortRead } of operations) {
+    const textBytesMax = (shortRead?.texts ?? 0) * shared.limits.valueBytesMax
+    const replyBytesMax = textBytesMax + SHORT_REPLY_ELEMENTS_MAX * ELEMENT_BYTES_MAX
+    if (shortRead === undefined || replyBytesMax > bytesLeft) {
+      steps.push(...own)
+      continue
+    }
+    bytesLeft -= replyBytesMax
+    reads.add(steps.length)
+    steps.push(programStep({ key, words: shortRead.words, mayWrite: false, mayAddKeys: false }))
+  }
+  const marked = (results: readonly Result[]): readonly Result[] =>
+    reads.size === 0 ? results : results.map((result, at) => (reads.has(at) ? { ...result, isReply: true } : result))
+  return { steps, marked }
+}

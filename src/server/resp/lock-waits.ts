@@ -1,0 +1,66 @@
+// Lets a client that spins on a lock wait for it. Such clients count their attempts, and choose the count for Redis's
+// latency: phpredis gives up after ten, 2 ms apart, and then drops the session's write. A quorum round makes each
+// holder take longer, so the node keeps trying for a while before it answers a repeated `SET NX`.
+//
+// Invariant: the reply is that of the last attempt, and none is made once the connection has sent another command.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { answer } from '../../core/receiver.ts'
+import type { CommandPlan } from './commands/command.ts'
+import { type Job, runOperations } from './execution.ts'
+import type { Result } from './key-operation.ts'
+import { LOCK_WAIT_MS } from './limits.ts'
+
+/** Identical attempts in close succession. */
+interface Streak {
+  readonly key: string
+  readonly token: Buffer
+  readonly refusedAt: number
+  readonly leftMs: number
+}
+
+/** A lock's token is short. */
+const TOKEN_BYTES_MAX = 256
+
+export class LockWaits {
+  readonly #isAlone: () => boolean
+  #streak: Streak | null = null
+
+  /** `isAlone`: the connection is open and has only one command. */
+  constructor(isAlone: () => boolean) {
+    this.#isAlone = isAlone
+  }
+
+  /** Returns `job`, or a job that waits for the lock if the plan only sets an absent key (`SET NX`). */
+  around(plan: CommandPlan, job: Job): Job {
+    const { key, steps } = plan.operations[0] ?? { key: '', steps: [] }
+    const token = steps.length === 1 && steps[0]?.condition === 'absent' ? steps[0].content?.bytes : undefined
+    if (token === undefined || token.length > TOKEN_BYTES_MAX || plan.operations.length > 1) return job
+    const run: Job['run'] = (execution, receiver) => {
+      const attempt = (): Promise<Results> => runOperations(plan.operations, execution)
+      answer(receiver, this.#acquire(key, token, attempt).then(plan.reply))
+    }
+    return { operations: job.operations, reservedBytes: job.reservedBytes, isExclusive: false, run }
+  }
+
+  async #acquire(key: string, token: Uint8Array, attempt: () => Promise<Results>): Promise<Results> {
+    const [last, from] = [this.#streak, performance.now()]
+    const isRepeat = last?.key === key && from - last.refusedAt < LOCK_WAIT_MS.apart && last.token.equals(token)
+    const until = isRepeat ? from + Math.min(LOCK_WAIT_MS.each, last.leftMs) : from
+    let results = await attempt()
+    while (isTaken(results) && performance.now() < until && this.#isAlone()) {
+      await delay(LOCK_WAIT_MS.poll)
+      if (this.#isAlone()) results = await attempt()
+    }
+    const refusedAt = performance.now()
+    const leftMs = isRepeat ? last.leftMs - (refusedAt - from) : LOCK_WAIT_MS.total
+    this.#streak = isTaken(results) ? { key, token: Buffer.from(token), refusedAt, leftMs } : null
+    return results
+  }
+}
+
+type Results = readonly Result[]
+
+function isTaken([result]: Results): boolean {
+  return result?.status !== 'done'
+}

@@ -1,0 +1,233 @@
+// Runs a script on copies of keys, with Redis's conversions between replies and Lua values.
+//
+// Invariant: as in Redis, a script keeps what it wrote before an error. One that is refused or reaches a limit writes
+// nothing.
+
+import { hash } from 'node:crypto'
+import { isAscii } from '../../../core/atomic/collections.ts'
+import { isInt64 } from '../../../core/atomic/steps.ts'
+import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
+import { keyOfName } from '../binary-keys.ts'
+import { keyOf, quoted, wordOf } from '../commands/arguments.ts'
+import { bulkOf } from '../commands/collections.ts'
+import { ping, timeOf } from '../commands/connection.ts'
+import { formatNumber } from '../commands/floats.ts'
+import { keysOf, type MembersBelow, runOnDrafts, TOO_MANY_MEMBERS, whyTooNew } from '../commands/plans.ts'
+import { keyCountOf } from '../commands/scripts.ts'
+import { hasArity } from '../commands/server.ts'
+import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
+import type { Drafts } from '../draft.ts'
+import { REPLY_TOO_LARGE, TOO_MANY_KEYS } from '../failures.ts'
+import { LUA_MESSAGE_BYTES_MAX, REPLY_BYTES_MAX } from '../limits.ts'
+import type { Words } from '../parser.ts'
+import type { Program } from '../program-codec.ts'
+import {
+  asReply,
+  asResp2,
+  attempt,
+  isArray,
+  NULL_ARRAY,
+  type Reply,
+  ReplyError,
+  ValueTooLarge,
+  weightOf,
+} from '../reply.ts'
+import type { ScriptCache } from '../script-cache.ts'
+import { decodeJson, encodeJson } from './cjson.ts'
+import { formatInteger, parseUnsigned, WIDE_INTEGERS } from './integers.ts'
+import { SANDBOX } from './sandbox.ts'
+import { shebangOf } from './shebang.ts'
+import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './vm.ts'
+
+const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
+/** Redis allows these commands in a script, so Quorate refuses the whole script instead of running part of it. */
+const NOT_IN_SCRIPTS = ['select', 'info', 'command']
+const SHORT_BYTES_MAX = 64
+const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
+
+interface Run {
+  readonly program: Program
+  readonly drafts: Drafts
+  /** The error for any command that writes, or null if the script may write. */
+  readonly readOnly: ReplyError | null
+  /** Replaces the script's result, even if the script has caught the error. */
+  refusal: ReplyError | null
+}
+
+export class ScriptRunner {
+  readonly #vm: LuaVm
+  readonly #scripts: ScriptCache
+  readonly #membersBelow: MembersBelow
+  #run!: Run
+
+  /** `random` is from 0 to 1. It seeds `math.random`, or every new interpreter would repeat the same numbers. */
+  static async load(scripts: ScriptCache, random: number, membersBelow: MembersBelow): Promise<ScriptRunner> {
+    return new ScriptRunner(await LuaVm.load(), scripts, random, membersBelow)
+  }
+
+  private constructor(vm: LuaVm, scripts: ScriptCache, random: number, membersBelow: MembersBelow) {
+    this.#vm = vm
+    this.#scripts = scripts
+    this.#membersBelow = membersBelow
+    vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
+    vm.define('host_call', (...values) => {
+      const reply = this.#command(values)
+      if (reply instanceof ReplyError) throw new LuaError(luaOf(reply) as LuaTable)
+      return luaOf(reply)
+    })
+    vm.define('host_sha1hex', (...values) => {
+      if (values.length !== 1) throw new LuaError(new Map([['err', 'ERR wrong number of arguments']]))
+      return hash('sha1', Buffer.from(textOf(values[0], 14) ?? '', 'latin1'))
+    })
+    vm.define('host_encode', (...values) => encodeJson(onlyOf('encode', values)))
+    vm.define('host_decode', (...values) => decodeJson(textOf(onlyOf('decode', values), 14) ?? ''))
+    vm.define('host_format', (conversion, value) => formatInteger(conversion as string, value as number))
+    vm.define('host_unsigned', (text, base) => parseUnsigned(text as string, base as number))
+    vm.start(`${WIDE_INTEGERS} math.randomseed(${Math.floor(random * 2 ** 31)}) ${SANDBOX}`)
+  }
+
+  get isUsable(): boolean {
+    return !this.#vm.isOutOfMemory
+  }
+
+  /** Runs EVAL, a variant of it, or SCRIPT LOAD. */
+  run(program: Program, drafts: Drafts): Reply {
+    try {
+      return this.#evaluate(program, drafts)
+    } catch (error) {
+      drafts.discardChanges()
+      if (error instanceof LuaError) return new ReplyError(`ERR ${error.message}; nothing was written`)
+      if (error instanceof ReplyError) return error
+      throw error
+    }
+  }
+
+  #evaluate(program: Program, drafts: Drafts): Reply {
+    const { words, mayWrite } = program
+    const name = wordOf(words[0])
+    const keyCount = name === 'script' ? null : keyCountOf(words)
+    const source = name.startsWith('evalsha') ? this.#scripts.get(wordOf(words[1])) : words[keyCount === null ? 2 : 1]
+    if (source === undefined) throw NO_SCRIPT
+    const sha = name.startsWith('evalsha') ? wordOf(words[1]) : hash('sha1', source)
+    const shebang = shebangOf(source)
+    if (name.endsWith('_ro') && shebang?.mayWrite) throw WRITE_FLAG
+    const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
+    const run: Run = (this.#run = { program, drafts, readOnly, refusal: null })
+    const seed = program.seed === undefined ? null : Math.floor(drafts.random() * 2 ** 31)
+    const inputs = keyCount === null ? [] : [words.slice(3, 3 + keyCount), words.slice(3 + keyCount), seed]
+    let result = this.#vm.call(sha, null, ...inputs) as LuaTable
+    if (result.has('uncompiled'))
+      result = this.#vm.call(sha, source.toString('latin1', shebang?.length), ...inputs) as LuaTable
+    if (this.#vm.isOutOfMemory) throw OUT_OF_MEMORY
+    if (result.has('invalid'))
+      throw errorOf(`ERR Error compiling script (new function): ${textOf(result.get('invalid'))}`)
+    this.#scripts.add(source, sha)
+    if (run.refusal) throw run.refusal
+    if (keyCount === null) return sha
+    const [text, line] = [textOf(result.get('error')), textOf(result.get('line'))]
+    if (text === null) return replyOf(result.get('value') ?? null)
+    const error = errorOf(`${text} script: ${sha}${line === null ? '' : `, on @user_script:${line}`}.`)
+    if (/(?:stack overflow|error in error handling)$/.test(text)) throw error
+    return error
+  }
+
+  #command(values: readonly LuaValue[]): Reply {
+    const run = this.#run
+    const texts = values.map((value) => textOf(value))
+    if (texts.length === 0) return new ReplyError('ERR Please specify at least one argument for this redis lib call')
+    if (texts.includes(null)) return new ReplyError('ERR Lua redis lib command arguments must be strings or integers')
+    const words = texts.map((text) => Buffer.from(text as string, 'latin1')) as unknown as Words
+    const name = wordOf(words[0])
+    const command = COMMANDS.get(name)
+    const refuse = (why: string): Reply => (run.refusal ??= new ReplyError(`${why}; nothing was written`))
+    if (UNSUPPORTED.has(name) || NOT_IN_SCRIPTS.includes(name) || (command?.kind === 'scan' && name !== 'script'))
+      return refuse(`ERR Quorate does not support '${name}' in a script`)
+    if (command === undefined) return new ReplyError('ERR Unknown Redis command called from script')
+    if (!hasArity(words, command.arity))
+      return new ReplyError('ERR Wrong number of args calling Redis command from script')
+    if (name === 'time') return timeOf(run.drafts.node.nowMs())
+    if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
+    if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
+    if (command.access === 'write' && run.readOnly) return run.readOnly
+    const tooNew = whyTooNew(command, name, this.#membersBelow)
+    if (tooNew) return refuse(tooNew)
+    try {
+      for (const word of keysOf(command, words)) useKey(keyOf(word), run)
+    } catch (error) {
+      return refuse(asReply(error).message.replace(/; nothing was written$/, ''))
+    }
+    const reply = runOnDrafts(run.drafts, command, words)
+    if (reply === TOO_MANY_MEMBERS) return (run.refusal ??= TOO_MANY_MEMBERS)
+    if (isArray(reply) && weightOf(reply) > REPLY_BYTES_MAX) return refuse(REPLY_TOO_LARGE.message)
+    return reply instanceof ValueTooLarge ? refuse(reply.message) : reply
+  }
+}
+
+/** Throws if the script may not use the key. */
+function useKey(key: string, { program, drafts }: Run): void {
+  const only = program.mayAddKeys ? key : (program.key ?? drafts.keys[0] ?? key)
+  if (key !== only) {
+    const names = [only, key].map((name) => `'${quoted(Buffer.from(keyOfName(name)))}'`).join(' and ')
+    throw new ReplyError(
+      `CROSSSLOT a script can use only one key, unless its database is atomic and every member runs release 0.4.0 or later, and this one uses ${names}`,
+    )
+  }
+  if (drafts.size > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+  drafts.of(key)
+}
+
+const READ_ONLY = new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+const WRITE_FLAG = new ReplyError('ERR Can not execute a script with write flag using *_ro command.')
+const NO_PERMISSION = new ReplyError('NOPERM the token may not write to this database')
+
+function onlyOf(name: string, values: readonly LuaValue[]): LuaValue {
+  if (values.length !== 1) throw new LuaError(`bad argument #1 to '${name}' (expected 1 argument)`)
+  return values[0] as LuaValue
+}
+
+/** Null unless it is a string or a number. */
+function textOf(value: LuaValue | undefined, digits: number = 17): string | null {
+  if (typeof value !== 'number') return typeof value === 'string' ? value : null
+  return formatNumber(value, digits)
+}
+
+/** The text of an error or a status. Its line breaks are replaced here, where the time limit applies. */
+function messageOf(text: string): string {
+  return Buffer.from(text.slice(0, LUA_MESSAGE_BYTES_MAX), 'latin1')
+    .toString()
+    .replaceAll(/[\r\n]/g, ' ')
+}
+
+function errorOf(text: string): ReplyError {
+  return new ReplyError(messageOf(text).replaceAll(/\p{Cc}/gu, ' '))
+}
+
+function luaOf(reply: Reply): LuaValue {
+  if (reply === null || reply === NULL_ARRAY) return false
+  if (typeof reply === 'number' || typeof reply === 'bigint') return Number(reply)
+  // A reply may repeat a large value, so nothing is copied here.
+  if (typeof reply === 'string') return isAscii(reply) ? reply : Buffer.from(reply)
+  if (reply instanceof Uint8Array) return reply
+  if (reply instanceof ReplyError) return new Map([['err', luaOf(reply.message)]])
+  if (isArray(reply)) return reply.map(luaOf)
+  return 'status' in reply ? new Map([['ok', reply.status]]) : luaOf(asResp2(reply))
+}
+
+function replyOf(value: LuaValue): Reply {
+  // A buffer takes more of the heap than a short string.
+  if (typeof value === 'string') return value.length > SHORT_BYTES_MAX ? Buffer.from(value, 'latin1') : bulkOf(value)
+  if (typeof value === 'number') {
+    const integer = Number.isFinite(value) ? BigInt(Math.trunc(value)) : null
+    // Out of range, return what the integer cast in Redis gives on x86.
+    return integer !== null && isInt64(integer) ? integer : -(2n ** 63n)
+  }
+  if (!(value instanceof Map)) return value === true ? 1 : null
+  const [error, status] = [value.get('err'), value.get('ok')]
+  if (typeof error === 'string') return errorOf(error)
+  if (typeof status === 'string') return { status: messageOf(status) }
+  const field = RESP3_FIELDS.find((name) => value.has(name))
+  if (field) throw new ReplyError(`ERR Quorate does not support a reply of the form {${field}=…}; nothing was written`)
+  const items: Reply[] = []
+  while (value.has(items.length + 1)) items.push(replyOf(value.get(items.length + 1) as LuaValue))
+  return items
+}

@@ -1,0 +1,58 @@
+// A program is a command that runs at a primary replica of its key. It travels there as a step, and its reply comes
+// back as that step's result, both in MessagePack.
+
+import { Packr } from 'msgpackr'
+import { GET, type Step } from '../../core/atomic/steps.ts'
+import { NO_META } from '../../core/causality/version.ts'
+import { unpack } from '../../support/message-pack.ts'
+import type { Words } from './parser.ts'
+import { isArray, type Reply, ReplyError } from './reply.ts'
+
+export interface Program {
+  /** The key at whose primary replica it runs, or null. */
+  readonly key: string | null
+  readonly words: Words
+  /** Whether the client's token may write. */
+  readonly mayWrite: boolean
+  /** Whether a script may go on to other keys. If it lacks any, its reply is `{ wanted }`, and it changes nothing. */
+  readonly mayAddKeys: boolean
+  /**
+   * From 0 to 1. A script that runs again with more keys must draw the same random numbers, or it would choose other keys,
+   * and a branch that uses a new key would be taken too rarely.
+   */
+  readonly seed?: number | undefined
+}
+
+type Packed = [key: string, words: Words, mayWrite: boolean, mayAddKeys?: boolean, seed?: number | null]
+
+const packr = new Packr({ useRecords: false, mapsAsObjects: true })
+
+export function programStep({ key, words, mayWrite, mayAddKeys, seed }: Program): Step {
+  return {
+    ...GET,
+    op: 'program',
+    content: { contentType: '', meta: NO_META, bytes: packr.pack([key, words, mayWrite, mayAddKeys, seed ?? null]) },
+  }
+}
+
+export function decodeProgram(bytes: Uint8Array): Program {
+  // A member of feature level 2 sends three elements.
+  const [key, words, mayWrite, mayAddKeys = false, seed] = unpack(packr, bytes) as Packed
+  return { key, words, mayWrite, mayAddKeys, seed: seed ?? undefined }
+}
+
+export function packReply(reply: Reply): Uint8Array {
+  const plain = (item: Reply): unknown =>
+    item instanceof ReplyError ? { error: item.message } : isArray(item) ? item.map(plain) : item
+  return packr.pack(plain(reply))
+}
+
+export function decodeReply(bytes: Uint8Array | undefined): Reply {
+  const revived = (item: unknown): Reply => {
+    if (Array.isArray(item)) return item.map(revived)
+    return typeof item === 'object' && item !== null && 'error' in item
+      ? new ReplyError(String(item.error))
+      : (item as Reply)
+  }
+  return bytes ? revived(unpack(packr, bytes)) : new ReplyError('ERR the node that has this key cannot run the command')
+}

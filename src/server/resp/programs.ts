@@ -1,0 +1,196 @@
+// Runs programs (`program-codec.ts`) on copies of keys: for the keys of which this node is a primary replica, and for the
+// transactions of its own clients. Scripts, transactions and commands on large values have queues of their own, so that
+// commands on a small key do not wait behind them.
+
+import type { Interpreter, Programs } from '../../extensions/atomic/serial-batch.ts'
+import type { Cell, Cells } from '../../core/atomic/steps.ts'
+import { hash64, seedOf } from '../../core/hash64.ts'
+import type { ScriptRequest } from '../node/api.ts'
+import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+import { wordOf } from './commands/arguments.ts'
+import type { Run, Sequence } from './commands/command.ts'
+import { type MembersBelow, runOnDrafts } from './commands/plans.ts'
+import { COMMANDS } from './commands/table.ts'
+import { Drafts } from './draft.ts'
+import { DRAFT_BYTES_MAX, LARGE_VALUE_BYTES_MIN, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
+import { ScriptRunner } from './lua/script-runner.ts'
+import { decodeProgram, packReply, type Program } from './program-codec.ts'
+import { type Owner, ProgramQueue } from './program-queue.ts'
+import { type Reply, ReplyError, weightOf } from './reply.ts'
+import { type AskMembers, ScriptCache } from './script-cache.ts'
+
+const NO_LUA = new ReplyError('ERR a node could not load Lua; check its installation')
+const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was written')
+
+interface BatchOwner extends Owner {
+  /** What the batch's last program has left, until the slice ends. */
+  cell: Cell | null
+}
+
+export class RedisPrograms implements Programs {
+  readonly scripts: ScriptCache
+  readonly random: () => number
+  readonly #valueBytesMax: number
+  readonly #membersBelow: MembersBelow
+  readonly #commandQueue = new ProgramQueue(null)
+  readonly #largeValueQueue = new ProgramQueue(null)
+  readonly #transactionQueue = new ProgramQueue(null)
+  readonly #scriptQueue = new ProgramQueue({
+    isUsable: () => this.#runner?.isUsable === true,
+    // If Lua cannot be loaded, scripts fail and other commands still run.
+    load: async () => {
+      this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#membersBelow).catch(() => null)
+    },
+    discard: () => {
+      this.#runner = null
+    },
+  })
+  /** By batch. */
+  readonly #owners = new WeakMap<object, BatchOwner>()
+  #runner: ScriptRunner | null = null
+  /** Those of the script that is running or was just stopped. */
+  #drafts: Drafts | null = null
+
+  constructor(valueBytesMax: number, ask: AskMembers, random: () => number, membersBelow: MembersBelow) {
+    this.#membersBelow = membersBelow
+    this.random = random
+    this.#valueBytesMax = valueBytesMax
+    this.scripts = new ScriptCache(ask)
+  }
+
+  answer(request: ScriptRequest): Uint8Array | null {
+    return this.scripts.answer(request)
+  }
+
+  prepare(program: Uint8Array, batch: object): Promise<unknown> | null {
+    return this.#prepare(decodeProgram(program), this.#ownerOf(batch))
+  }
+
+  #prepare({ words }: Program, owner: Owner): Promise<unknown> | null {
+    const name = wordOf(words[0])
+    if (COMMANDS.get(name)?.kind !== 'key') owner.script ??= words[1] ?? words[0]
+    const sha = name.startsWith('evalsha') ? wordOf(words[1]) : null
+    return sha === null || this.scripts.get(sha) ? null : this.scripts.find(sha)
+  }
+
+  async schedule(work: (interpret: Interpreter) => void, batch: object, valueBytes: number): Promise<void> {
+    const owner = this.#ownerOf(batch)
+    await this.#queueFor(owner, valueBytes).run(owner, 1, (_step, stop) =>
+      work((bytes, cell, nowMs, replyBytesMax) => {
+        const ran = this.#interpret(decodeProgram(bytes), cell, nowMs, replyBytesMax, stop)
+        owner.cell = ran.cell
+        return ran
+      }),
+    )
+    // The slice has ended. Reading the bytes encodes a changed collection, so that a waiting batch holds no members.
+    void owner.cell?.value?.content.bytes
+    owner.cell = null
+  }
+
+  #queueFor({ script }: Owner, valueBytes: number): ProgramQueue {
+    if (script !== null) return this.#scriptQueue
+    return valueBytes >= LARGE_VALUE_BYTES_MIN ? this.#largeValueQueue : this.#commandQueue
+  }
+
+  #interpret(
+    program: Program,
+    cell: Cell,
+    nowMs: number,
+    replyBytesMax: number,
+    stop: ReplyError | null,
+  ): ReturnType<Interpreter> {
+    const key = program.key as string
+    const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, stop)
+    if (program.mayAddKeys && drafts.lacksKey) return { cell, reply: packReply({ wanted: drafts.keys }) }
+    const packed = packReply(reply)
+    if (packed.length > replyBytesMax) return { cell, reply: packReply(TOO_LARGE) }
+    return { cell: drafts.of(key).cell, reply: packed }
+  }
+
+  /** Fetches the programs' scripts. No program starts after `endsAt`, which is on the clock of `performance.now`. */
+  async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
+    const owner: Owner = { script: null }
+    await Promise.all(programs.flatMap((program) => this.#prepare(program, owner) ?? []))
+    const queue = owner.script === null ? this.#transactionQueue : this.#scriptQueue
+    const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
+    return async (before, nowMs, holder) => {
+      const [cells, keys, replies] = [new Map(before), new Set<string>(), [] as Reply[]]
+      // A step may be repeated, so it only records its changes, and the next one applies them.
+      let last = { next: 0, changes: new Map() as Cells, weight: 0 }
+      let type = 'done' as Run['type']
+      const advance = (): void => {
+        for (const [key, cell] of last.changes) cells.set(key, cell)
+        if (last.weight > REPLY_BYTES_MAX) type = 'reply-too-large'
+      }
+      const runStep = (at: number, stop: ReplyError | null): void => {
+        if (at < last.next) return
+        advance()
+        if (performance.now() >= endsAt) type = 'late'
+        if (type !== 'done' || keys.size > TRANSACTION_KEYS_MAX) return
+        const { drafts, reply } = this.#run(seeded[at] as Program, cells, nowMs, stop)
+        const isTooLarge = drafts.changes.size > 0 && packReply(reply).length > SCRIPT_REPLY_BYTES_MAX
+        if (isTooLarge) drafts.discardChanges()
+        replies[at] = isTooLarge ? TOO_LARGE : reply
+        for (const key of drafts.keys) keys.add(key)
+        last = { next: at + 1, changes: drafts.changes, weight: last.weight + weightOf(replies[at]) }
+      }
+      // The holder is used only between slices, where the watchdog cannot interrupt it.
+      const isRunning = (): boolean => type === 'done' && keys.size <= TRANSACTION_KEYS_MAX
+      while (last.next < programs.length && isRunning()) {
+        const first = last.next
+        await queue.run(owner, programs.length - first, (step, stop) => runStep(first + step, stop))
+        advance()
+        if (!isRunning()) break
+        if (holder) for (let at = first; at < last.next; at++) replies[at] = holder.keep(replies[at] as Reply)
+        const draftBytes = holder ? newBytesOf(cells, before) : 0
+        holder?.holdOther(Math.min(draftBytes, DRAFT_BYTES_MAX))
+        if (draftBytes > DRAFT_BYTES_MAX) type = 'drafts-too-large'
+        else if (holder?.isStopped && last.next < programs.length) type = 'stopped'
+      }
+      if (![...keys].every((key) => before.has(key))) type = 'lacks-key'
+      return { type, replies, changes: cells, keys: [...keys] }
+    }
+  }
+
+  #ownerOf(batch: object): BatchOwner {
+    let owner = this.#owners.get(batch)
+    if (owner === undefined) this.#owners.set(batch, (owner = { script: null, cell: null }))
+    return owner
+  }
+
+  #run(
+    program: Program,
+    cells: Cells,
+    nowMs: number,
+    stop: ReplyError | null,
+  ): { readonly drafts: Drafts; readonly reply: Reply } {
+    const random = program.seed === undefined ? this.random : randomFrom(program.seed)
+    const drafts = new Drafts(cells, nowMs, this.#valueBytesMax, random)
+    // A script may have run for too long only because it lacked a key, so its keys still count.
+    for (const key of (stop && this.#drafts?.keys) ?? []) drafts.of(key)
+    this.#drafts = drafts
+    const command = COMMANDS.get(wordOf(program.words[0]))
+    const runScript = (): Reply => (this.#runner ? this.#runner.run(program, drafts) : NO_LUA)
+    const reply = stop ?? (command?.kind === 'key' ? runOnDrafts(drafts, command, program.words) : runScript())
+    this.#drafts = null
+    return { drafts, reply }
+  }
+}
+
+/**
+ * The size of the values that differ from those in `before`. Asking for it encodes the collections that were changed,
+ * whose members would otherwise stay in the heap.
+ */
+function newBytesOf(cells: Cells, before: Cells): number {
+  let bytes = 0
+  for (const [key, { value }] of cells)
+    if (value !== null && value.content !== before.get(key)?.value?.content) bytes += value.content.bytes.length
+  return bytes
+}
+
+/** Returns the same numbers for the same seed, which is from 0 to 1. */
+function randomFrom(seed: number): () => number {
+  let base: bigint | undefined
+  let count = 0
+  return () => hash64(String(count++), (base ??= seedOf(String(seed)))).lo / 2 ** 32
+}

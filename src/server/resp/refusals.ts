@@ -1,0 +1,80 @@
+// Makes refused commands visible to the operator, because many client libraries swallow an error reply.
+//
+// An error counts as a refusal unless it is known to be something else, so that a new one cannot go unnoticed.
+
+import type { Logger } from '../../support/telemetry/log.ts'
+import type { RedisCounters } from '../../support/telemetry/traffic.ts'
+import { COMMANDS, UNSUPPORTED } from './commands/table.ts'
+import { isFailure } from './failures.ts'
+import { isArray, type Reply, ReplyError } from './reply.ts'
+
+/** Names beyond those of Redis 7.0's commands. Further ones count as `other`. */
+export const OTHER_NAMES_MAX = 20
+const NAME = /^[a-z][\w.|-]{0,31}$/
+const REASON_CHARS_MAX = 200
+const LOG_INTERVAL_MS = 60_000
+
+/** Errors that follow from the data or the token, and those with which a client library finds its way. */
+const ORDINARY =
+  /^(?:WRONGTYPE|NOSCRIPT|NOAUTH|WRONGPASS|NOPERM|EXECABORT .* previous errors|ERR (?:no such key|(?:hash )?value is not an? |increment|resulting score))/
+/** A script can return any error. These are the ones that it does not choose. */
+const OF_SCRIPTS =
+  /nothing was written$|nonexistent global|attempt to call field|RESP2 only|Redis command|syntax error|Error compiling|shebang|needs a |at most \d/
+
+export class Refusals {
+  readonly #counts: RedisCounters['refused']
+  readonly #logger: Pick<Logger, 'warn'>
+  readonly #loggedAt = new Map<string, number>()
+  readonly #otherNames = new Set<string>()
+
+  constructor({ refused }: RedisCounters, logger: Pick<Logger, 'warn'>) {
+    this.#counts = refused
+    this.#logger = logger
+  }
+
+  /** Counts the command if its reply is a refusal. Each name is logged at most once a minute. */
+  note(name: string, reply: Reply): void {
+    const replies: readonly Reply[] = name === 'exec' && isArray(reply) ? reply : [reply]
+    const error = replies.find(isRefusal)
+    if (error === undefined || (COMMANDS.get(name)?.kind === 'script' && !OF_SCRIPTS.test(error.message))) return
+    const message = error.message.slice(0, 4 * REASON_CHARS_MAX)
+    const command = this.#bounded(culpritOf(name, message))
+    const count = (this.#counts.get(command)?.count ?? 0) + 1
+    const refusal = { command, count, reason: reasonOf(message) }
+    // The most recent comes last.
+    this.#counts.delete(command)
+    this.#counts.set(command, refusal)
+    if (performance.now() < (this.#loggedAt.get(command) ?? -Infinity) + LOG_INTERVAL_MS) return
+    this.#loggedAt.set(command, performance.now())
+    this.#logger.warn(refusal, 'refused a Redis command; the client library may hide this error')
+  }
+
+  #bounded(name: string): string {
+    if (COMMANDS.has(name) || UNSUPPORTED.has(name)) return name
+    if (NAME.test(name) && this.#otherNames.size < OTHER_NAMES_MAX) this.#otherNames.add(name)
+    return this.#otherNames.has(name) ? name : 'other'
+  }
+}
+
+function isRefusal(reply: Reply): reply is ReplyError {
+  return reply instanceof ReplyError && !isFailure(reply) && !ORDINARY.test(reply.message)
+}
+
+/** The subcommand, as in `client|tracking`, or the command that a script has called. */
+function culpritOf(name: string, message: string): string {
+  const subcommand = /^ERR unknown subcommand '(.*?)'/s.exec(message)?.[1]
+  if (subcommand !== undefined && name !== 'exec') return `${name}|${subcommand.toLowerCase()}`
+  return /does not support '(\w+)' in a script/.exec(message)?.[1] ?? name
+}
+
+/** Leaves out the quoted words, which may be keys, values or passwords, but not the library or function that a script misses. */
+function reasonOf(message: string): string {
+  const missing = /(?:Script attempted to access nonexistent global variable|attempt to call field) '\w+'/.exec(
+    message,
+  )?.[0]
+  const reason = missing ? `ERR ${missing}` : message.replace(/(?<= )'(?:.*'|.*)/s, '…')
+  return reason
+    .trim()
+    .slice(0, REASON_CHARS_MAX)
+    .replaceAll(/[^ -~…]/g, '?')
+}

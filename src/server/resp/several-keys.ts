@@ -1,0 +1,185 @@
+// Runs commands on several keys of an atomic database as one transaction: the service locks the keys, this node runs the
+// commands on copies of them, and the service commits the changes.
+//
+// A script may use keys that it has not declared. A run that reaches such a key commits nothing, and the commands run
+// again with the keys that they have used.
+
+import { TRANSACTION_LEVEL } from '../../core/atomic/lock.ts'
+import { type Cell, type Cells, GET } from '../../core/atomic/steps.ts'
+import { OPERATION_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+import type { GetResult, TransactRequest } from '../service/requests.ts'
+import type { Execution, Run, Shared } from './commands/command.ts'
+import { groupSizeOf } from './execution.ts'
+import { errorOf, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
+import { cellOf, type Result, runSteps } from './key-operation.ts'
+import { DRAFT_BYTES_MAX, TRANSACTION_RUNS_MAX } from './limits.ts'
+import type { Words } from './parser.ts'
+import { PartialReply, TOO_MANY_REPLIES } from './partial-reply.ts'
+import { type Reply, ReplyError } from './reply.ts'
+
+export interface Work {
+  readonly commands: readonly Words[]
+  /** The keys that the commands are expected to use. */
+  readonly keys: readonly string[]
+  readonly isWrite: boolean
+  /** The revision that each watched key must still have. */
+  readonly watched?: ReadonlyMap<string, number> | undefined
+  /** That of a single command's earlier runs (`Program`). */
+  readonly seed?: number
+}
+
+/** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
+const COMMIT_MS = 1000
+/**
+ * A key's name may follow from the time. So while runs lack a key without revealing more keys, one in this many repeats
+ * the time of the run before it.
+ */
+const MISSES_PER_REPEATED_TIME = 3
+/** For each node of this process. */
+const turns = new WeakMap<Shared, Map<string, Promise<void>>>()
+const NO_CELLS: Cells = new Map()
+const READS_TOO_LARGE = new ReplyError(
+  "TOOLARGE the values of the transaction's keys are too large; nothing was written",
+)
+const DRAFTS_TOO_LARGE = new ReplyError(
+  `TOOLARGE a transaction holds at most ${DRAFT_BYTES_MAX} bytes of new values between its commands; nothing was written`,
+)
+const UNSETTLED = tryAgain('the keys that the script uses kept changing; nothing was written')
+
+/** The members that keep an atomic database from running transactions. Null for any other database. */
+export function olderMembersOf(bucket: string, { databases, node }: Shared): readonly string[] | null {
+  const isAtomic = (databases.conflictOf(bucket) ?? databases.createdMode) === 'atomic'
+  return isAtomic ? node.membersBelow(TRANSACTION_LEVEL) : null
+}
+
+export function hasTransactions(bucket: string, shared: Shared): boolean {
+  return olderMembersOf(bucket, shared)?.length === 0
+}
+
+/**
+ * Resolves with the commands' replies, or with null if a watched key has changed. The caller keeps the connection's other
+ * commands away from the keys. `used` are the keys that an earlier run has used.
+ */
+export async function runTransaction(
+  work: Work,
+  execution: Execution,
+  used: readonly string[] = [],
+): Promise<readonly Reply[] | null> {
+  const { shared, target } = execution
+  const { commands, isWrite, seed, watched = new Map<string, number>() } = work
+  const mode = await shared.databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
+  const endsAt = performance.now() + OPERATION_TIMEOUT_MS
+  const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true, seed }))
+  const sequence = await shared.programs.sequenceOf(programs, endsAt)
+  let [misses, nowMs] = [0, 0]
+  let partial: PartialReply | undefined
+  using _partial = { [Symbol.dispose]: () => partial?.[Symbol.dispose]() }
+  const run = async (cells: Cells, clockMs: number = shared.node.nowMs()): Promise<Run | null> => {
+    if ((misses + 1) % MISSES_PER_REPEATED_TIME !== 0) nowMs = clockMs
+    if (![...watched].every(([key, revision]) => cells.get(key)?.revision === revision)) return null
+    partial?.[Symbol.dispose]()
+    partial = new PartialReply(execution)
+    return sequence(cells, nowMs, partial)
+  }
+  let cells = NO_CELLS
+  /** Whether the keys are read without locks. Such a run counts only if it finds a database without a bucket empty. */
+  let explores = mode === 'absent'
+  let endTurn: (() => void) | undefined
+  using _turn = { [Symbol.dispose]: () => endTurn?.() }
+  for (let runs = 1; runs <= TRANSACTION_RUNS_MAX; runs++) {
+    if (isWrite && used.length > 0) endTurn ??= await takeTurn(`${target.bucket}/${used[0]}`, shared)
+    if (performance.now() >= endsAt) break
+    if (target.caller.presence === 'gone') throw tryAgain('the connection is closed')
+    const keys = [...new Set([...watched.keys(), ...used, ...work.keys])].slice(0, TRANSACTION_KEYS_MAX)
+    let ran = null as Run | null
+    if (explores || keys.length === 0) ran = await run((cells = await read(keys, cells, execution)))
+    else if (!isWrite) ran = await run((cells = await snapshot(keys, execution, endsAt)))
+    else
+      await commit(keys, execution, endsAt, async (locked, clockMs) => {
+        ran = await run((cells = locked), clockMs)
+        return ran?.type === 'done' ? ran.changes : NO_CELLS
+      })
+    if (ran === null) return null
+    const isEmpty = mode === 'absent' && cells.values().every(({ value }) => value === null)
+    if (ran.type === 'done' && (isEmpty || !explores)) return ran.replies
+    if (ran.type === 'reply-too-large' && !explores) throw REPLY_TOO_LARGE
+    if (ran.type === 'drafts-too-large' && !explores) throw DRAFTS_TOO_LARGE
+    if (ran.type === 'stopped') throw tryAgain(`nothing was written, because ${TOO_MANY_REPLIES}`)
+    // Only the first missing key is certainly needed, since the run was void from there on.
+    const needed = [...new Set([...watched.keys(), ...ran.keys])]
+    if (needed.findIndex((key) => !cells.has(key)) >= TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+    // A script that reveals its keys one by one is followed with plain reads, which are far cheaper than locks.
+    explores = ran.type === 'lacks-key' && (isEmpty || (runs > 1 && ran.keys.length > used.length))
+    misses = ran.type === 'lacks-key' && ran.keys.length <= used.length ? misses + 1 : 0
+    used = ran.keys
+  }
+  throw performance.now() < endsAt ? UNSETTLED : tryAgain('the transaction ran out of time; nothing was written')
+}
+
+/** Runs one command as a transaction. */
+export async function runAlone(
+  { words, ...work }: Omit<Work, 'commands'> & { readonly words: Words },
+  execution: Execution,
+  used?: readonly string[],
+): Promise<Reply> {
+  return (await runTransaction({ ...work, commands: [words] }, execution, used))?.[0] ?? null
+}
+
+/**
+ * If a key's name follows from a counter, each commit voids the runs of all scripts that compete for it. So those that
+ * start with the same key take turns on each node. Resolves with the function that ends the turn.
+ */
+async function takeTurn(name: string, shared: Shared): Promise<() => void> {
+  const lastTurns = turns.get(shared) ?? new Map<string, Promise<void>>()
+  turns.set(shared, lastTurns)
+  const [before, { promise, resolve }] = [lastTurns.get(name), Promise.withResolvers<void>()]
+  lastTurns.set(name, promise)
+  await before
+  return () => {
+    if (lastTurns.get(name) === promise) lastTurns.delete(name)
+    resolve()
+  }
+}
+
+function requestOf({ target }: Execution, endsAt: number): TransactRequest {
+  const timeoutMs = Math.max(0, Math.ceil(endsAt - performance.now())) + COMMIT_MS
+  return { ...target, timeoutMs, commitMs: COMMIT_MS, arrivedBeforeDrain: true }
+}
+
+async function commit(
+  keys: readonly string[],
+  execution: Execution,
+  endsAt: number,
+  program: (cells: Cells, nowMs: number) => Promise<Cells>,
+): Promise<void> {
+  const outcome = await execution.shared.service.call('transact', { ...requestOf(execution, endsAt), keys, program })
+  if (outcome.type !== 'committed') throw errorOf(outcome)
+}
+
+/** Reads the keys at one instant. Unlike `commit`, it needs no permission to write. */
+async function snapshot(keys: readonly string[], execution: Execution, endsAt: number): Promise<Cells> {
+  const ops = keys.map((key) => ({ op: 'get', key }) as const)
+  const outcome = await execution.shared.service.call('transact', { ...requestOf(execution, endsAt), ops })
+  if (outcome.type !== 'committed') throw errorOf(outcome)
+  const cellIn = (result: GetResult): Cell =>
+    cellOf((result.type === 'found' && result.versions[0]) || { content: null, expiresAtMs: null })
+  return new Map((outcome.results as GetResult[]).map((result, at) => [keys[at] as string, cellIn(result)]))
+}
+
+/** Adds the keys that are not in `known`, each as of its own instant. */
+async function read(keys: readonly string[], known: Cells, execution: Execution): Promise<Cells> {
+  const { shared, target } = execution
+  const readOne = async (key: string): Promise<Cell> => {
+    const [result] = await new Promise<readonly Result[]>((resolve, reject) =>
+      runSteps(shared.service, target, { key, steps: [GET] }, null, { resolve, reject }),
+    )
+    const refusal = result?.existed && shared.databases.whyUnusable(target.bucket)
+    if (refusal) throw refusal
+    if (!execution.hold(result?.content?.bytes.length ?? 0)) throw READS_TOO_LARGE
+    return cellOf(result as Result)
+  }
+  const [cells, missing] = [new Map(known), keys.filter((key) => !known.has(key))]
+  while (missing.length > 0)
+    await Promise.all(missing.splice(0, groupSizeOf(shared)).map(async (key) => cells.set(key, await readOne(key))))
+  return cells
+}

@@ -1,0 +1,325 @@
+// The commands between MULTI and EXEC. If they use one key of an atomic bucket or a cache, they run as one atomic
+// command. On several keys they run as a plain batch where that is allowed, and otherwise as a transaction of the service.
+//
+// Clients send the whole transaction without waiting, and some hang unless each command is queued and EXEC answers with
+// an array. So a refusal appears only in that array, as the reply to every command.
+
+import { STAT } from '../../core/atomic/steps.ts'
+import { answer } from '../../core/receiver.ts'
+import { STEPS_MAX, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+import { nameOfKey } from './binary-keys.ts'
+import { keyOf, wordOf } from './commands/arguments.ts'
+import type {
+  ClientState,
+  Command,
+  ControlCommand,
+  Execution,
+  CommandPlan,
+  LocalCommand,
+  Shared,
+} from './commands/command.ts'
+import { jointWorkOf } from './commands/joint.ts'
+import { heapWordsOf, keysOf, programPlan, REPORTS } from './commands/plans.ts'
+import { declaredKeyOf, declaredKeysOf, runScript } from './commands/scripts.ts'
+import { needsAtomic } from './databases.ts'
+import {
+  exclusiveJob,
+  groupSizeOf,
+  isCostly,
+  type Job,
+  jobOnKeys,
+  reservedBytesOf,
+  runOperations,
+  type Task,
+} from './execution.ts'
+import { TOO_MANY_KEYS } from './failures.ts'
+import { joinSteps } from './joined-steps.ts'
+import { isRead, type KeyOperation, type Result } from './key-operation.ts'
+import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
+import { usesOnlyDeclaredKeys } from './lua/declared-keys.ts'
+import type { Words } from './parser.ts'
+import { PartialReply, type PendingReply } from './partial-reply.ts'
+import { asReply, attempt, NULL_ARRAY, type Reply, ReplyError } from './reply.ts'
+import { hasTransactions, olderMembersOf, runTransaction } from './several-keys.ts'
+import { OTHER_DATABASE, type Watch } from './watch.ts'
+
+const QUEUED: Reply = { status: 'QUEUED' }
+const ABORTED = new ReplyError('EXECABORT Transaction discarded because of previous errors.')
+const TOO_LARGE = new ReplyError(
+  `ERR a transaction has at most ${TRANSACTION_COMMANDS_MAX} commands and ${COMMAND_BYTES_MAX} bytes`,
+)
+const AS_BATCH =
+  'use a pipeline or a cache database, or start the nodes with --resp-loose-multi to run it as a plain batch'
+const HAS_SCAN = new ReplyError(`ERR MULTI cannot be atomic with a scan, a flush or SCRIPT; ${AS_BATCH}`)
+const UNWATCHED_KEY = new ReplyError('ERR a transaction can use only the one key that it watches')
+/** A command has at most two steps for each key. */
+const ATOMIC_KEYS_MAX = STEPS_MAX / 2
+/** With more commands, the refusal is a single error. */
+const REFUSALS_MAX = 10 * TRANSACTION_COMMANDS_MAX
+
+type Queueable = Exclude<Command, ControlCommand>
+
+export class Transaction {
+  heldWords = 0
+  readonly #client: ClientState
+  readonly #shared: Shared
+  #queued: { readonly command: Queueable; readonly words: Words }[] = []
+  #count = 0
+  #bytes = 0
+  #isAborted = false
+  #refusal: ReplyError | null = null
+
+  constructor(client: ClientState, shared: Shared) {
+    this.#client = client
+    this.#shared = shared
+  }
+
+  get heldBytes(): number {
+    return this.#bytes
+  }
+
+  /** Aborts the transaction after a command that Redis would not queue either. */
+  abort(): void {
+    this.#isAborted = true
+    this.refuse(ABORTED)
+  }
+
+  /** Answers QUEUED for a command that cannot run, and makes EXEC refuse all commands. */
+  refuse(refusal: ReplyError): Reply {
+    this.#refusal ??= refusal
+    this.#queued = []
+    this.#bytes = 0
+    this.heldWords = 0
+    this.#count++
+    return QUEUED
+  }
+
+  add(command: Queueable, words: Words, bytes: number): Reply {
+    if (this.#refusal !== null || this.#count >= TRANSACTION_COMMANDS_MAX || this.#bytes + bytes > COMMAND_BYTES_MAX)
+      return this.refuse(TOO_LARGE)
+    if (command.kind === 'local' && command.changesTarget)
+      return this.refuse(new ReplyError('ERR Command not allowed inside a transaction'))
+    this.#queued.push({ command, words })
+    this.#count++
+    this.#bytes += bytes
+    this.heldWords += heapWordsOf(command, words, bytes)
+    return QUEUED
+  }
+
+  exec(watch: Watch | null): Job | { readonly reply: Reply } {
+    if (this.#isAborted) return { reply: ABORTED }
+    const refusal = this.#refusal ?? watch?.refusal
+    if (refusal) return { reply: this.#refused(refusal) }
+    if (watch?.isIncomplete) return { reply: NULL_ARRAY }
+    const { databases, isMultiLoose } = this.#shared
+    const { bucket } = this.#client.target
+    if (watch && watch.bucket !== bucket) return { reply: this.#refused(OTHER_DATABASE) }
+    const whyNot = this.#whyNotOnOneKey(watch)
+    if (whyNot !== null && watch === null && (isMultiLoose || databases.isCache(bucket))) {
+      const parts = this.#queued.map(({ command, words }) => this.#partOf(command, words, true))
+      return exclusiveJob((execution) => runBatch(parts, execution))
+    }
+    if (whyNot !== HAS_SCAN && hasTransactions(bucket, this.#shared)) {
+      const areKeysKnown = this.#queued.every(
+        ({ command, words }) => command.kind !== 'script' || usesOnlyDeclaredKeys(words, this.#shared),
+      )
+      if (whyNot !== null || !areKeysKnown) return this.#onSeveralKeys(watch, areKeysKnown)
+    }
+    return whyNot === null ? this.#onOneKey(watch) : { reply: this.#refused(whyNot) }
+  }
+
+  #onSeveralKeys(watch: Watch | null, areKeysKnown: boolean): Job | { readonly reply: Reply } {
+    const { principal, bucket } = this.#client.target
+    const mayWrite = this.#shared.service.access.allows(principal, 'write', bucket)
+    const [named, declared] = [new Set(watch?.revisions.keys()), new Set<string>()]
+    const commands: Words[] = []
+    let isWrite = watch !== null
+    // Null stands for a command that runs in the transaction.
+    const plans = this.#queued.map(({ command, words }) => {
+      if (command.kind === 'local') return this.#localPlanOf(command, words)
+      try {
+        if (command.kind === 'key') for (const word of keysOf(command, words)) named.add(keyOf(word))
+        else for (const key of declaredKeysOf(words)) declared.add(key)
+      } catch (error) {
+        return planWith(asReply(error))
+      }
+      isWrite ||= command.access === 'write' && (command.kind === 'key' || mayWrite)
+      commands.push(words)
+      return null
+    })
+    if (named.size > TRANSACTION_KEYS_MAX)
+      return { reply: this.#refused(watch ? TOO_MANY_KEYS : new ReplyError(`${TOO_MANY_KEYS.message}; ${AS_BATCH}`)) }
+    const keys = [...named.union(declared)]
+    const task: Task = async (execution) => {
+      const results = (
+        await runTransaction({ commands, keys, isWrite, watched: watch?.revisions }, execution)
+      )?.values()
+      if (results === undefined) return NULL_ARRAY
+      const pending = plans.map((plan) => pendingOf(plan ?? planWith(results.next().value as Reply), []))
+      return buildAll(pending, execution)
+    }
+    return this.#refusing(areKeysKnown ? jobOnKeys(keys, task, this.#shared) : exclusiveJob(task))
+  }
+
+  #onOneKey(watch: Watch | null): Job {
+    const plans = this.#queued.map(({ command, words }) => this.#partOf(command, words, false) as CommandPlan)
+    const guards = Array.from(watch?.revisions ?? [], ([key, revision]): KeyOperation => ({
+      key,
+      steps: [{ ...STAT, condition: 'revision', versions: [revision] }],
+      atomicFeature: 'WATCH',
+    }))
+    const operations = [...guards, ...plans.flatMap((plan) => plan.operations)]
+    const { steps, marked } = joinSteps(operations, this.#shared)
+    const atomicFeature = operations.find((operation) => operation.atomicFeature)?.atomicFeature
+    const whole = operations.slice(0, 1).map(({ key }) => ({ key, steps, atomicFeature }))
+    const task: Task = async (execution) => {
+      const results = marked(await runOperations(whole, execution))
+      if (watch && results[0]?.status === 'unmet') return NULL_ARRAY
+      let at = watch ? 1 : 0
+      const pending = plans.map((plan) => {
+        const count = plan.operations.reduce((sum, operation) => sum + operation.steps.length, 0)
+        return pendingOf(plan, results.slice(at, (at += count)))
+      })
+      return buildAll(pending, execution)
+    }
+    return this.#refusing({
+      operations: whole.length,
+      reservedBytes: reservedBytesOf(whole, this.#shared),
+      isExclusive: false,
+      run: (execution, receiver) => answer(receiver, task(execution)),
+    })
+  }
+
+  /** Makes a refusal of the whole job the reply to every command. */
+  #refusing(job: Job): Job {
+    const run: Job['run'] = (execution, receiver) =>
+      job.run(execution, {
+        resolve: (replies) => receiver.resolve(replies),
+        reject: (error) => (isRefusal(error) ? receiver.resolve(this.#refused(error)) : receiver.reject(error)),
+      })
+    return { operations: job.operations, reservedBytes: job.reservedBytes, isExclusive: job.isExclusive, run }
+  }
+
+  #refused(refusal: ReplyError): Reply {
+    if (this.#count > 0 && this.#count <= REFUSALS_MAX) return Array.from({ length: this.#count }, () => refusal)
+    return new ReplyError(`EXECABORT Transaction discarded because of: ${refusal.message.replace(/^ERR /, '')}`)
+  }
+
+  #whyNotOnOneKey(watch: Watch | null): ReplyError | null {
+    const { databases } = this.#shared
+    const { bucket } = this.#client.target
+    // Null stands for a command whose keys are not known in advance.
+    const keys = this.#queued.flatMap(({ command, words }): readonly (Buffer | null)[] => {
+      if (command.kind === 'key') return keysOf(command, words)
+      return command.kind === 'local' ? [] : [command.kind === 'script' ? declaredKeyOf(words) : null]
+    })
+    if (keys.length > 0 && databases.conflictOf(bucket) === 'lww' && !databases.isCache(bucket))
+      return needsAtomic('MULTI', bucket)
+    if (this.#queued.some(({ command }) => command.kind === 'scan')) return HAS_SCAN
+    const names = new Set([...(watch?.revisions.keys() ?? []), ...keys.map((key) => key && nameOfKey(key))])
+    if (names.size > 1 || names.has(null)) {
+      const older = olderMembersOf(bucket, this.#shared)
+      if (older === null) return UNWATCHED_KEY
+      return new ReplyError(
+        `ERR MULTI is atomic on one key only until every member has a newer version of Quorate; upgrade these first: ${older.join(', ')}${watch ? '' : `; or ${AS_BATCH}`}`,
+      )
+    }
+    if (keys.length <= ATOMIC_KEYS_MAX) return null
+    return new ReplyError(`ERR an atomic transaction uses its key at most ${ATOMIC_KEYS_MAX} times`)
+  }
+
+  /** As in Redis, a command with bad arguments fails alone. */
+  #partOf(command: Queueable, words: Words, isInBatch: boolean): Part {
+    if (command.kind === 'scan') return (execution) => command.run(words, execution)
+    try {
+      if (command.kind === 'key') {
+        const plan = command.plan(words, this.#shared)
+        const joint = jointWorkOf(command, words, this.#client.target.bucket, this.#shared)
+        return joint?.task ?? plan
+      }
+      if (command.kind === 'script') {
+        const key = declaredKeyOf(words)
+        const mayAddKeys =
+          isInBatch &&
+          hasTransactions(this.#client.target.bucket, this.#shared) &&
+          !usesOnlyDeclaredKeys(words, this.#shared)
+        return key && !mayAddKeys ? programPlan(keyOf(key), words) : (execution) => runScript(command, words, execution)
+      }
+      return this.#localPlanOf(command, words)
+    } catch (error) {
+      return planWith(asReply(error))
+    }
+  }
+
+  /** A report runs when its reply is built. Any other command runs now, because it may change the connection's state. */
+  #localPlanOf(command: LocalCommand, words: Words): CommandPlan {
+    if (!REPORTS.has(wordOf(words[0]))) return planWith(attempt(() => command.run(words, this.#client, this.#shared)))
+    const client = { ...this.#client }
+    return { operations: [], reply: () => command.run(words, client, this.#shared), isCostly: true }
+  }
+}
+
+/** The plan of a command whose reply is known. */
+function planWith(reply: Reply): CommandPlan {
+  return { operations: [], reply: () => reply }
+}
+
+function pendingOf(plan: CommandPlan, results: readonly Result[]): PendingReply {
+  const { operations } = plan
+  const isReport = operations.length === 0 && plan.isCostly === true
+  return {
+    isCostly: isCostly(plan, results),
+    isRead: isReport || (operations.length > 0 && operations.every(({ steps }) => steps.every(isRead))),
+    build: () => plan.reply(results),
+  }
+}
+
+async function buildAll(pending: readonly PendingReply[], execution: Execution): Promise<Reply> {
+  using partial = new PartialReply(execution)
+  return await partial.buildAll(pending)
+}
+
+/** Whether nothing was applied, and a retry would fail too. */
+function isRefusal(error: unknown): error is ReplyError {
+  return error instanceof ReplyError && /^(?:ERR|NOPERM|TOOLARGE) /.test(error.message)
+}
+
+type Part = CommandPlan | Task
+
+/**
+ * Each command has its own outcome. Neighbors with few keys run together, and the key queues keep their order. Once the
+ * reply is too large, no script or scan starts, because its reply could not be dropped afterwards.
+ */
+async function runBatch(parts: readonly Part[], execution: Execution): Promise<Reply> {
+  using partial = new PartialReply(execution)
+  const size = groupSizeOf(execution.shared)
+  const replies: Reply[] = []
+  let group: CommandPlan[] = []
+  let keys = 0
+  const runGroup = async (): Promise<void> => {
+    const pending = await Promise.all(group.map((plan) => runPlan(plan, execution)))
+    replies.push(...(await partial.buildAll(pending)))
+    group = []
+    keys = 0
+  }
+  for (const part of parts) {
+    if (typeof part === 'function') {
+      await runGroup()
+      replies.push(partial.refusal ?? partial.keep(await part(execution).catch(asReply)))
+      continue
+    }
+    if (keys + part.operations.length > size) await runGroup()
+    keys += part.operations.length
+    group.push(part)
+  }
+  await runGroup()
+  return replies
+}
+
+async function runPlan(plan: CommandPlan, execution: Execution): Promise<PendingReply> {
+  try {
+    return pendingOf(plan, await runOperations(plan.operations, execution))
+  } catch (error) {
+    return pendingOf(planWith(asReply(error)), [])
+  }
+}

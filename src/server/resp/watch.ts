@@ -1,0 +1,85 @@
+// The keys that a connection watches. WATCH reads their revisions, and EXEC runs only if they still have them.
+
+import { isAscii } from '../../core/atomic/collections.ts'
+import { STAT, type StepResult } from '../../core/atomic/steps.ts'
+import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+import { keyOf } from './commands/arguments.ts'
+import type { Execution } from './commands/command.ts'
+import { needsAtomic } from './databases.ts'
+import type { Task } from './execution.ts'
+import { errorOf, isFailure, TOO_MANY_KEYS, tryAgain, UnknownOutcome } from './failures.ts'
+import { WORD_HEAP_BYTES } from './limits.ts'
+import type { Words } from './parser.ts'
+import { OK, type Reply, ReplyError } from './reply.ts'
+import { hasTransactions } from './several-keys.ts'
+
+const SECOND_KEY = new ReplyError(
+  'ERR a connection can watch only one key at a time, unless its database is atomic and every member runs release 0.4.0 or later',
+)
+export const OTHER_DATABASE: ReplyError = new ReplyError(
+  'ERR a transaction and the keys that it watches must be in one database',
+)
+
+let pins = 0
+
+export class Watch {
+  bucket: string | null = null
+  readonly revisions = new Map<string, number>()
+  /** The heap that `revisions` takes, in words of `WORD_HEAP_BYTES`. */
+  heldWords = 0
+  /** Clients may ignore an error from WATCH, so EXEC repeats it. */
+  refusal: ReplyError | null = null
+  /** The WATCH commands that have not succeeded. An overloaded node may refuse one without running its task. */
+  #unfinished = 0
+
+  /** Whether a revision could not be read. EXEC then fails as if the key had changed. */
+  get isIncomplete(): boolean {
+    return this.#unfinished > 0
+  }
+
+  taskOf(words: Words): Task {
+    this.#unfinished++
+    return (execution) => this.#add(words, execution)
+  }
+
+  async #add([, ...words]: Words, execution: Execution): Promise<Reply> {
+    const { bucket } = execution.target
+    try {
+      if ((this.bucket ??= bucket) !== bucket) throw OTHER_DATABASE
+      const keys = [...new Set(words.map((word) => keyOf(word)))].filter((key) => !this.revisions.has(key))
+      const count = this.revisions.size + keys.length
+      if (count > 1 && !hasTransactions(bucket, execution.shared)) throw SECOND_KEY
+      if (count > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+      const revisions = await Promise.all(keys.map((key) => revisionOf(key, execution)))
+      for (const [at, key] of keys.entries()) {
+        this.revisions.set(key, revisions[at] as number)
+        this.heldWords += 1 + Math.floor(((isAscii(key) ? 1 : 2) * key.length) / WORD_HEAP_BYTES)
+      }
+      this.#unfinished--
+      return OK
+    } catch (error) {
+      if (error instanceof ReplyError && !isFailure(error)) this.refusal ??= error
+      throw error instanceof UnknownOutcome ? tryAgain(error.why) : error
+    }
+  }
+}
+
+async function revisionOf(key: string, { shared: { databases, service }, target }: Execution): Promise<number> {
+  const mode = await databases.open(target.bucket, target.principal, 'write')
+  if (mode === 'lww') throw needsAtomic('WATCH', target.bucket)
+  const stat = async (idempotencyKey?: string): Promise<StepResult> => {
+    const outcome = await service.call('execute', {
+      ...target,
+      key,
+      steps: [STAT],
+      idempotencyKey,
+      arrivedBeforeDrain: true,
+    })
+    if (outcome.type !== 'executed') throw errorOf(outcome)
+    return outcome.results[0] as StepResult
+  }
+  let result = await stat()
+  // An absent key has a revision only while it has a register. An idempotency key keeps one for five minutes.
+  if (!result.existed && mode === 'atomic') result = await stat(`watch ${performance.timeOrigin} ${++pins}`)
+  return result.revision
+}

@@ -1,0 +1,341 @@
+// Admission control: decides when each operation starts, and which are refused because the node is overloaded.
+//
+// A server that starts every request as it arrives has no queue to measure: each turn of the event loop grows with the
+// backlog, and heartbeats wait as long as clients do. So an operation passes two gates.
+//
+// 1. The CPU. Only so many operations start in one turn of the event loop, and only so many connections are read
+//    (`read-queue.ts`). Operations that are read beyond that, as in a burst on idle connections, wait in a queue.
+//    Everything that is not admitted here (peers' requests, heartbeats, repair, health checks) runs in every turn.
+// 2. The replicas. The operations in progress and their bytes are bounded, so that they fit into the links' queues and
+//    finish before they time out. Operations that wait for a slow replica can fill this shared pool, so each lane (the
+//    operations that need the same replicas) has a small reserve and a queue of its own.
+//
+// Invariants: a refused operation was never started. Delay alone refuses nothing while at most `MODEST_CALLERS` callers
+// have operations here, because callers that wait for their answers slow down with the node. A pause of the process is
+// not queue age.
+
+import type { AdmissionMetrics } from '../../support/telemetry/metrics.ts'
+import { SMALL_VALUE_BYTES } from './limits.ts'
+import { type QueuedReader, ReadQueue } from './read-queue.ts'
+import { type Caller, type Rejected, rejected } from './requests.ts'
+import { STARTS_MIN, TurnBudget } from './turn-budget.ts'
+import { QUEUE_INTERVAL_MS, type Times, WaitQueue } from './wait-queue.ts'
+
+export const MODEST_CALLERS = 512
+/** Waiting and running together. */
+export const OPERATIONS_MAX = 16_384
+/** The byte limit is half of a link's send queue. The last operation to enter a pool may exceed it. */
+export const SHARED_POOL: Usage = { operations: 2048, bytes: 16 * 1024 * 1024 }
+export const LANE_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
+const SWEEP_MS = 100
+/** While anything waits, the clock is read at least once per `SWEEP_MS`. A gap beyond this is a process pause. */
+const GAP_MS_MAX = 2 * SWEEP_MS
+
+export const OVERLOADED: Rejected = rejected(
+  'overloaded',
+  'this node has more requests than it can serve, so this one was not carried out; retry later or on another node',
+)
+
+export interface EventLoop {
+  monotonic(): number
+  after(delayMs: number, callback: () => void): void
+  /** Runs `callback` once, after the pending I/O has been handled. */
+  nextTurn(callback: () => void): void
+}
+
+export interface Work {
+  /** If undefined, the work counts as a separate caller that never disconnects. */
+  readonly caller: Caller | undefined
+  /** The number of operations. Work with more than one has only small values. */
+  readonly size: number
+  /** The size of the value that it sends to replicas. */
+  readonly bytes: number
+  /** How long the work may wait for busy replicas, or in an overloaded queue. */
+  readonly timeoutMs: number
+  /** Equal for operations that wait for the same replicas. Called only if the shared pool is full. */
+  lane(): string
+  /** Splits the work into single operations. Called only if there are several and the shared pool is full. */
+  split(): readonly Work[]
+  /** `release` must be called once for each operation that has ended, and not before `start` has returned. */
+  start(release: () => void): void
+  /** Called instead of `start`. The work's result is `OVERLOADED`. */
+  refuse(): void
+}
+
+/** `cpu` and `replicas` name the gate whose queue was overloaded. */
+export type ShedReason = 'cpu' | 'replicas' | 'limit' | 'gone'
+
+export interface AdmissionStats extends AdmissionMetrics {
+  readonly shed: Readonly<Record<ShedReason, number>>
+}
+
+interface Usage {
+  operations: number
+  bytes: number
+}
+
+/** The limits of the shared pool and of each lane's reserve. */
+export interface Pools {
+  readonly shared: Usage
+  readonly lane: Usage
+}
+
+interface Waiter {
+  readonly work: Work
+  /** In running time, which excludes process pauses (`Times.runningMs`). */
+  readonly queuedAtMs: number
+}
+
+interface Lane {
+  readonly name: string
+  readonly usage: Usage
+  readonly queue: WaitQueue<Waiter>
+  /** In running time: when an operation last left the queue, or 0. */
+  movedAtMs: number
+}
+
+export class Admission {
+  readonly #loop: EventLoop
+  readonly #pools: Pools
+  readonly #turnQueue = new WaitQueue<Waiter>()
+  readonly #reads = new ReadQueue()
+  readonly #budget = new TurnBudget()
+  #isTurnScheduled = false
+  readonly #shared: Usage = { operations: 0, bytes: 0 }
+  /** The lanes with running or waiting operations. */
+  readonly #lanes = new Map<string, Lane>()
+  /** The lanes with waiting operations, in the order in which they get the shared pool's next slots. */
+  readonly #blocked = new Set<Lane>()
+  #isSweepScheduled = false
+  /** The number of callers with running or waiting operations. */
+  #callers = 0
+  #operations = 0
+  #running = 0
+  readonly #times = { monotonicMs: 0, runningMs: 0 }
+  readonly #shed: Record<ShedReason, number> = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
+
+  constructor(loop: EventLoop, pools: Pools = { shared: SHARED_POOL, lane: LANE_RESERVE }) {
+    this.#pools = pools
+    this.#loop = loop
+  }
+
+  /**
+   * True if any operation would be refused now. A front end asks before it spends time on parsing a request.
+   * `isOverdue`: the request's connection has waited too long to be read. A refusal counts as `operations`.
+   */
+  refusesAll(isOverdue = false, operations = 1): boolean {
+    if (isOverdue) this.#shed.cpu += operations
+    else if (this.#operations >= OPERATIONS_MAX) this.#shed.limit += operations
+    else if (this.#turnQueue.length > 0 && this.#turnQueue.refuses(this.#now(), this.#isModest))
+      this.#shed.cpu += operations
+    else return false
+    return true
+  }
+
+  /** Call after accepting a connection. Node accepts one per turn, so long turns would delay health checks. */
+  shortenTurn(): void {
+    if (this.#turnQueue.length + this.#reads.length > 0) this.#budget.shortenNext()
+  }
+
+  /**
+   * Call before a connection goes on to further operations, with an estimate of their number. If it returns true, the
+   * connection must not be read until `reader.resume` is called.
+   */
+  pauses(reader: QueuedReader, weight: number): boolean {
+    this.#scheduleTurn()
+    if (this.#reads.passes(weight)) return false
+    this.#reads.push({ reader, weight, queuedAtMs: this.#now().runningMs })
+    return true
+  }
+
+  run(work: Work): void {
+    if (this.refusesAll(false, work.size)) return work.refuse()
+    this.#enter(work)
+    const hasTurn = !this.#budget.isSpent && this.#turnQueue.length === 0
+    if (hasTurn) this.#budget.spend(work.size)
+    if (hasTurn && fits(work, this.#shared, this.#pools.shared)) return this.#start(work, null)
+    const waiter = { work, queuedAtMs: this.#now().runningMs }
+    if (hasTurn) return this.#toReplicas(waiter)
+    this.#turnQueue.push(waiter)
+    this.#scheduleTurn()
+  }
+
+  stats(): AdmissionStats {
+    const { runningMs } = this.#now()
+    const queues = [this.#turnQueue, ...[...this.#blocked].map(({ queue }) => queue)]
+    return {
+      running: this.#running,
+      waiting: this.#operations - this.#running,
+      oldestWaitMs: Math.max(...queues.map(({ oldest }) => runningMs - (oldest?.queuedAtMs ?? runningMs))),
+      pausedConnections: this.#reads.length,
+      shed: { ...this.#shed },
+    }
+  }
+
+  get #isModest(): boolean {
+    return this.#callers <= MODEST_CALLERS
+  }
+
+  #now(): Times {
+    const times = this.#times
+    const monotonicMs = this.#loop.monotonic()
+    times.runningMs += Math.min(GAP_MS_MAX, monotonicMs - times.monotonicMs)
+    times.monotonicMs = monotonicMs
+    return times
+  }
+
+  #scheduleTurn(): void {
+    if (this.#isTurnScheduled) return
+    this.#isTurnScheduled = true
+    this.#loop.nextTurn(() => {
+      this.#isTurnScheduled = false
+      if (this.#budget.turn(this.#loop.monotonic(), () => this.#startWaiting())) this.#scheduleTurn()
+    })
+  }
+
+  /** True if the budget has held back operations or connections. */
+  #startWaiting(): boolean {
+    const now = this.#now()
+    const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest
+    while (!this.#budget.isSpent) {
+      const waiter = this.#turnQueue.shift()
+      if (waiter === undefined) break
+      if (this.#dropIfGone(waiter, isOverloaded)) continue
+      if (isOverloaded && hasExpired(waiter, now)) this.#refuse(waiter, 'cpu')
+      else {
+        this.#budget.spend(waiter.work.size)
+        this.#toReplicas(waiter)
+      }
+    }
+    const isModest = this.#callers + this.#reads.length <= MODEST_CALLERS
+    // A shortened turn reads almost nothing, so that new connections are accepted quickly.
+    this.#reads.turn(Math.max(1, this.#budget.left - STARTS_MIN), now.runningMs, isModest)
+    return this.#turnQueue.length > 0 || this.#reads.isActive
+  }
+
+  #toReplicas(waiter: Waiter): void {
+    const { work } = waiter
+    if (fits(work, this.#shared, this.#pools.shared)) return this.#start(work, null)
+    if (work.size > 1) return work.split().forEach((one) => this.#toReplicas({ ...waiter, work: one }))
+    const name = `${work.lane()} ${bytesOf(work) > 0}`
+    const lane = this.#lanes.get(name) ?? {
+      name,
+      usage: { operations: 0, bytes: 0 },
+      queue: new WaitQueue(),
+      movedAtMs: 0,
+    }
+    this.#lanes.set(name, lane)
+    if (fits(work, lane.usage, this.#pools.lane)) return this.#start(work, lane)
+    if (lane.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
+    lane.queue.push(waiter)
+    this.#blocked.add(lane)
+    this.#scheduleSweep()
+  }
+
+  /** The work takes its slot from the reserve of `lane`, or else from the shared pool. */
+  #start(work: Work, lane: Lane | null): void {
+    const usage = lane?.usage ?? this.#shared
+    usage.operations += work.size
+    usage.bytes += bytesOf(work)
+    this.#running += work.size
+    work.start(() => {
+      usage.operations--
+      usage.bytes -= bytesOf(work)
+      this.#running--
+      this.#leave(work, 1)
+      if (lane === null) return this.#fillSharedPool()
+      while (this.#startNext(lane, usage, this.#pools.lane));
+      this.#tidy(lane)
+    })
+  }
+
+  /** Round robin: a lane that gets a slot moves to the end of the set, where the loop meets it again. */
+  #fillSharedPool(): void {
+    if (this.#blocked.size === 0) return
+    for (const lane of this.#blocked) {
+      if (this.#shared.operations >= this.#pools.shared.operations) return
+      if (!this.#startNext(lane, this.#shared, this.#pools.shared)) continue
+      this.#blocked.delete(lane)
+      this.#blocked.add(lane)
+      this.#tidy(lane)
+    }
+  }
+
+  /** Takes the lane's oldest operation off its queue, if there is one and the pool has space for it. */
+  #startNext(lane: Lane, usage: Usage, max: Usage): boolean {
+    const waiter = lane.queue.oldest
+    if (waiter === undefined || !fits(waiter.work, usage, max)) return false
+    lane.queue.shift()
+    const now = this.#now()
+    lane.movedAtMs = now.runningMs
+    if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(now)))
+      this.#start(waiter.work, usage === lane.usage ? lane : null)
+    return true
+  }
+
+  #tidy(lane: Lane): void {
+    if (lane.queue.length > 0) return
+    this.#blocked.delete(lane)
+    if (lane.usage.operations === 0) this.#lanes.delete(lane.name)
+  }
+
+  /** A timer expires the waiters of a stalled lane, whose replicas do not answer. A slow lane still advances. */
+  #scheduleSweep(): void {
+    if (this.#isSweepScheduled) return
+    this.#isSweepScheduled = true
+    this.#loop.after(SWEEP_MS, () => {
+      this.#isSweepScheduled = false
+      const now = this.#now()
+      for (const lane of this.#blocked) {
+        lane.queue.remove((waiter) => {
+          const isStalled = now.runningMs - lane.movedAtMs >= Math.max(QUEUE_INTERVAL_MS, waiter.work.timeoutMs / 2)
+          if (!hasExpired(waiter, now) || (this.#isModest && !isStalled))
+            return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
+          this.#refuse(waiter, 'replicas')
+          return true
+        })
+        this.#tidy(lane)
+      }
+      if (this.#blocked.size > 0) this.#scheduleSweep()
+    })
+  }
+
+  /** A caller that has half-closed may still want the answer, so its work is dropped only under overload. */
+  #dropIfGone(waiter: Waiter, isOverloaded: boolean): boolean {
+    const presence = waiter.work.caller?.presence
+    if (presence !== 'gone' && !(presence === 'half-closed' && isOverloaded)) return false
+    this.#refuse(waiter, 'gone')
+    return true
+  }
+
+  #refuse(waiter: Waiter, reason: ShedReason): void {
+    this.#shed[reason] += waiter.work.size
+    this.#leave(waiter.work, waiter.work.size)
+    waiter.work.refuse()
+  }
+
+  #enter({ caller, size }: Work): void {
+    this.#operations += size
+    if (caller === undefined) this.#callers += size
+    else if ((caller.operations += size) === size) this.#callers++
+  }
+
+  #leave({ caller }: Work, operations: number): void {
+    this.#operations -= operations
+    if (caller === undefined) this.#callers -= operations
+    else if ((caller.operations -= operations) === 0) this.#callers--
+  }
+}
+
+/** Small values count as operations only, and have lanes of their own, so large ones never hold them up. */
+function bytesOf({ bytes }: Work): number {
+  return bytes > SMALL_VALUE_BYTES ? bytes : 0
+}
+
+function fits(work: Work, usage: Usage, max: Usage): boolean {
+  return usage.operations + work.size <= max.operations && (bytesOf(work) === 0 || usage.bytes < max.bytes)
+}
+
+function hasExpired({ work, queuedAtMs }: Waiter, now: Times): boolean {
+  return now.runningMs - queuedAtMs >= work.timeoutMs
+}

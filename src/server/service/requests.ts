@@ -1,0 +1,313 @@
+// The requests that `KvService` takes and the outcomes that it returns. They mirror the coordinator's, except that a
+// causal context is the sealed token that a client holds, and that a request can be rejected before it reaches the
+// coordinator.
+
+import type { Item } from '../../core/receiver.ts'
+import type {
+  Aborted,
+  Checked,
+  Committed,
+  Deleted,
+  ExecuteOutcome,
+  Failure,
+  Found,
+  IncrementOutcome,
+  LeaseState,
+  ListOutcome,
+  NotFound,
+  Precondition,
+  Updated,
+  UpdateOptions,
+  RenewOutcome,
+  Stored,
+  Touched,
+  TransactionProgram,
+  TransactionTooLarge,
+} from '../../dynamo/coordinator/operations.ts'
+import type { Step } from '../../core/atomic/steps.ts'
+import type { ConflictMode } from '../../core/causality/merge-policy.ts'
+import type { Content } from '../../core/causality/version.ts'
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import type { FirstWriteOutcome, NewBucketMode, NodeApi } from '../node/api.ts'
+
+/** The authenticated sender of a request. */
+export interface Principal {
+  /** The token's name when it was presented. Null if the client presented no valid token. */
+  readonly name: string | null
+  /** The hash of the valid token, `none` if there was no token, or `invalid`. */
+  readonly credential: string
+}
+
+/** The party that waits for an outcome. All operations of one batch have the same caller. */
+export interface Caller {
+  /** `half-closed`: it has closed its sending side, and may or may not still read. */
+  readonly presence: 'connected' | 'half-closed' | 'gone'
+  /** When the caller's request began to arrive, in monotonic time. Absent if the caller sends several requests. */
+  readonly arrivedAt?: number
+  /** The number of the caller's running and waiting operations. Only admission control changes it, starting from 0. */
+  operations: number
+}
+
+export interface BucketRequest {
+  /** From `AccessControl.authenticate`. */
+  readonly principal: Principal
+  readonly bucket: string
+  /** An operation that has to wait for its turn is dropped if its caller leaves. */
+  readonly caller?: Caller | undefined
+  /**
+   * When the client stops waiting, in milliseconds since the epoch on this node's clock. It shortens the timeout, and a
+   * request that would start later is rejected, because the client may have retried it elsewhere and written again
+   * since.
+   */
+  readonly deadlineMs?: number | undefined
+  /** The request is refused unless the bucket has this mode. */
+  readonly expectConflict?: ConflictMode | undefined
+}
+
+/** An option that is undefined takes the bucket's setting or the service's default. */
+export interface KeyRequest extends BucketRequest {
+  readonly key: string
+  readonly r?: Level | undefined
+  readonly w?: Level | undefined
+  readonly sloppy?: boolean | undefined
+  readonly timeoutMs?: number | undefined
+  /** A W3C `traceparent` with its `tracestate` (`telemetry/trace-context.ts`), passed on to peers. */
+  readonly trace?: string | null | undefined
+  /** Whether the outcome lists each replica's answer. */
+  readonly explain?: boolean | undefined
+  /** The token from an earlier outcome for this key. A write also accepts `latest`. */
+  readonly context?: string | undefined
+  /**
+   * True if the request began to arrive before the front end started to drain. A draining node still serves such a
+   * request.
+   */
+  readonly arrivedBeforeDrain?: boolean | undefined
+  /** The protocol has no contexts, so none is sealed: the outcome's token is empty. */
+  readonly ignoresContext?: boolean | undefined
+  /**
+   * For `get` and `put`: see `Call.items`. The request's own fields are those of any item, and none may belong to one key
+   * or value, as a context token, a precondition, an idempotency key, a lease token or a content encoding does.
+   */
+  readonly items?: readonly Item[] | undefined
+  /** For a read: how many identical client reads it represents, so that all count towards the key's request rate. */
+  readonly times?: number | undefined
+  /** See `KeyOptions`. */
+  readonly relaxesLimits?: boolean | undefined
+  /** See `GetOptions`. */
+  readonly salvage?: boolean | undefined
+}
+
+export interface DeleteRequest extends KeyRequest {
+  readonly precondition?: Precondition | undefined
+  /** Outside atomic buckets it applies only to a PUT. */
+  readonly idempotencyKey?: string | undefined
+  /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. For atomic buckets. */
+  readonly retryAgeMs?: number | undefined
+  /** From a lease read. It makes a PUT a lease write, and a DELETE a negative entry. */
+  readonly leaseToken?: string | undefined
+}
+
+export interface LeaseReadRequest extends KeyRequest {
+  /** How long the caller would hold the lease. */
+  readonly leaseMs: number
+  /**
+   * Called once if the read has to wait for another holder. Returns a signal that aborts when the caller has gone.
+   * Without it, the read does not wait.
+   */
+  readonly beginWaiting?: (() => AbortSignal) | undefined
+}
+
+export interface RenewRequest extends KeyRequest {
+  readonly leaseToken: string
+  /** Counted from now. 0 releases the lease. */
+  readonly leaseMs: number
+}
+
+export interface PutRequest extends DeleteRequest {
+  readonly content: Content
+  /** Null means no expiry, whatever the bucket's default. */
+  readonly ttlMs?: number | null | undefined
+  /** The expiry in milliseconds since the epoch, which must be in the future. It takes precedence over `ttlMs`. */
+  readonly expiresAtMs?: number | undefined
+  /** How `content.bytes` is already encoded, such as `gzip`. `contentEncodingOf` reads it from a stored value. */
+  readonly contentEncoding?: string | undefined
+  /** Whether the outcome includes the versions that are live after the write. */
+  readonly returnRepresentation?: boolean | undefined
+}
+
+export interface TouchRequest extends DeleteRequest {
+  /** Null removes the expiry. A request with neither this nor `expiresAtMs` is rejected. */
+  readonly ttlMs?: number | null | undefined
+  /** As in `PutRequest`. */
+  readonly expiresAtMs?: number | undefined
+}
+
+export interface IncrementRequest extends DeleteRequest, Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> {
+  /** A signed 64-bit integer. The expiry applies only if the increment creates the key. */
+  readonly by: bigint
+}
+
+/** A TTL replaces the key's expiry. Without one, the bucket's default applies only if the update creates the key. */
+export type UpdateRequest = DeleteRequest &
+  Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> &
+  Pick<UpdateOptions, 'add' | 'set' | 'remove'>
+
+export interface ExecuteRequest extends KeyRequest, Pick<DeleteRequest, 'idempotencyKey'> {
+  /** An `append` may limit the length further than the service does. The bucket's default TTL does not apply. */
+  readonly steps: readonly Step[]
+}
+
+type OperationFields<Request> = Omit<Request, keyof BucketRequest>
+
+/** As the request of the same name. Only its key, its operand, its expiry and its precondition have an effect. */
+export type TransactionOperation =
+  | ({ readonly op: 'get' | 'check' | 'delete' } & OperationFields<DeleteRequest>)
+  | ({ readonly op: 'put' } & OperationFields<PutRequest>)
+  | ({ readonly op: 'touch' } & OperationFields<TouchRequest>)
+  | ({ readonly op: 'increment' } & OperationFields<IncrementRequest>)
+
+/** It has either `ops`, or a `program` and its `keys`. */
+export interface TransactRequest
+  extends
+    BucketRequest,
+    Pick<KeyRequest, 'timeoutMs' | 'trace' | 'explain' | 'arrivedBeforeDrain'>,
+    Pick<DeleteRequest, 'idempotencyKey' | 'retryAgeMs'> {
+  readonly ops?: readonly TransactionOperation[]
+  /** In any order. The program must itself keep each value within the limits. */
+  readonly keys?: readonly string[]
+  readonly program?: TransactionProgram
+  /** See `TransactOptions`. */
+  readonly commitMs?: number
+}
+
+export interface ListRequest extends BucketRequest {
+  /** See `ListOptions`. Below `LIST_OFFSETS`. */
+  readonly fromOffset?: number | undefined
+  readonly trace?: string | null | undefined
+  readonly prefix?: string | undefined
+  /** Undefined means hash order, or `asc` if there is a `start` or an `end`. */
+  readonly order?: 'asc' | 'desc' | undefined
+  /** The range includes `start` and excludes `end`, in both directions. Undefined or empty leaves that side open. */
+  readonly start?: string | undefined
+  readonly end?: string | undefined
+  readonly limit?: number | undefined
+  /** From the previous page. Undefined or empty starts at the beginning. */
+  readonly cursor?: string | undefined
+  /** Whether the page has a cursor for each key, so that the caller can end it early. */
+  readonly cursorPerKey?: boolean | undefined
+  readonly salvage?: boolean | undefined
+  readonly r?: Level | undefined
+  readonly timeoutMs?: number | undefined
+}
+
+export interface WatchRequest extends BucketRequest {
+  readonly key: string
+}
+
+export interface FeedRequest extends BucketRequest {
+  /** See `ChangesOptions`. */
+  readonly skipsLost?: boolean
+  readonly prefix?: string | undefined
+  /** The index counts from 0. */
+  readonly shard?: { readonly index: number; readonly count: number } | undefined
+  readonly limit?: number | undefined
+  /** Applies to each step of reading a page, and not to the wait for changes. */
+  readonly timeoutMs?: number | undefined
+}
+
+export type RejectReason =
+  | 'unauthenticated'
+  | 'forbidden'
+  | 'bad-name'
+  | 'bad-element'
+  | 'name-too-long'
+  | 'not-ready'
+  | 'deadline-passed'
+  | 'overloaded'
+  | 'too-many-watchers'
+  | 'bad-option'
+  | 'bad-context'
+  | 'bad-lease-token'
+  | 'bad-metadata'
+  | 'bad-encoding'
+  | 'metadata-too-large'
+  | 'value-too-large'
+  | 'new-bucket'
+
+/** Why a write to an unconfigured bucket is refused under `--new-buckets`. */
+export interface FirstWriteRefusal {
+  readonly bucket: string
+  /** A mode that takes this write. */
+  readonly suitable: string
+  readonly outcome:
+    | Exclude<FirstWriteOutcome, { readonly type: 'ready' }>
+    /** The write expects `siblings`, but would create the bucket with this mode. */
+    | { readonly type: 'other-mode'; readonly mode: NewBucketMode }
+}
+
+/** The request was not passed to the coordinator, so nothing was applied. */
+export interface Rejected {
+  readonly type: 'rejected'
+  readonly reason: RejectReason
+  /** A human-readable explanation. It names no header or command and does not repeat the client's input. */
+  readonly detail: string
+  /** With `deadline-passed`: this node's time. */
+  readonly nowMs?: number
+  /** In a transaction: the position of the operation that is at fault. */
+  readonly index?: number
+  /** With `new-bucket`. */
+  readonly firstWrite?: FirstWriteRefusal
+}
+
+export function rejected(reason: RejectReason, detail: string): Rejected {
+  return { type: 'rejected', reason, detail }
+}
+
+type WithToken<Outcome, Token> = Omit<Outcome, 'context'> & { readonly context: Token }
+
+export type FoundResult = WithToken<Found, string>
+/** `context` is null if no tombstone or expired version is known. */
+export type NotFoundResult = WithToken<NotFound, string | null>
+/** `context` is null if it is too large to seal. The write stands all the same. */
+export type StoredResult = WithToken<Stored, string | null>
+/** `context` is null if nothing is known of the key, or if it is too large to seal. */
+export type DeletedResult = WithToken<Deleted, string | null>
+/** `context` is null if it is too large to seal. */
+export type TouchedResult = WithToken<Touched, string | null>
+
+export type GetResult = FoundResult | NotFoundResult | Failure | Rejected
+/** If a miss still has `wait`, the read gave up while another caller held the lease. */
+export type LeaseResult = Omit<LeaseState, 'granted'> & { readonly token?: string }
+export type LeaseReadResult = ((FoundResult | NotFoundResult) & { readonly lease: LeaseResult }) | Failure | Rejected
+export type RenewResult = RenewOutcome | Rejected
+export type PutResult = StoredResult | Failure | Rejected
+export type DeleteResult = DeletedResult | Failure | Rejected
+export type TouchResult = TouchedResult | NotFoundResult | Failure | Rejected
+export type IncrementResult = IncrementOutcome | Rejected
+export type UpdatedResult = WithToken<Updated, string | null>
+export type UpdateResult = UpdatedResult | Failure | Rejected
+export type ExecuteResult = ExecuteOutcome | Rejected
+export type OperationResult = GetResult | PutResult | DeleteResult | TouchResult | IncrementResult | Checked
+export type TransactResult =
+  | Committed<OperationResult>
+  | Aborted<OperationResult>
+  | TransactionTooLarge
+  | Failure
+  | Rejected
+export type ListResult = ListOutcome | Rejected
+
+/** A context that is too large to seal is null here, because one such key must not stop a feed. */
+export type WatchedState = WithToken<Found, string | null> | NotFoundResult
+export type WatchResult = WatchedState | Failure
+
+export interface ChangesPage {
+  readonly type: 'changes'
+  readonly changes: readonly { readonly key: string; readonly state: WatchedState }[]
+  readonly lost?: readonly string[]
+  readonly cursor: string
+  readonly eventId?: string
+  readonly more: boolean
+}
+
+export type ChangesFailure = Exclude<Awaited<ReturnType<NodeApi['changes']>>, { readonly type: 'changes' }>
+export type ChangesResult = ChangesPage | ChangesFailure | Rejected

@@ -1,0 +1,206 @@
+// Watches of keys and readers of change feeds: the requests that stay open. They hold no admission slot, so their
+// number has limits of its own. Each is authorized when it opens and again whenever the tokens change.
+//
+// Invariant: a watcher gets no callback after it has ended, whether by its owner, a revoked token or a drain.
+
+import type { GetOutcome, WrongBucketMode } from '../../dynamo/coordinator/operations.ts'
+import { asWritten } from '../../core/causality/touch.ts'
+import type { NodeApi } from '../node/api.ts'
+import { checkNames, checkPrefix, checkRange, checkReady } from './checks.ts'
+import {
+  CHANGES_CURSOR_CHARS_MAX,
+  CHANGES_LIMIT_MAX,
+  FEED_READERS_MAX,
+  OPERATION_TIMEOUT_MS,
+  OPERATION_TIMEOUT_MS_MAX,
+  SHARDS_MAX,
+  WATCHERS_MAX,
+} from './limits.ts'
+import { type MethodDeps, seal } from './methods.ts'
+import {
+  type BucketRequest,
+  type ChangesResult,
+  type FeedRequest,
+  type WatchedState,
+  type Rejected,
+  rejected,
+  type WatchRequest,
+  type WatchResult,
+} from './requests.ts'
+
+export type WatchersNode = Pick<NodeApi, 'watch' | 'changes'>
+
+type Kind = 'watch' | 'changes'
+
+export interface Watcher {
+  readonly type: 'open'
+  /** The owner must eventually call this, and may call it more than once. */
+  close(): void
+}
+
+export interface KeyWatcher extends Watcher {
+  /** Gives the listener the result of a new read, even if nothing has changed. Call it only while the watcher is open. */
+  readonly readAgain: () => void
+}
+
+export interface Feed extends Watcher {
+  /** Waits up to `waitMs` for a first change, but returns at once when the feed is closed. See `ChangesOptions`. */
+  next(cursor: string | null, waitMs: number, lastEventId?: string | null): Promise<ChangesResult>
+}
+
+/** Called at most once, if the service ends a watcher. */
+type OnEnd = (why: Rejected) => void
+
+interface Entry {
+  readonly request: BucketRequest
+  readonly end: OnEnd
+}
+
+const DRAINING = rejected('not-ready', 'the node is shutting down; go on through another node')
+
+export class Watchers {
+  readonly #node: WatchersNode
+  readonly #deps: MethodDeps
+  readonly #open: Record<Kind, Set<Entry>> = { watch: new Set(), changes: new Set() }
+  /** The watchers of a key get the same outcome, which is sealed once. */
+  readonly #results = new WeakMap<GetOutcome, WatchResult>()
+  #isDraining = false
+
+  constructor(node: WatchersNode, deps: MethodDeps) {
+    this.#node = node
+    this.#deps = deps
+    deps.access.onTokens(() =>
+      this.#endAll(({ principal, bucket }, operation) =>
+        deps.access.authorize(principal, 'read', { operation, bucket }),
+      ),
+    )
+  }
+
+  get counts(): Readonly<Record<Kind, number>> {
+    return { watch: this.#open.watch.size, changes: this.#open.changes.size }
+  }
+
+  /** The listener gets the key's state, never synchronously, and then each change or failure. See `NodeApi.watch`. */
+  watch(
+    request: WatchRequest,
+    listener: (result: WatchResult) => void,
+    onEnd: OnEnd,
+  ): KeyWatcher | Rejected | WrongBucketMode {
+    const { bucket, key } = request
+    const refusal = this.#refusalOf('watch', request, checkNames(bucket, key))
+    if (refusal !== null) return refusal
+    const onOutcome = (outcome: GetOutcome): void => {
+      let result = this.#results.get(outcome)
+      if (result === undefined) {
+        const isState = outcome.type === 'found' || outcome.type === 'not-found'
+        this.#results.set(outcome, (result = isState ? this.#stateOf(bucket, key, outcome) : outcome))
+      }
+      listener(result)
+    }
+    let stop = this.#node.watch({ bucket, key }, onOutcome)
+    const readAgain = (): void => {
+      stop()
+      stop = this.#node.watch({ bucket, key }, onOutcome)
+    }
+    return { type: 'open', readAgain, close: this.#add('watch', request, () => stop(), onEnd) }
+  }
+
+  follow(request: FeedRequest, onEnd: OnEnd = () => {}): Feed | Rejected | WrongBucketMode {
+    const { principal, bucket, prefix = '', shard = null, skipsLost } = request
+    const { limit = CHANGES_LIMIT_MAX, timeoutMs = OPERATION_TIMEOUT_MS } = request
+    const invalid =
+      checkNames(bucket) ??
+      checkPrefix(prefix) ??
+      checkRange('the limit', limit, CHANGES_LIMIT_MAX) ??
+      checkRange('the timeout in milliseconds', timeoutMs, OPERATION_TIMEOUT_MS_MAX) ??
+      (shard === null || isShard(shard) ? null : rejected('bad-option', `the shard must be ${SHARD_WANTED}`))
+    const refusal = this.#refusalOf('changes', request, invalid)
+    if (refusal !== null) return refusal
+    const closed = new AbortController()
+    const next: Feed['next'] = async (cursor, waitMs, lastEventId) => {
+      if (cursor !== null && cursor.length > CHANGES_CURSOR_CHARS_MAX) return { type: 'bad-cursor' }
+      const { signal } = closed
+      const outcome = await this.#node.changes({
+        bucket,
+        cursor,
+        lastEventId,
+        prefix,
+        shard,
+        limit,
+        waitMs,
+        timeoutMs,
+        skipsLost,
+        signal,
+      })
+      const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })
+      if (rejection !== null || this.#isDraining) return rejection ?? DRAINING
+      if (outcome.type !== 'changes') return outcome
+      const changes = outcome.changes.map(({ key, outcome: read }) => ({
+        key,
+        state: this.#stateOf(bucket, key, read),
+      }))
+      return { ...outcome, changes }
+    }
+    return { type: 'open', next, close: this.#add('changes', request, () => closed.abort(), onEnd) }
+  }
+
+  /** Ends all watchers, and refuses new ones. */
+  drain(): void {
+    this.#isDraining = true
+    this.#endAll(() => DRAINING)
+  }
+
+  #refusalOf(kind: Kind, request: BucketRequest, invalid: Rejected | null): Rejected | WrongBucketMode | null {
+    const { node, access, limits } = this.#deps
+    const { principal, bucket, expectConflict: expected } = request
+    const rejection =
+      access.authorize(principal, 'read', { operation: kind, bucket }) ??
+      invalid ??
+      (this.#isDraining ? DRAINING : checkReady(node))
+    if (rejection !== null) return rejection
+    const { settings, configured } = node.getBucket(bucket)
+    if (expected !== undefined && expected !== settings.conflict)
+      return { type: 'wrong-bucket-mode', expected, conflict: settings.conflict, configured }
+    const { watchersMax = WATCHERS_MAX } = limits
+    const { watch, changes } = this.counts
+    const limit =
+      watch + changes >= watchersMax
+        ? `${watchersMax} watchers`
+        : kind === 'changes' && changes >= FEED_READERS_MAX && `${FEED_READERS_MAX} readers of change feeds`
+    if (limit === false) return null
+    return rejected('too-many-watchers', `this node already serves its limit of ${limit}; use another node or retry`)
+  }
+
+  /** Returns the function that closes the watcher. */
+  #add(kind: Kind, request: BucketRequest, stop: () => void, onEnd: OnEnd): () => void {
+    const close = (): void => {
+      if (this.#open[kind].delete(entry)) stop()
+    }
+    const end: OnEnd = (why) => {
+      close()
+      onEnd(why)
+    }
+    const entry = { request, end }
+    this.#open[kind].add(entry)
+    return close
+  }
+
+  #endAll(whyEnded: (request: BucketRequest, kind: Kind) => Rejected | null): void {
+    for (const kind of ['watch', 'changes'] as const)
+      for (const { request, end } of this.#open[kind]) {
+        const why = whyEnded(request, kind)
+        if (why !== null) end(why)
+      }
+  }
+
+  #stateOf(bucket: string, key: string, read: Extract<GetOutcome, { type: WatchedState['type'] }>): WatchedState {
+    const context = seal({ bucket, key }, read.context, this.#deps)
+    return read.type === 'found' ? { ...read, versions: asWritten(read.versions), context } : { ...read, context }
+  }
+}
+
+export const SHARD_WANTED: string = `an index and a count of at most ${SHARDS_MAX}, from 0/4 to 3/4 for four shards`
+
+export function isShard({ index, count }: NonNullable<FeedRequest['shard']>): boolean {
+  return Number.isInteger(index) && Number.isInteger(count) && index >= 0 && index < count && count <= SHARDS_MAX
+}

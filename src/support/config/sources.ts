@@ -1,0 +1,207 @@
+// Collects what the flags, the environment and the config file say about each setting. It reports unknown names and
+// unreadable files; `resolve.ts` validates the values. The caller supplies the function that reads files.
+
+import { codeOf, messageOf } from '../../errors.ts'
+import type { MemoryLimit } from './memory-default.ts'
+import { quote, showPath } from './messages.ts'
+import { nearest } from './nearest.ts'
+import { isServiceLink } from './service-links.ts'
+import { SETTINGS, type Setting, type SettingName } from './settings.ts'
+import { parseJson } from './text-file.ts'
+import { unquote } from './units.ts'
+
+export type SourceKind = 'flag' | 'env' | 'file' | 'default'
+
+export interface Provenance {
+  readonly source: SourceKind
+  /** `--port`, `QUORATE_PORT`, `QUORATE_SECRET_FILE=/run/secrets/quorate`, `quorate.json`, `default`. Safe to print. */
+  readonly from: string
+}
+
+/** One error. `message` names the source, is safe to print and never shows a secret. */
+export interface Violation {
+  readonly setting: string
+  readonly message: string
+}
+
+/** What one source says about one setting. */
+export interface Candidate {
+  readonly setting: Setting
+  readonly provenance: Provenance
+  /** Text, or any JSON value from the config file. */
+  readonly given: unknown
+  /**
+   * Whether messages must not show `given`. That holds for every `_FILE` variable, which may name a secret's file by
+   * mistake.
+   */
+  readonly confidential: boolean
+}
+
+export interface ConfigInput {
+  /** By setting name; text, or true for a switch without a value. */
+  readonly flags: Readonly<Partial<Record<SettingName, string | boolean>>>
+  readonly env: Readonly<Record<string, string | undefined>>
+  /** Path of the config file (`--config`, else QUORATE_CONFIG), or null. */
+  readonly configFile: string | null
+  /** Reads a whole file, as UTF-8 or in the encoding that `decodeText` detects. Throws the system's error. */
+  readonly readText: (path: string, encoding: 'utf8' | 'detect') => string
+  /** The default node name. */
+  readonly hostname: string
+  readonly memoryLimit?: MemoryLimit
+}
+
+export interface Collected {
+  /** In order of precedence. */
+  readonly candidates: readonly Candidate[]
+  readonly violations: readonly Violation[]
+}
+
+const ENV_PREFIX = 'QUORATE_'
+const FILE_SUFFIX = '_FILE'
+/** Variables that client commands and tests read. They are not settings of a node. */
+const OTHER_ENV = ['QUORATE_URL', 'QUORATE_TOKEN', 'QUORATE_TLS_CA', 'QUORATE_PROXY', 'QUORATE_CONFIG', 'QUORATE_SEED']
+const OTHER_ENV_PREFIX = 'QUORATE_TEST_'
+
+const NOTHING: Collected = { candidates: [], violations: [] }
+
+export function collect(input: ConfigInput): Collected {
+  const env = ownVariables(input.env)
+  return merge([
+    ...SETTINGS.map((setting) => fromFlag(setting, input)),
+    ...SETTINGS.map((setting) => fromEnvironment(setting, env, input)),
+    ...[...env.keys()].toSorted().map(checkVariableName),
+    fromConfigFile(input),
+  ])
+}
+
+function fromFlag(setting: Setting, input: ConfigInput): Collected {
+  const given = input.flags[setting.name]
+  if (given === undefined) return NOTHING
+  return found(setting, { source: 'flag', from: setting.flag }, typeof given === 'string' ? given.trim() : given)
+}
+
+function ownVariables(env: ConfigInput['env']): Map<string, string> {
+  const own = new Map<string, string>()
+  for (const [name, value = ''] of Object.entries(env)) {
+    if (name.startsWith(ENV_PREFIX) && !isServiceLink(name, value)) own.set(name, value)
+  }
+  return own
+}
+
+function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, input: ConfigInput): Collected {
+  const fileVariable = setting.env + FILE_SUFFIX
+  const text = env.get(setting.env) ?? ''
+  const path = env.get(fileVariable) ?? ''
+  // An empty variable counts as unset, because a Compose file cannot leave one out.
+  const hasText = text !== '' && (setting.verbatim || !isEmptyQuotes(text))
+  if (path === '' || isEmptyQuotes(path))
+    return hasText ? found(setting, { source: 'env', from: setting.env }, text.trim()) : NOTHING
+  if (hasText) return failed(setting.name, `${setting.env} and ${fileVariable} are both set; set one of them`)
+  if (setting.isFile) return found(setting, { source: 'env', from: fileVariable }, path.trim())
+
+  let content: string
+  try {
+    // A secret may be random bytes, which can start like UTF-16.
+    content = readFile(input, path, setting.secret ? 'utf8' : 'detect').trim()
+  } catch (error) {
+    // The variable may hold the secret itself instead of a path.
+    const file = setting.secret && !looksLikePath(path) ? 'the file that it names' : showPath(path)
+    return failed(setting.name, `${fileVariable}: ${file} cannot be read (${reason(error)})`)
+  }
+  // An empty file is an error, unlike an empty variable: a node without its secret would accept any peer.
+  if (content === '') return failed(setting.name, `${fileVariable}: ${showPath(path)} is empty`)
+  return found(setting, { source: 'env', from: `${fileVariable}=${showPath(path)}` }, content, true)
+}
+
+function checkVariableName(name: string): Collected {
+  const suffix = name.endsWith(FILE_SUFFIX) ? FILE_SUFFIX : ''
+  const stem = name.slice(0, name.length - suffix.length)
+  const variables = SETTINGS.map(({ env }) => env)
+  if (variables.includes(stem) || [...variables, ...OTHER_ENV].includes(name) || name.startsWith(OTHER_ENV_PREFIX))
+    return NOTHING
+  const known = [...variables, ...OTHER_ENV].map((variable) => variable.slice(ENV_PREFIX.length))
+  const near = nearest(stem.slice(ENV_PREFIX.length), known)
+  const meant = near === null ? null : ENV_PREFIX + near + (variables.includes(ENV_PREFIX + near) ? suffix : '')
+  return failed(showPath(name), `${showPath(name)} is set, but there is no such setting${advice(meant)}`)
+}
+
+function fromConfigFile(input: ConfigInput): Collected {
+  const path = input.configFile
+  if (path === null || isEmptyQuotes(path)) return NOTHING
+  const file = showPath(path)
+  let text: string
+  try {
+    text = readFile(input, path, 'detect')
+  } catch (error) {
+    if (/^\W*\{/.test(path))
+      return failed('config', '--config and QUORATE_CONFIG take the path of a JSON file, not the JSON itself')
+    return failed('config', `${file} cannot be read (${reason(error)})`)
+  }
+  if (text.trim() === '') return failed('config', `${file} is empty; a config file without settings holds {}`)
+  const json = parseJson(text)
+  if (json.type === 'syntax-error') {
+    return failed(
+      'config',
+      `${file} is not JSON: syntax error at line ${json.line}, column ${json.column} (names and text need double quotes; comments and trailing commas are not allowed)`,
+    )
+  }
+  const { value } = json
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return failed('config', `${file} is not a JSON object`)
+  return merge(Object.entries(value).map(([key, given]) => fromProperty(file, key, given)))
+}
+
+function fromProperty(file: string, key: string, given: unknown): Collected {
+  if (key === '$schema') return NOTHING
+  const setting = SETTINGS.find(({ name }) => name === key)
+  if (setting !== undefined) return found(setting, { source: 'file', from: file }, given)
+  const names = SETTINGS.map(({ name }) => name)
+  const meant = nearest(key.replace(ENV_PREFIX, ''), names)
+  return failed(showPath(key), `${file}: there is no setting ${quote(key)}${advice(meant)}`)
+}
+
+/** Tries the path as given, then without the quotes and white space that an env file leaves around it. */
+function readFile(input: ConfigInput, path: string, encoding: 'utf8' | 'detect'): string {
+  try {
+    return input.readText(path, encoding)
+  } catch (error) {
+    if (unquote(path) === path) throw error
+    return input.readText(unquote(path), encoding)
+  }
+}
+
+function isEmptyQuotes(text: string): boolean {
+  return /^(""|'')$/.test(text.trim())
+}
+
+function looksLikePath(text: string): boolean {
+  return /^(~|\.{0,2})\/[\w./-]+$|^[\w./-]+\.[a-z]{3,6}$/.test(unquote(text))
+}
+
+function advice(meant: string | null): string {
+  return meant === null ? ' ("quorate start --help" lists the settings)' : ` (did you mean ${meant}?)`
+}
+
+function reason(error: unknown): string {
+  return codeOf(error) || messageOf(error)
+}
+
+function found(
+  setting: Setting,
+  provenance: Provenance,
+  given: unknown,
+  confidential = setting.secret || setting.isFile,
+): Collected {
+  return { candidates: [{ setting, provenance, given, confidential }], violations: [] }
+}
+
+function failed(setting: string, message: string): Collected {
+  return { candidates: [], violations: [{ setting, message }] }
+}
+
+function merge(parts: readonly Collected[]): Collected {
+  return {
+    candidates: parts.flatMap((part) => part.candidates),
+    violations: parts.flatMap((part) => part.violations),
+  }
+}

@@ -1,0 +1,279 @@
+// Encodes and decodes frame bodies as MessagePack positional arrays, `[frame code, …]`. `link/framing.ts` adds the
+// length and checksum.
+// Invariants: for any input, decoding returns a well-formed frame or throws QuorateError('protocol'), at a cost bounded
+// by the input's size. No value that a client chooses makes a frame that encodes but does not decode. The values that a
+// node computes are trusted here, and the simulator checks them (`simulator/wire-check.ts`).
+
+import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr'
+import { Split } from '../../core/bytes.ts'
+import { QuorateError } from '../../errors.ts'
+import { unpack } from '../message-pack.ts'
+import type { Frame, GoodbyeFrame, HelloFrame } from './messages.ts'
+import { assertBounded, ELEMENTS_MAX } from './bounds.ts'
+import {
+  amount,
+  binary,
+  exactly,
+  integer,
+  text,
+  textOrNull,
+  enumValue,
+  DETAIL_BYTES_MAX,
+  LABEL_BYTES_MAX,
+  NAME_BYTES_MAX,
+  TRACE_BYTES_MAX,
+  reject,
+} from './fields.ts'
+import type { Fields } from './fields.ts'
+import { ENDED_RUNS } from './history-messages.ts'
+import { REPLIES, REQUESTS } from './message-table.ts'
+
+const HELLO = 1
+const PROOF = 2
+const REQUEST = 3
+const REPLY = 4
+const HEARTBEAT = 5
+const GOODBYE = 6
+
+const FRAME_TYPES: readonly (Frame['type'] | undefined)[] = [
+  undefined,
+  'hello',
+  'proof',
+  'request',
+  'reply',
+  'heartbeat',
+  'goodbye',
+]
+
+const GOODBYE_REASONS: readonly GoodbyeFrame['reason'][] = [
+  'closing',
+  'protocol',
+  'wrong-cluster',
+  'bad-secret',
+  'unknown-member',
+  'name-taken',
+  'replaced',
+  'wrong-peer',
+  'duplicate',
+  'outdated',
+]
+
+const packr = new Packr({ useRecords: false })
+const unpackr = new Unpackr({ useRecords: false })
+
+/**
+ * Returns the frame's body. A single buffer is valid only until msgpackr packs anything else, so copy it at once. A body
+ * with a `Split` comes in pieces that stay valid and must not be changed, because they reference the large value.
+ *
+ * Throws `protocol` for a client's value that `decodeFrame` would reject, because the receiver would close the link and
+ * fail all other requests on it.
+ */
+export function packFrame(frame: Frame): Buffer | Uint8Array[] {
+  const fields = frameFields(frame)
+  if (hasSplit(fields)) return packAround(fields)
+  const bytes = packr.pack(fields, RESET_BUFFER_MODE)
+  // Each item takes at least a byte, so a smaller frame cannot have too many.
+  if (bytes.length > ELEMENTS_MAX) assertBounded(bytes)
+  return bytes
+}
+
+/** Like `packFrame`, in one buffer that stays valid. */
+export function encodeFrame(frame: Frame): Buffer {
+  return Buffer.concat([packFrame(frame)].flat())
+}
+
+/** Whether there is a `Split` at any depth. */
+function hasSplit(fields: Fields): boolean {
+  for (let at = 0; at < fields.length; at++) {
+    const field = fields[at]
+    if (typeof field !== 'object') continue
+    if (Array.isArray(field) ? hasSplit(field) : field instanceof Split) return true
+  }
+  return false
+}
+
+/** MessagePack's tags. */
+const BIN_32 = 0xc6
+const ARRAY_16 = 0xdc
+const ARRAY_32 = 0xdd
+
+/** Packs everything but the tails of the `Split`s, which become pieces of their own. */
+function packAround(fields: Fields): Uint8Array[] {
+  if (countElements(fields) > ELEMENTS_MAX)
+    throw new QuorateError('protocol', 'malformed frame: array exceeds its bounds')
+  const pieces: Uint8Array[] = []
+  let small: Uint8Array[] = []
+  const add = (field: unknown): void => {
+    if (field instanceof Split) {
+      pieces.push(Buffer.concat([...small, headerOf(BIN_32, field.length, 4), field.head]), field.tail)
+      small = []
+    } else if (Array.isArray(field) && hasSplit(field)) {
+      small.push(field.length > 0xffff ? headerOf(ARRAY_32, field.length, 4) : headerOf(ARRAY_16, field.length, 2))
+      for (const element of field) add(element)
+    } else small.push(packr.pack(field))
+  }
+  add(fields)
+  return [...pieces, Buffer.concat(small)]
+}
+
+function headerOf(tag: number, length: number, lengthBytes: number): Buffer {
+  const header = Buffer.allocUnsafe(1 + lengthBytes)
+  header[0] = tag
+  header.writeUIntBE(length, 1, lengthBytes)
+  return header
+}
+
+function countElements(fields: Fields): number {
+  return fields.reduce<number>((sum, field) => sum + 1 + (Array.isArray(field) ? countElements(field) : 0), 0)
+}
+
+/** Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else. */
+export function decodeFrame(bytes: Uint8Array): Frame {
+  assertBounded(bytes)
+  let fields: unknown
+  try {
+    fields = unpack(unpackr, bytes)
+  } catch (error) {
+    throw new QuorateError('protocol', 'malformed frame: not MessagePack', { cause: error })
+  }
+  if (!Array.isArray(fields)) throw new QuorateError('protocol', 'malformed frame: not an array')
+  return parseFrame(fields)
+}
+
+/** The type of an encoded frame, judged by its first bytes alone; undefined if they match no frame type. */
+export function frameTypeOf(bytes: Uint8Array): Frame['type'] | undefined {
+  const tag = bytes[0]
+  if (tag === undefined) return undefined
+  if (tag >= 0x90 && tag < 0xa0) return FRAME_TYPES[bytes[1] ?? 0]
+  if (tag === 0xdc) return FRAME_TYPES[bytes[3] ?? 0]
+  return undefined
+}
+
+function frameFields(frame: Frame): readonly unknown[] {
+  switch (frame.type) {
+    case 'request': {
+      const head = [REQUEST, frame.id, frame.budgetMs, frame.time, frame.trace]
+      amount(head, 2)
+      amount(head, 3)
+      textOrNull(head, 4, TRACE_BYTES_MAX)
+      return REQUESTS.pack(head, frame.request)
+    }
+    case 'reply':
+      return REPLIES.pack([REPLY, frame.id, frame.time], frame.reply)
+    case 'heartbeat':
+      return [
+        HEARTBEAT,
+        frame.sentAt,
+        frame.echo,
+        frame.wall,
+        frame.time,
+        frame.membersDigest,
+        frame.settingsDigest,
+        frame.synced,
+        ...(frame.gossip === undefined && frame.slowness === undefined ? [] : [frame.gossip ?? null]),
+        ...(frame.slowness === undefined ? [] : [frame.slowness]),
+      ]
+    case 'hello': {
+      const hello = [
+        HELLO,
+        frame.version,
+        frame.name,
+        frame.to,
+        frame.storage,
+        frame.peerAddress,
+        frame.clientAddress,
+        frame.clusterId,
+        frame.clusterName,
+        frame.nonce,
+        frame.table,
+        frame.software ?? null,
+        frame.recovered ?? null,
+        frame.featureLevel ?? 0,
+        (frame.encryptsLinks ? ENCRYPTS_LINKS : 0) | (frame.clientTls ? CLIENT_TLS : 0),
+        ...(frame.endedRuns ? [ENDED_RUNS.pack?.(frame.endedRuns)] : []),
+      ]
+      // Its names and addresses come from the operator.
+      parseHello(hello)
+      return hello
+    }
+    case 'proof':
+      return [PROOF, frame.proof]
+    case 'goodbye':
+      return [GOODBYE, GOODBYE_REASONS.indexOf(frame.reason), frame.detail]
+  }
+}
+
+function parseFrame(fields: Fields): Frame {
+  switch (integer(fields, 0)) {
+    case REQUEST:
+      return {
+        type: 'request',
+        id: integer(fields, 1),
+        budgetMs: amount(fields, 2),
+        time: amount(fields, 3),
+        trace: textOrNull(fields, 4, TRACE_BYTES_MAX),
+        request: REQUESTS.parse(fields, 5),
+      }
+    case REPLY:
+      return { type: 'reply', id: integer(fields, 1), time: amount(fields, 2), reply: REPLIES.parse(fields, 3) }
+    case HEARTBEAT:
+      if (fields.length !== 9 && fields.length !== 10) exactly(fields, 8)
+      return {
+        type: 'heartbeat',
+        sentAt: amount(fields, 1),
+        echo: fields[2] === null ? null : amount(fields, 2),
+        wall: amount(fields, 3),
+        time: amount(fields, 4),
+        membersDigest: text(fields, 5, LABEL_BYTES_MAX),
+        settingsDigest: text(fields, 6, LABEL_BYTES_MAX),
+        synced: amount(fields, 7),
+        ...((fields.length === 9 || (fields.length === 10 && fields[8] !== null)) && { gossip: binary(fields, 8) }),
+        ...(fields.length === 10 && { slowness: integer(fields, 9) }),
+      }
+    case HELLO:
+      return parseHello(fields)
+    case PROOF:
+      exactly(fields, 2)
+      return { type: 'proof', proof: binary(fields, 1) }
+    case GOODBYE:
+      exactly(fields, 3)
+      return {
+        type: 'goodbye',
+        reason: enumValue(fields, 1, GOODBYE_REASONS),
+        detail: text(fields, 2, DETAIL_BYTES_MAX),
+      }
+    default:
+      return reject(0, 'a known frame')
+  }
+}
+
+/** The bits of a hello's flags. Unknown bits are ignored. */
+const ENCRYPTS_LINKS = 1
+const CLIENT_TLS = 2
+
+// A later version may append to its hello, so that both sides can still agree on the lower version.
+function parseHello(fields: Fields): HelloFrame {
+  if (fields.length < 11) exactly(fields, 11)
+  const nonce = binary(fields, 9)
+  if (nonce.length < 16 || nonce.length > 64) reject(9, 'a nonce')
+  const flags = fields.length > 14 ? integer(fields, 14, 0xffff) : 0
+  return {
+    type: 'hello',
+    version: integer(fields, 1, 0xffff),
+    name: text(fields, 2, NAME_BYTES_MAX, 1),
+    to: textOrNull(fields, 3, NAME_BYTES_MAX),
+    storage: text(fields, 4, LABEL_BYTES_MAX, 1),
+    peerAddress: text(fields, 5, LABEL_BYTES_MAX),
+    clientAddress: text(fields, 6, LABEL_BYTES_MAX),
+    clusterId: textOrNull(fields, 7, LABEL_BYTES_MAX),
+    clusterName: text(fields, 8, LABEL_BYTES_MAX),
+    nonce,
+    table: binary(fields, 10),
+    software: fields.length > 11 ? textOrNull(fields, 11, LABEL_BYTES_MAX) : null,
+    recovered: fields.length > 12 && fields[12] !== null ? amount(fields, 12) : null,
+    featureLevel: fields.length > 13 ? integer(fields, 13, 0xffff) : 0,
+    ...((flags & ENCRYPTS_LINKS) !== 0 && { encryptsLinks: true }),
+    ...((flags & CLIENT_TLS) !== 0 && { clientTls: true }),
+    ...(fields.length > 15 && { endedRuns: ENDED_RUNS.parse(fields, 15) }),
+  }
+}

@@ -1,0 +1,199 @@
+// `quorate bucket`: lists buckets, shows, clears or deletes one, or sets its properties (`quorate bucket carts
+// conflict=lww`).
+
+import type { Command } from 'commander'
+import { bucketPath } from '../../../clients/client/http.ts'
+import { expectJson, failure } from '../../command/answers.ts'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { quote } from '../../command/text.ts'
+import { parseBoolean, parseDuration, parseSize, unquote } from '../../../support/config/units.ts'
+import {
+  type BucketSettings,
+  DEFAULT_BUCKET,
+  placeOfValues,
+  PRESETS,
+} from '../../../core/membership/bucket-settings.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { confirm, isInteractive } from '../confirm.ts'
+import { printFacts, printTable, type Cell } from '../display.ts'
+import { oneOf } from '../flag-values.ts'
+import type { NodeClient } from '../node-client.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
+import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
+
+const PROPERTIES = [...Object.keys(DEFAULT_BUCKET), 'preset']
+const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
+const LISTED_IN_USE = ['values', 'ordered', 'changesSeconds'] as const
+/** These are subcommands in other tools, but would be taken for bucket names here. */
+const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
+const USAGE =
+  '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, "quorate bucket <bucket> n=3" creates or changes one, "quorate bucket <bucket> --clear" drops its keys, and "quorate bucket <bucket> --delete" deletes one'
+
+interface BucketFlags {
+  readonly preset?: string
+  readonly all?: boolean
+  readonly delete?: boolean
+  readonly clear?: boolean
+  readonly withoutAbsent?: boolean
+  readonly yes?: boolean
+}
+
+export function register(command: Command, io: CommandIo): void {
+  addNodeFlags(command)
+    .argument('[bucket]', 'the bucket to show or change (default: list all configured buckets)')
+    .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`)
+    .option('--preset <name>', `start from a preset: ${Object.keys(PRESETS).join(', ')}`, oneOf(Object.keys(PRESETS)))
+    .option('--all', 'also list the buckets that a first write made, which have no settings of their own')
+    .option('--delete', 'delete the bucket with all its keys and settings')
+    .option('--clear', 'drop all keys of the bucket and keep its settings')
+    .option('--without-absent', 'delete or clear although members are unreachable, if every key has a quorum')
+    .option('-y, --yes', 'do not ask before deleting or clearing')
+    .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
+      const { preset, all = false } = flags
+      if (all && bucket !== undefined) throw new UsageError('--all lists buckets and takes no bucket name')
+      if (preset !== undefined && bucket === undefined)
+        throw new UsageError(`--preset needs a bucket, as in "quorate bucket pages --preset ${preset}"`)
+      const pairs = preset === undefined ? given : [`preset=${preset}`, ...given]
+      if (bucket !== undefined && VERBS.test(bucket) && pairs.some((pair) => !pair.includes('=')))
+        throw new UsageError(`"quorate bucket" has no command ${quote(bucket)}: ${USAGE}`)
+      if (flags.delete && flags.clear)
+        throw new UsageError('--clear keeps the settings and --delete drops them; give only one of the two')
+      if (flags.delete || flags.clear) {
+        const kind = flags.clear ? 'clear' : 'delete'
+        if (!bucket || pairs.length > 0)
+          throw new UsageError(`--${kind} takes one bucket and no properties: "quorate bucket <bucket> --${kind}"`)
+        return withNode(nodeFlags(command), io, (node) => dropKeys(node, io, bucket, kind, flags))
+      }
+      if (flags.withoutAbsent) throw new UsageError('--without-absent goes only with --delete or --clear')
+      const changes = parseChanges(pairs, io)
+      await withNode(nodeFlags(command), io, async (node) => {
+        if (bucket === undefined) return listBuckets(node, io, all)
+        if (pairs.length === 0) await showBucket(node, io, bucket)
+        else await configureBucket(node, io, bucket, changes)
+        if ((pairs.length === 0 && VERBS.test(bucket)) || PROPERTIES.some((name) => bucket.startsWith(`${name}=`)))
+          printStatus(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
+      })
+    })
+}
+
+async function showBucket(node: NodeClient, io: CommandIo, bucket: string): Promise<void> {
+  const answer = await node.ask('GET', bucketPath(bucket))
+  await present(node, io, expectJson(answer, 'n', node.isJson), showSettings)
+  // A node answers with the defaults for any name, also a mistyped one. Only its listing tells the two apart.
+  const listing = await node.lookUp('/v1/buckets', 'buckets')
+  if (listing === null || objectsAt(listing, 'buckets').some((one) => nameOf(one) === bucket)) return
+  const defaults = `the bucket ${quote(bucket)} has no settings of its own, so these are the defaults`
+  printStatus(io, `${defaults}; ${aboutFirstWrite(answer.headers.get('quorate-new-buckets'))}`)
+}
+
+/** `policy` is the node's `--new-buckets`, which it leaves out if that is `siblings`. */
+function aboutFirstWrite(policy: string | undefined): string {
+  if (policy === undefined) return '"quorate bucket --all" lists it if it holds keys'
+  if (policy === 'refuse') return 'if it holds no keys, writes are refused until it is configured'
+  return `if it holds no keys, its first write sets conflict=${policy}`
+}
+
+async function configureBucket(node: NodeClient, io: CommandIo, bucket: string, changes: object): Promise<void> {
+  const settings = await node.askJson('PUT', bucketPath(bucket), 'n', { json: changes })
+  await present(node, io, settings, showSettings)
+  await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
+}
+
+async function dropKeys(
+  node: NodeClient,
+  io: CommandIo,
+  bucket: string,
+  kind: 'delete' | 'clear',
+  { yes, withoutAbsent }: BucketFlags,
+): Promise<void> {
+  const path = bucketPath(bucket)
+  const [what, done] =
+    kind === 'delete'
+      ? [`the bucket ${quote(bucket)} and all its keys`, 'deleted']
+      : [`all keys of the bucket ${quote(bucket)}`, 'cleared']
+  const question = `Delete ${what}? This cannot be undone.`
+  if (!yes && isInteractive(io) && !(await confirm(io, question)))
+    throw new CommandError(`the bucket ${quote(bucket)} was not ${done}`)
+  const query = withoutAbsent ? '?withoutAbsent=true' : ''
+  const answer = await (kind === 'delete'
+    ? node.ask('DELETE', path + query)
+    : node.ask('POST', `${path}/clear${query}`))
+  if (answer.status !== 204) throw failure(answer, node.isJson)
+  if (node.isJson) await printJson(io, { bucket, [done]: true })
+  else printStatus(io, `${done} the bucket ${quote(bucket)}`)
+}
+
+async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promise<void> {
+  const body = await node.askJson('GET', all ? '/v1/buckets?all=true' : '/v1/buckets', 'buckets')
+  if (node.isJson) return printJson(io, Object.fromEntries(body))
+  const buckets = objectsAt(body, 'buckets')
+  const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
+  const inUse = LISTED_IN_USE.filter((name) => buckets.some((one) => settingsOf(one).has(name)))
+  const listed = [...LISTED, ...(hasEviction ? ['eviction', 'maxBytes'] : []), ...inUse]
+  const rows = buckets.map((one) => {
+    const settings = withValues(settingsOf(one))
+    return [nameOf(one), ...listed.map((name) => cell(settings.get(name)))]
+  })
+  await printTable(io, ['bucket', ...listed], rows)
+  if (body.get('more') === true) warn(io, 'there are more unconfigured buckets than a node lists')
+  if (!all) {
+    const shown = rows.length === 0 ? 'no bucket is configured' : 'only configured buckets are listed'
+    printStatus(io, `${shown}; --all adds those that a first write made, which use the default settings`)
+  } else if (rows.length === 0) printStatus(io, 'no bucket is configured or holds keys')
+}
+
+function nameOf(bucket: JsonObject): string | null {
+  return textAt(bucket, 'name') ?? textAt(bucket, 'bucket')
+}
+
+function showSettings(io: CommandIo, settings: JsonObject): Promise<void> {
+  const facts = [...withValues(settings)].map(([name, value]) => [name, cell(value)] as const)
+  return printFacts(io, facts)
+}
+
+/** Adds `values` where it is `auto`. A node omits it then, and also if the values cannot move to disk. */
+function withValues(settings: JsonObject): JsonObject {
+  const all: BucketSettings = { ...DEFAULT_BUCKET, ...Object.fromEntries(settings) }
+  return placeOfValues(all) === 'auto' ? new Map([...settings, ['values', 'auto']]) : settings
+}
+
+function cell(value: unknown): Cell {
+  if (value === null || value === undefined) return null
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
+    ? value
+    : JSON.stringify(value)
+}
+
+function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, unknown> {
+  const changes: Record<string, unknown> = {}
+  for (const pair of pairs) {
+    const [, given = '', text = ''] = /^([^=]*)=(.*)$/s.exec(pair) ?? []
+    const plain = given.toLowerCase().replaceAll(/[-_ ]/g, '')
+    const name = plain === 'ttl' ? 'ttlSeconds' : PROPERTIES.find((known) => known.toLowerCase() === plain)
+    if (name === undefined) {
+      const problem = given === '' ? `${quote(pair)} is not property=value` : `there is no property ${quote(given)}`
+      throw new UsageError(`${problem}; the properties are ${PROPERTIES.join(', ')}`)
+    }
+    if (name in changes) warn(io, `${name} is given more than once; only the last value is used`)
+    changes[name] = parseProperty(name, unquote(text).toLowerCase())
+  }
+  return changes
+}
+
+/** Converts known spellings. Other text is passed on for the node to validate. */
+function parseProperty(name: string, text: string): unknown {
+  if (name === 'sloppy' || name === 'eviction' || name === 'ordered') return parseBoolean(text) ?? text
+  if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
+  const isNone = text === 'none' || text === 'null'
+  if (name === 'maxBytes') {
+    const bytes = parseSize(text)
+    if (isNone || bytes !== null) return bytes
+    throw new UsageError(`maxBytes must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
+  }
+  if (!name.endsWith('Seconds') && !name.endsWith('Ms')) return text
+  if (isNone) return name === 'ttlSeconds' ? null : 0
+  const ms = parseDuration(text)
+  if (ms !== null) return name.endsWith('Ms') ? ms : ms / 1000
+  throw new UsageError(`${name} must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
+}

@@ -1,0 +1,351 @@
+// `quorate cluster`: shows the members as one node sees them, and plans or makes membership changes.
+
+import type { Command } from 'commander'
+import { CommandError, NoAnswerError, UsageError } from '../../command/exit-status.ts'
+import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
+import { counted, escapeText, quote } from '../../command/text.ts'
+import { unquote } from '../../../support/config/units.ts'
+import type { Goal } from '../change-goal.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { confirm, isInteractive } from '../confirm.ts'
+import { formatAge, printTable, type Cell } from '../display.ts'
+import { findMember, isReachable } from '../members.ts'
+import { askedIn, locateMembers, nameOf, readCluster, warnOfSiblings } from '../named-members.ts'
+import type { NodeClient } from '../node-client.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
+import { warnAfterChange } from '../replica-shortage.ts'
+
+export function register(command: Command, io: CommandIo): void {
+  const subcommand = (name: string, description: string): Command =>
+    addNodeFlags(command.command(name, { isDefault: name === 'status' }).description(description))
+  addNodeFlags(command)
+  subcommand('status', 'show the members')
+    .option('--wait', WAIT)
+    .action((_flags: unknown, status: Command) =>
+      withNode(nodeFlags(status), io, async (node) => {
+        const cluster = await readCluster(node)
+        await present(node, io, cluster, showMembers)
+        await awaitGoal({ command: status, node, io, cluster }, { type: 'rest' }, textsAt(cluster, 'warnings'))
+      }),
+    )
+  subcommand('plan', 'show what a membership change would move, without making it')
+    .option('--join <name...>', 'nodes that would join; write name=zone to give one a zone')
+    .option('--leave <name...>', 'members that would hand over their data and leave')
+    .option('--remove <name...>', 'dead members that would be removed')
+    .option('--replace <name=replacement...>', 'members that a new node would replace')
+    .option('--weigh <name=weight...>', 'members that would have another weight')
+    .option('--zone <name=zone...>', 'members that would be in another zone')
+    .action(async (given: Partial<Record<Planned, readonly string[]>>, plan: Command) => {
+      const { join = [], leave = [], remove = [], replace = [], weigh = [], zone = [] } = given
+      if ([join, leave, remove, replace, weigh, zone].every((names) => names.length === 0))
+        throw new UsageError('nothing to plan: give --join, --leave, --remove, --replace, --weigh or --zone')
+      const weights = new Map(weigh.map((pair) => splitPair('weigh', pair)))
+      const zones = new Map(zone.map((pair) => splitPair('zone', pair)))
+      const set = [...new Set([...weights.keys(), ...zones.keys()])].map((name) => ({
+        name,
+        ...(weights.has(name) && { weight: weightOf('weigh', weights.get(name) ?? '') }),
+        ...(zones.has(name) && { zone: zones.get(name) }),
+      }))
+      const body = {
+        join: join
+          .map((one) => (one.includes('=') ? splitPair('join', one) : [one, '']))
+          .map(([name, zone]) => ({ name, zone })),
+        leave,
+        remove,
+        replace: replace
+          .map((pair) => splitPair('replace', pair))
+          .map(([name, joiningNode]) => ({ name, with: joiningNode })),
+        set,
+      }
+      const planned = await withNode(nodeFlags(plan), io, (node) =>
+        change({ command: plan, node, io }, 'POST', '/v1/cluster/plan', body),
+      )
+      const members = objectsAt(planned, 'members')
+      for (const { name } of body.join) {
+        if (members.some((one) => textAt(one, 'name') === name && (numberAt(one, 'before') ?? 0) > 0))
+          warn(io, `--join ${name} has no effect: it is a member already`)
+      }
+    })
+  subcommand('leave', 'make members (default: all processes of the node at --url) hand over their data and exit')
+    .argument('[member...]')
+    .option('--wait', WAIT)
+    .action((named: readonly string[], _flags: unknown, leave: Command) =>
+      withMembers(leave, io, named, async (context) => {
+        await awaitGoal(context, { type: 'leave', members: await requestLeave(context, named) })
+      }),
+    )
+  subcommand('remove', 'drop dead members, without a handover')
+    .argument('<member...>')
+    .option('--force', 'proceed even if some partitions lose their quorum')
+    .option('--wait', WAIT)
+    .option('-y, --yes', 'do not ask before removing a member that is still reachable')
+    .action(
+      (named: readonly string[], { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
+        withMembers(remove, io, named, async (context) => {
+          for (const name of named) await confirmRemoval(context.cluster, io, name, yes)
+          // The change cannot finish while another dead member is still expected to take part.
+          for (const name of named) await change(context, 'POST', `${memberPath(name)}/remove`, { force })
+          await awaitGoal(context, { type: 'remove', members: named })
+        }),
+    )
+  subcommand('replace', 'let a new node take over the partitions of a member, dead or alive')
+    .argument('<member>')
+    .requiredOption('--with <name>', 'the new node; start it with --join, before or after this command')
+    .option('--force', 'proceed even if some partitions lose their quorum')
+    .option('--wait', WAIT)
+    .action((member: string, given: { with: string; force?: boolean }, replace: Command) =>
+      withMembers(replace, io, [member], async (context) => {
+        await change(context, 'POST', `${memberPath(member)}/replace`, {
+          with: given.with,
+          force: given.force ?? false,
+        })
+        await awaitGoal(context, { type: 'replace', member, replacement: given.with })
+      }),
+    )
+  subcommand('cancel', 'withdraw a replacement that has not begun to move data')
+    .argument('<member>', 'the member that was to be replaced')
+    .action((member: string, _flags: unknown, cancel: Command) =>
+      withNode(nodeFlags(cancel), io, async (node) => {
+        const plan = await node.askJson('DELETE', `${memberPath(member)}/replace`, 'members')
+        if (node.isJson) await printJson(io, Object.fromEntries(plan))
+        printStatus(io, `the replacement of ${member} is cancelled, and it stays a member`)
+      }),
+    )
+  subcommand('set', 'change how much data a member holds, or its zone')
+    .argument('<member>')
+    .option('--weight <number>', "the member's relative share of the data: twice the weight, twice the data")
+    .option('--zone <name>', 'its failure domain, such as a rack; "" for none')
+    .option('--wait', WAIT)
+    .action(async (member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
+      if (weight === undefined && zone === undefined) throw new UsageError('nothing to set: --weight or --zone')
+      const body = { weight: weight === undefined ? weight : weightOf('weight', weight), zone }
+      await withMembers(set, io, [member], async (context) => {
+        await change(context, 'PATCH', memberPath(member), body)
+        await awaitGoal(context, { type: 'set', member, ...body })
+      })
+    })
+}
+
+type Planned = 'join' | 'leave' | 'remove' | 'replace' | 'weigh' | 'zone'
+
+function splitPair(flag: string, pair: string): readonly [string, string] {
+  const [name = '', value = '', more] = pair.split('=')
+  if (name === '' || value === '' || more !== undefined)
+    throw new UsageError(`--${flag} takes name=value (got ${quote(pair)})`)
+  return [name, value]
+}
+
+/** The node checks the range. */
+function weightOf(flag: string, text: string): number {
+  const weight = Number(unquote(text) || Number.NaN)
+  if (Number.isFinite(weight)) return weight
+  throw new UsageError(`--${flag}: a weight is a number such as 2 or 0.5 (got ${quote(text)})`)
+}
+
+/** Removal skips the handover, so a member that still runs should leave instead. Throws if the user declines. */
+async function confirmRemoval(cluster: JsonObject, io: CommandIo, name: string, yes: boolean): Promise<void> {
+  const member = findMember(cluster, name)
+  if (member === undefined || !isReachable(member)) return
+  warn(
+    io,
+    `${name} is reachable, and "remove" drops its replicas without a handover; "quorate cluster leave ${name}" hands them over first`,
+  )
+  if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
+  throw new CommandError(`${escapeText(name)} was not removed`)
+}
+
+async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
+  const hosts = Map.groupBy(objectsAt(cluster, 'members'), (member) => textAt(member, 'host') ?? textAt(member, 'name'))
+  const members = [...hosts.values()].flat()
+  const showsHosts = hosts.size < members.length
+  const showsLinks = members.some((member) => member.get('linkEncrypted') === true)
+  const rows = members.map((member) => [
+    ...(showsHosts ? [textAt(member, 'host')] : []),
+    textAt(member, 'name'),
+    statusOf(member),
+    textAt(member, 'clientUrl')?.startsWith('https:') ? textAt(member, 'clientUrl') : textAt(member, 'clientAddress'),
+    textAt(member, 'peerAddress'),
+    textAt(member, 'zone'),
+    numberAt(member, 'weight'),
+    numberAt(member, 'ownedPartitions'),
+    textAt(member, 'status') === 'self' ? 'now' : formatAge(numberAt(member, 'lastHeartbeatMs')),
+    textAt(member, 'storage')?.slice(0, 8) ?? null,
+    textAt(member, 'version'),
+    ...(showsLinks ? [linkOf(member)] : []),
+  ])
+  await printTable(io, [...(showsHosts ? ['host'] : []), ...HEAD, ...(showsLinks ? ['link'] : [])], rows)
+  const id = textAt(cluster, 'id') ?? '?'
+  printStatus(
+    io,
+    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${counted(numberAt(cluster, 'partitions') ?? 0, 'partition')}`,
+  )
+  for (const warning of textsAt(cluster, 'warnings')) warn(io, warning)
+  for (const removal of objectsAt(cluster, 'removals')) printStatus(io, removalInWords(removal))
+  const pending = cluster.get('change')
+  if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
+  for (const replacement of objectsAt(cluster, 'replacements')) printStatus(io, replacementInWords(replacement))
+}
+
+function replacementInWords(replacement: JsonObject): string {
+  const member = textAt(replacement, 'member')
+  return `${member} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join, or withdraw the request with "quorate cluster cancel ${member}"`
+}
+
+function removalInWords(removal: JsonObject): string {
+  const [host, obstacle] = [textAt(removal, 'host'), textAt(removal, 'obstacle')]
+  if (obstacle !== null) return `${host} cannot be removed automatically. ${obstacle}`
+  return textAt(removal, 'state') === 'removing'
+    ? `${host} is being removed automatically`
+    : `${host} will be removed automatically in ${formatAge(numberAt(removal, 'remainingMs'))}, unless it returns`
+}
+
+function linkOf(member: JsonObject): Cell {
+  const isEncrypted = member.get('linkEncrypted')
+  return typeof isEncrypted === 'boolean' ? (isEncrypted ? 'encrypted' : 'plain') : null
+}
+
+function changing(change: JsonObject): string {
+  const clause = (name: string, verb: string): string[] => {
+    const names = textsAt(change, name)
+    return names.length > 0 ? [`${names.join(', ')} ${names.length > 1 ? verb : `${verb}s`}`] : []
+  }
+  const what = [...clause('joining', 'join'), ...clause('leaving', 'leave')].join('; ') || 'data is moving'
+  return `${what}; waiting for ${textsAt(change, 'waitingFor').join(', ') || 'no member'}`
+}
+
+function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {
+  const name = escapeText(member)
+  const advice = isDown
+    ? `the cluster cannot reach it either; start it again, or use "quorate cluster remove ${name}" if it is gone for good`
+    : 'run "quorate cluster leave" with a --url that reaches it from here'
+  return new CommandError(`${name} must hand over its data itself, but does not answer at ${cause.origin}: ${advice}`)
+}
+
+interface Context {
+  readonly command: Command
+  readonly node: NodeClient
+  readonly io: CommandIo
+  /** The node's answer to `GET /v1/cluster` before the change. */
+  readonly cluster: JsonObject
+}
+
+function withMembers(
+  command: Command,
+  io: CommandIo,
+  named: readonly string[],
+  use: (context: Context) => Promise<void>,
+): Promise<void> {
+  return withNode(nodeFlags(command), io, async (node) => {
+    const cluster = await readCluster(node)
+    warnOfSiblings(io, cluster, named)
+    await use({ command, node, io, cluster })
+  })
+}
+
+/** Returns the names of the members that leave. */
+async function requestLeave(context: Context, named: readonly string[]): Promise<string[]> {
+  const { command, node, io, cluster } = context
+  const flags = nodeFlags(command)
+  const members = locateMembers(cluster, flags, node.origin, named)
+  if (members.length === 0) return leavingIn(await change(context, 'POST', LEAVE, undefined), cluster)
+  // The leave request must go to the leaving member itself. All are sent before the wait, so that they form one change.
+  for (const { name, url, tlsName, isDown } of members) {
+    await withNode({ ...flags, url, tlsName }, io, (member) =>
+      change({ ...context, node: member }, 'POST', LEAVE, { name }),
+    ).catch((error: unknown) => {
+      throw error instanceof NoAnswerError ? cannotLeave(name, isDown, error) : error
+    })
+  }
+  return members.map(({ name }) => name)
+}
+
+/** Behind a load balancer, a request without a name may have reached another member than the one that was asked first. */
+function leavingIn(plan: JsonObject, cluster: JsonObject): string[] {
+  const asked = askedIn(cluster)
+  const setOff = objectsAt(plan, 'setsOff').map((pending) => textAt(pending, 'member'))
+  const rows = objectsAt(plan, 'members').filter((row) => !setOff.includes(nameOf(row)))
+  const emptied = rows.filter((row) => numberAt(row, 'after') === 0).map(nameOf)
+  if (asked === undefined) return emptied
+  const stays = rows.some((row) => nameOf(row) === nameOf(asked)) && !emptied.includes(nameOf(asked))
+  return stays ? emptied : [nameOf(asked)]
+}
+
+/** Makes or plans a change, prints what it moves, and returns that plan. */
+async function change(
+  { command, node, io }: Omit<Context, 'cluster'>,
+  method: 'POST' | 'PATCH',
+  path: string,
+  body: unknown,
+): Promise<JsonObject> {
+  const plan = await node.askJson(method, path, 'members', { json: body })
+  await present(node, io, plan, showPlan)
+  await warnAfterChange(node, io, plan)
+  // The wait prints the warnings that still apply.
+  if (!isAwaited(command)) for (const warning of textsAt(plan, 'warnings')) warn(io, warning)
+  return plan
+}
+
+/** Does nothing without `--wait`. */
+async function awaitGoal({ command, ...rest }: Context, goal: Goal, shownWarnings?: readonly string[]): Promise<void> {
+  if (!isAwaited(command)) return
+  // It loads the HTTP client, which `--help` does not need.
+  const { followChange } = await import('../follow-change.ts')
+  await followChange({ ...rest, flags: nodeFlags(command) }, goal, shownWarnings)
+}
+
+async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
+  const rows = objectsAt(plan, 'members').map((member) => [
+    textAt(member, 'name'),
+    numberAt(member, 'before'),
+    numberAt(member, 'after'),
+  ])
+  await printTable(io, ['name', 'partitions now', 'after'], rows)
+  const [moved = 0, primaries = 0, risk = 0] = ['homesMoved', 'homes', 'quorumsAtRisk'].map(
+    (name) => numberAt(plan, name) ?? 0,
+  )
+  const lost = risk
+    ? `; ${counted(risk, 'partition')} would lose ${risk === 1 ? 'its' : 'their'} quorum without ${textsAt(plan, 'away').join(', ')}`
+    : ''
+  printStatus(
+    io,
+    `${moved} of ${counted(primaries, 'partition replica')} ${moved === 1 ? 'moves' : 'move'}${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
+  )
+  for (const pending of objectsAt(plan, 'setsOff')) printStatus(io, setOffInWords(pending))
+  const unsynced = textsAt(plan, 'unsynced').join(', ')
+  if (unsynced !== '')
+    printStatus(io, `not yet synced: ${unsynced}; until then, the latest writes may be left with only one copy`)
+}
+
+function setOffInWords(pending: JsonObject): string {
+  const [member, replacement] = [textAt(pending, 'member'), textAt(pending, 'with')]
+  const effect =
+    textAt(pending, 'change') === 'remove' ? 'is removed without a handover' : 'hands over its data and leaves'
+  return `this also sets off the pending replacement of ${member} by ${replacement}: ${member} ${effect}`
+}
+
+function memberPath(member: string): string {
+  return `/v1/cluster/members/${encodeURIComponent(member)}`
+}
+
+function isAwaited(command: Command): boolean {
+  return command.opts<{ wait?: boolean }>().wait === true
+}
+
+const LEAVE = '/v1/cluster/leave'
+const WAIT = 'wait until all data has moved, and show progress'
+
+const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
+
+const COLOURS: Readonly<Record<string, 'red' | 'yellow'>> = {
+  unreachable: 'red',
+  filling: 'yellow',
+  joining: 'yellow',
+  leaving: 'yellow',
+}
+
+function statusOf(member: JsonObject): Cell {
+  const status = textAt(member, 'status') ?? '?'
+  if (member.get('slow') === true) return { text: `${status} (slow)`, style: 'yellow' }
+  const isElsewhere = textAt(member, 'reachableFrom') === 'others'
+  return { text: isElsewhere ? `${status} (others reach it)` : status, style: COLOURS[status] ?? 'green' }
+}

@@ -1,0 +1,24 @@
+// `quorate config`: prints the settings that `quorate start` would use here and their sources, with secrets masked.
+
+import type { Command } from 'commander'
+import { describeConfig } from '../../../support/config/describe.ts'
+import { printJson, type CommandIo } from '../command-io.ts'
+import { printTable } from '../display.ts'
+import { nodeFlags } from '../node-command.ts'
+import { addSettingFlags, configurationOf } from '../setting-flags.ts'
+
+export function register(command: Command, io: CommandIo): void {
+  addSettingFlags(command)
+    .option('--json', 'print JSON')
+    .action(async () => {
+      const described = describeConfig(configurationOf(command, io))
+      const entries = described.map(({ name, value, source, from }) => [name, { value, source, from }] as const)
+      if (nodeFlags(command).json) return printJson(io, Object.fromEntries(entries))
+      const rows = described.map(({ name, value, from }) => [
+        name,
+        Array.isArray(value) ? value.join(', ') : String(value),
+        from,
+      ])
+      await printTable(io, ['setting', 'value', 'from'], rows)
+    })
+}

@@ -1,0 +1,91 @@
+// `quorate keys`: prints the keys of a bucket, one per line. Only one page is in memory at a time.
+
+import type { Command } from 'commander'
+import { expectJson } from '../../command/answers.ts'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { flagAt, textAt, textsAt } from '../../command/json-object.ts'
+import { counted, quote, quoteIfNeeded } from '../../command/text.ts'
+import { printIfRead, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { integer, oneOf } from '../flag-values.ts'
+import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+
+interface KeysFlags {
+  readonly prefix?: string
+  readonly order?: string
+  readonly start?: string
+  readonly end?: string
+  readonly limit?: number
+  readonly cursor?: string
+  readonly null?: boolean
+  readonly quiet?: boolean
+}
+
+const PAGE_KEYS_MAX = 1000
+
+export function register(command: Command, io: CommandIo): void {
+  addNodeFlags(command)
+    .argument('<bucket>')
+    .option('--prefix <text>', 'only keys that begin with this')
+    .option('--order <direction>', 'asc or desc, in byte order; the bucket must be ordered', oneOf(['asc', 'desc']))
+    .option('--start <key>', 'only this key and higher ones; makes asc the default order')
+    .option('--end <key>', 'only keys below this one; makes asc the default order')
+    .option('--limit <count>', 'stop after this many keys', integer(1, Number.MAX_SAFE_INTEGER))
+    .option('--cursor <cursor>', 'resume an earlier listing')
+    .option('--null', 'end each key with a NUL byte instead of a line end, for xargs -0')
+    .option('-q, --quiet', 'do not print the count and cursor to stderr')
+    .action(async (bucket: string, flags: KeysFlags) => {
+      const { json = false } = nodeFlags(command)
+      if (json && flags.null) throw new UsageError('give --json or --null, not both')
+      const terminator = json || io.stdout.isTTY ? null : flags.null ? '\0' : '\n'
+      const { prefix, start, end, order = (start ?? end) === undefined ? undefined : 'asc' } = flags
+      const path = `/v1/kv/${encodeURIComponent(bucket)}`
+      await withNode(nodeFlags(command), io, async (node) => {
+        let cursor = flags.cursor
+        let left = flags.limit ?? Number.POSITIVE_INFINITY
+        let count = 0
+        let hasWarned = false
+        const { ORDER_IGNORED, orderCheck } = await import('../../../clients/client/listing.ts')
+        const isInOrder = orderCheck({ order, start, end })
+        for (;;) {
+          const query = { prefix, order, start, end, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
+          const answer = await node.ask('GET', path, { query })
+          if (answer.status !== 200 && count > 0 && !flags.quiet)
+            printStatus(io, `${counted(count, 'key')} so far; resume with --cursor ${cursor ?? ''}`)
+          const page = expectJson(answer, 'keys', json)
+          const keys = textsAt(page, 'keys')
+          if (!isInOrder(keys)) throw new CommandError(ORDER_IGNORED)
+          const more = flagAt(page, 'more')
+          cursor = textAt(page, 'cursor') ?? undefined
+          if (!hasWarned && terminator !== null && keys.some((key) => key.includes(terminator))) {
+            warn(
+              io,
+              `keys that contain ${quote(terminator)} are printed as JSON strings; --json prints every key exactly`,
+            )
+            hasWarned = true
+          }
+          const lines = keys.map((key) => formatKey(key, json, terminator)).join('')
+          if (lines !== '' && !(await printIfRead(io, lines))) return
+          count += keys.length
+          left -= keys.length
+          if (!more || left <= 0) {
+            if (!flags.quiet)
+              printStatus(
+                io,
+                more ? `${counted(count, 'key')}; there are more: --cursor ${cursor ?? ''}` : counted(count, 'key'),
+              )
+            return
+          }
+        }
+      })
+    })
+}
+
+/**
+ * `terminator` ends each key for a program that reads a pipe; it is null for a terminal and for JSON. A key that
+ * contains the terminator is quoted, because the program would otherwise read it as two other keys. JSON is one line
+ * per key, so a listing can have any length.
+ */
+function formatKey(key: string, json: boolean, terminator: string | null): string {
+  if (terminator !== null) return (key.includes(terminator) ? quote(key) : key) + terminator
+  return `${json ? JSON.stringify({ key }) : quoteIfNeeded(key)}\n`
+}

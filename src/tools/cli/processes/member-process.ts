@@ -1,0 +1,80 @@
+// One run of a supervised member, and what it and the supervisor tell each other over their IPC channel. The settings
+// travel there too, so that no secret shows in the list of processes. The member exits when the channel closes.
+
+import { spawn } from 'node:child_process'
+import { extname } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { escapeText } from '../../command/text.ts'
+import type { Settings } from '../../../support/config/settings.ts'
+import type { CommandIo } from '../command-io.ts'
+import { onLines } from '../log-lines.ts'
+import { serverEnvironment, serverFlags } from '../runtime.ts'
+
+export interface SharedPorts {
+  readonly httpPort: number
+  /**
+   * Whether to listen before the member serves, for liveness probes. Otherwise it leaves the clients to the other
+   * members until then.
+   */
+  readonly listensAtOnce: boolean
+}
+
+export interface MemberOrders {
+  readonly settings: Settings
+  readonly shared: SharedPorts
+}
+
+/** `loaded` asks for the orders. `left` means that the member has left the cluster and must not be restarted. */
+export type MemberReport = 'loaded' | 'ready' | 'left'
+
+export interface MemberExit {
+  readonly code: number | null
+  /** For the log, such as `SIGKILL` or `exit status 1`. */
+  readonly how: string
+}
+
+export interface MemberProcess {
+  readonly pid: number | undefined
+  /** Resolves once the process has ended and its whole log has been read. */
+  readonly exited: Promise<MemberExit>
+  kill(signal: NodeJS.Signals): void
+}
+
+export function spawnMember(
+  orders: MemberOrders,
+  env: CommandIo['env'],
+  on: { readonly report: (report: MemberReport) => void; readonly line: (line: string) => void },
+): MemberProcess {
+  const main = fileURLToPath(new URL(`../../../main${extname(import.meta.filename)}`, import.meta.url))
+  // The supervisor's own flags may repeat the server flags. Two processes cannot share a debugging port.
+  const flags = [...serverFlags(env), ...process.execArgv.filter((flag) => !flag.startsWith('--inspect'))]
+  const child = spawn(process.execPath, [...flags, main, 'start', '--member', orders.settings.name], {
+    env: serverEnvironment(env),
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  })
+  const exited = new Promise<MemberExit>((resolve) => {
+    child.once('close', (code, signal) => resolve({ code, how: signal ?? `exit status ${code}` }))
+    child.on('error', ({ message }) => child.pid === undefined && resolve({ code: 1, how: message }))
+  })
+  // There is no pipe if the process could not be spawned for lack of descriptors.
+  if (child.stderr) onLines(child.stderr, (line) => on.line(escapeText(line)))
+  child.on('message', (report: MemberReport) => {
+    if (report === 'loaded') child.send(orders, () => {})
+    else on.report(report)
+  })
+  return { pid: child.pid, exited, kill: (signal) => void child.kill(signal) }
+}
+
+/** Called in the member. Resolves with null if there is no supervisor, or it has gone. */
+export function receiveOrders(): Promise<MemberOrders | null> {
+  return new Promise((resolve) => {
+    if (!process.connected) return resolve(null)
+    process.once('message', resolve).once('disconnect', () => resolve(null))
+    report('loaded')
+  })
+}
+
+/** Called in the member. A closed channel is no error here, since the member then stops anyway. */
+export function report(what: MemberReport): void {
+  process.send?.(what, () => {})
+}

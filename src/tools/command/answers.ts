@@ -1,0 +1,145 @@
+// Parses a node's responses (JSON bodies, RFC 9457 problem details, RFC 9651 receipts) and maps failures to exit
+// statuses.
+
+import { GATEWAY_STATUSES, headerOf, type HttpResponse, PROBLEM_TYPE_PREFIX } from '../../clients/client/http.ts'
+import type { NodeResponse } from '../../clients/client/types.ts'
+import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/wrong-port.ts'
+import { CommandError, EXIT } from './exit-status.ts'
+import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
+import { escapeText, quote } from './text.ts'
+import { CHECK_URL } from './wrong-endpoint.ts'
+
+const EXCERPT_LENGTH_MAX = 100
+/** The start of a foreign response that is searched for an excerpt. */
+const PAGE_HEAD_BYTES_MAX = 2048
+
+/** A buffered HTTP response. */
+export interface Answer {
+  readonly origin: string
+  /** The origin of `--proxy`, which may have made up the response. */
+  readonly proxy: string | null
+  readonly status: number
+  /** Keyed by lower-case name. Repeated headers are joined (RFC 9110, section 5.3). */
+  readonly headers: ReadonlyMap<string, string>
+  readonly body: Buffer
+}
+
+export function answerOf(origin: string, response: NodeResponse | HttpResponse, proxy: string | null): Answer {
+  const { status, headers, body } = response
+  return {
+    origin,
+    proxy,
+    status,
+    headers: new Map(Object.keys(headers).map((name) => [name, headerOf(response, name) ?? ''])),
+    body: Buffer.from(body.buffer, body.byteOffset, body.byteLength),
+  }
+}
+
+export function jsonBody(answer: Answer): unknown {
+  return parseJson(answer.body.toString()) ?? null
+}
+
+/**
+ * Returns the JSON object of a successful response. `field` is a property that a node always sends, to detect other
+ * servers.
+ */
+export function expectJson(answer: Answer, field: string, json = false): JsonObject {
+  const body = jsonObject(jsonBody(answer))
+  if (answer.status !== 200 || !body.has(field)) throw failure(answer, json)
+  return body
+}
+
+/** Throws unless a node carried out the request on a key. */
+export function expectSuccess(answer: Answer, json = false): void {
+  if (answer.status >= 400 || !isFromNode(answer)) throw failure(answer, json)
+}
+
+/** Builds the error that ends a command after an unsuccessful or unrecognized response. */
+export function failure(answer: Answer, json = false): CommandError {
+  const body = jsonBody(answer)
+  const problem = jsonObject(body)
+  const code = textAt(problem, 'code')
+  if (code === null || !isFromNode(answer)) return new CommandError(foreignAnswer(answer))
+  return new CommandError(describe(answer, problem, code), exitStatus(answer.status, code), json ? body : undefined)
+}
+
+function exitStatus(status: number, code: string): number {
+  if (code === 'not-found' || code === 'unknown-member' || code === 'no-replacement') return EXIT.notFound
+  if (code === 'quorum-not-met' || code === 'context-not-reached') return EXIT.quorumNotMet
+  // Exit with `usage` for the errors that a node returns only for invalid user input.
+  return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed
+}
+
+function describe(answer: Answer, problem: JsonObject, code: string): string {
+  const title = textAt(problem, 'title') ?? code
+  const lines = [`${title} (${answer.status} ${code})`]
+  const detail = textAt(problem, 'detail')
+  if (detail !== null && detail !== title) lines.push(`  ${detail}`)
+  for (const replica of objectsAt(problem, 'replicas')) {
+    lines.push(`  ${textAt(replica, 'node') ?? '?'}: ${textAt(replica, 'answer') ?? '?'}`)
+  }
+  if (code === 'unauthenticated') lines.push('  the command line takes the token from --token or QUORATE_TOKEN')
+  if (code === 'tls-required') lines.push(`  use --url ${answer.origin.replace('http:', 'https:')}`)
+  const outcome = textAt(problem, 'outcome')
+  if (outcome === 'unknown' && code !== 'members-unreachable')
+    lines.push('  the write may or may not appear later; retry it with the same --idempotency-key')
+  return lines.map(escapeText).join('\n')
+}
+
+/** Parses the Quorate-Receipt header, skipping anything malformed. Returns null if the header is absent. */
+export function receiptOf(answer: Answer): Record<string, string | number | boolean> | null {
+  const text = answer.headers.get('quorate-receipt')
+  if (text === undefined) return null
+  const receipt: Record<string, string | number | boolean> = {}
+  for (const [, key, value] of text.matchAll(/([a-z*][a-z0-9_.*-]*)(?:=("(?:[^"\\]|\\.)*"|[^,;\s]+))?/g)) {
+    if (key !== undefined) receipt[key] = bareItem(value)
+  }
+  return receipt
+}
+
+function bareItem(text: string | undefined): string | number | boolean {
+  if (text === undefined) return true
+  if (text.startsWith('"')) return text.slice(1, -1).replace(/\\(.)/g, '$1')
+  if (text === '?1' || text === '?0') return text === '?1'
+  return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+}
+
+/** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
+export function isFromNode(answer: Answer): boolean {
+  if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
+  return textAt(jsonObject(parseJson(answer.body.toString())), 'type')?.startsWith(PROBLEM_TYPE_PREFIX) === true
+}
+
+/** Whether the status is one by which a gateway reports that a node is down. Some forward proxies use 500 for that. */
+export function hasOutageStatus({ status, proxy }: Answer): boolean {
+  return proxy === null ? GATEWAY_STATUSES.includes(status) : status >= 500
+}
+
+/** Describes an HTTP response that did not come from a node's client port. */
+export function foreignAnswer({ origin, proxy, status, headers, body }: Answer): string {
+  const port = wrongPortOf(status, body, headers.get('upgrade'))
+  if (port !== null) {
+    const below = new URL(origin)
+    below.port = String(Number(below.port) - 1)
+    const hint = port === 'peer' ? `usually ${below.origin}` : CLIENT_PORT_HINTS[port]
+    return `${origin} is ${PORT_DESCRIPTIONS[port]}; give --url its client port (${hint})`
+  }
+  const location = headers.get('location')
+  const start = body.toString('utf8', 0, PAGE_HEAD_BYTES_MAX).trim()
+  // A forward proxy's error page opens with boilerplate, and has the reason in its title.
+  const title = proxy === null ? undefined : /<title>([^<]*)</i.exec(start)?.[1]
+  const text = location === undefined ? (title ?? start) : `Location: ${location}`
+  const excerpt = text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}…` : text
+  const answered = `answered ${status}${excerpt === '' ? '' : ` ${quote(excerpt)}`}`
+  if (proxy !== null) {
+    // Some proxies refuse a wrong password with 401 instead of 407.
+    const advice =
+      status === 401
+        ? 'check the user name and password in --proxy or QUORATE_PROXY'
+        : 'check that the proxy may reach this address, and that a node serves there'
+    return `the proxy ${proxy} ${answered} for ${origin}, which is not a Quorate node's answer; ${advice}`
+  }
+  return GATEWAY_STATUSES.includes(status)
+    ? `${origin} ${answered}, which is not a Quorate node's answer; if it is a proxy, check the nodes behind it`
+    : `${origin} is not a Quorate node: it ${answered}; ${CHECK_URL}`
+}

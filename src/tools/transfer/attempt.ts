@@ -1,0 +1,76 @@
+// The requests that one attempt of a transfer sends to the node that the client has chosen for it.
+
+import type { Endpoint } from '../../clients/client/endpoint.ts'
+import { failureOfResponse, type HttpRequest, type HttpResponse } from '../../clients/client/http.ts'
+import type { Failure } from '../../clients/client/operations.ts'
+import { type Answer, answerOf, foreignAnswer, hasOutageStatus, isFromNode } from '../command/answers.ts'
+import { CommandError } from '../command/exit-status.ts'
+import { isHeaderText } from '../command/header-text.ts'
+import { escapeText, quote } from '../command/text.ts'
+
+/** What all attempts of a connection share. */
+export interface Cluster {
+  readonly clusterId: string
+  /** The origin of `--proxy`. */
+  readonly proxy: string | null
+  readonly timeoutMs: number
+  readonly signal: AbortSignal
+  /** False once a node has turned out to lack `POST /v1/batch`. */
+  hasBatches: boolean
+  /** Aborts `signal`. */
+  noteReplaced(): void
+}
+
+export class Attempt {
+  readonly cluster: Cluster
+  readonly endpoint: Endpoint
+  /** The number of earlier attempts at the same work. */
+  readonly index: number
+  /** After one request without an answer, the others fail at once instead of each waiting for its timeout. */
+  #noAnswer: Failure | null = null
+
+  constructor(cluster: Cluster, endpoint: Endpoint, index: number) {
+    this.cluster = cluster
+    this.endpoint = endpoint
+    this.index = index
+  }
+
+  /** Throws if the connection was aborted or its cluster replaced. */
+  async send(request: HttpRequest): Promise<HttpResponse | Failure> {
+    const { clusterId, timeoutMs, signal } = this.cluster
+    signal.throwIfAborted()
+    if (this.#noAnswer !== null) return { ...this.#noAnswer, outcome: 'not-applied' }
+    const headers = { ...request.headers, 'expect-cluster': clusterId }
+    // Node refuses to send such a header, which would look like a failed connection and be retried.
+    const invalid = Object.values(headers).find((value) => !isHeaderText(value))
+    if (invalid !== undefined) throw new CommandError(`no HTTP header can carry ${quote(invalid)}`)
+    const response = await this.endpoint.send({ ...request, headers }, timeoutMs, signal)
+    if (response.ok && response.status === 409 && failureOfResponse(response).code === 'wrong-cluster')
+      this.cluster.noteReplaced()
+    signal.throwIfAborted()
+    if (response.ok) return response
+    const message = escapeText(`no answer from ${this.endpoint.url}: ${response.message}`)
+    this.#noAnswer = { ...response, code: 'unavailable', message }
+    return this.#noAnswer
+  }
+
+  answerOf(response: HttpResponse): Answer {
+    return answerOf(this.endpoint.url, response, this.cluster.proxy)
+  }
+}
+
+/** Words a failure for the user, given the answer that it came from. */
+export function explain(failure: Failure, answer: Answer | null): Failure {
+  if (answer === null) return failure
+  const { status } = answer
+  if (failure.code !== 'unexpected-response' && (status === 200 || isFromNode(answer)))
+    return { ...failure, message: `${failure.code}: ${failure.message}` }
+  // A proxy that refuses one key would otherwise hold up the rest of its batch for all of `--retry-for`.
+  const mayPass = status === 408 || status === 429 || hasOutageStatus(answer)
+  return {
+    ...failure,
+    code: 'unexpected-response',
+    message: foreignAnswer(answer),
+    fault: mayPass ? 'node' : 'request',
+  }
+}

@@ -1,0 +1,217 @@
+// The format of a backup (README.md): JSON Lines in a series of gzip members, so `zcat` shows it, and an
+// interrupted file can be continued after any member.
+//
+// Gzip's own checksums do not cover its headers, and cannot tell that whole members are missing. So the last member,
+// which is not compressed and has a fixed size, holds the SHA-256 of every byte before it.
+
+import { createHash } from 'node:crypto'
+import { type FileHandle, open } from 'node:fs/promises'
+import { promisify } from 'node:util'
+import { crc32, gzip } from 'node:zlib'
+import { flagAt, jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
+import { quote } from '../command/text.ts'
+import { type BucketEntry, entriesIn } from './buckets.ts'
+import { ByteWindow } from './input/byte-window.ts'
+import { gunzip } from './input/decoding.ts'
+import { BrokenInput, TOO_LARGE } from './input/item.ts'
+import { readJson } from './input/json-reader.ts'
+import { hasKey, ItemError, toRecord } from './input/to-record.ts'
+import type { KeyRecord } from '../../support/key-record.ts'
+
+const VERSION = 1
+
+export interface BackupHeader {
+  /** Every strict write that was acknowledged before this time is included. */
+  readonly startedAt: string
+  readonly clusterId: string
+  readonly buckets: readonly BucketEntry[]
+  /** No revision was higher at `startedAt`. Absent without atomic buckets, and if a node before 0.3.0 was asked. */
+  readonly revisionFloor?: number
+  /** The backup was read without a quorum, so `startedAt` promises nothing. */
+  readonly salvaged?: boolean
+}
+
+export const SALVAGED =
+  'may be stale: it was read with a low --r, so it can lack acknowledged writes and deletes, and hold writes that were never committed'
+
+/** What a backup's header cannot say, because it turned out only later. */
+export interface Caveats {
+  /** Some of the file was read without a quorum, possibly by a later run than the first. */
+  readonly salvaged: boolean
+  /** Some partitions had no complete replica within reach. */
+  readonly partial: boolean
+  /** The number of keys that were left out because they could not be read. */
+  readonly lost: number
+}
+
+export type BackupPart =
+  | { readonly type: 'header'; readonly header: BackupHeader }
+  /** The records up to the next such part belong to this bucket. */
+  | { readonly type: 'bucket'; readonly name: string }
+  | { readonly type: 'record'; readonly record: KeyRecord }
+  /** An intact record that no request can carry. */
+  | { readonly type: 'unusable'; readonly subject: string; readonly reason: string }
+
+export function compress(lines: string): Promise<Buffer> {
+  return promisify(gzip)(lines)
+}
+
+export function headerLine(header: BackupHeader): string {
+  return `${JSON.stringify({ quorateBackup: VERSION, ...header })}\n`
+}
+
+export function bucketLine(name: string): string {
+  return `${JSON.stringify({ bucket: name })}\n`
+}
+
+/** A gzip member with one stored block (RFC 1952, RFC 1951 section 3.2.4). Zlib's output could vary by version. */
+export function trailer(sha256: string): Buffer {
+  const line = Buffer.from(`{"sha256":"${sha256}"}\n`)
+  const head = Buffer.from('1f8b08000000000000ff0100000000', 'hex')
+  head.writeUInt16LE(line.length, 11)
+  head.writeUInt16LE(~line.length & 0xffff, 13)
+  const tail = Buffer.alloc(8)
+  tail.writeUInt32LE(crc32(line), 0)
+  tail.writeUInt32LE(line.length, 4)
+  return Buffer.concat([head, line, tail])
+}
+
+const CAVEATS_HEAD = Buffer.concat([Buffer.from('1f8b08100000000000ff', 'hex'), Buffer.from('quorate-caveats ')])
+const CAVEATS_JSON_BYTES = 128
+/** The end of the comment, an empty stored block, and its checksum and length. */
+const CAVEATS_TAIL = Buffer.from('00010000ffff0000000000000000', 'hex')
+const CAVEATS_BYTES = CAVEATS_HEAD.length + CAVEATS_JSON_BYTES + CAVEATS_TAIL.length
+
+/**
+ * An empty gzip member of a fixed size, with the caveats as its comment. It goes before the trailer. A line of JSON
+ * would make the releases up to 0.4.0 refuse the file, and they may be all there is when it is needed.
+ */
+export function caveatsMember(caveats: Caveats): Buffer {
+  return Buffer.concat([CAVEATS_HEAD, Buffer.from(JSON.stringify(caveats).padEnd(CAVEATS_JSON_BYTES)), CAVEATS_TAIL])
+}
+
+const TRAILER_BYTES = trailer('0'.repeat(64)).length
+const CHUNK_BYTES = 256 * 1024
+
+/** All methods throw BrokenInput. They report the fraction of the file that they have read. */
+export class BackupFile {
+  readonly #handle: FileHandle
+  readonly #size: number
+
+  constructor(handle: FileHandle, size: number) {
+    this.#handle = handle
+    this.#size = size
+  }
+
+  /** Returns the file's checksum if it is right. */
+  async checkDigest(onProgress: (fraction: number) => void): Promise<string> {
+    if (!(await this.#read(0, 2)).equals(Buffer.of(0x1f, 0x8b)))
+      throw new BrokenInput('it is not a backup, or its start is damaged; "quorate import" reads an export')
+    const found = await this.#read(Math.max(0, this.#size - TRAILER_BYTES), TRAILER_BYTES)
+    if (!found.includes('{"sha256":"'))
+      throw new BrokenInput('it does not end with a checksum, so it is truncated, altered or not a backup')
+    const hash = createHash('sha256')
+    for await (const chunk of this.#content(onProgress)) hash.update(chunk)
+    const digest = hash.digest('hex')
+    if (!found.equals(trailer(digest)))
+      throw new BrokenInput('its checksum does not match, so it is damaged or altered')
+    return digest
+  }
+
+  /** Null if the file records none. */
+  async caveats(): Promise<Caveats | null> {
+    const member = await this.#read(Math.max(0, this.#size - TRAILER_BYTES - CAVEATS_BYTES), CAVEATS_BYTES)
+    if (!member.subarray(0, CAVEATS_HEAD.length).equals(CAVEATS_HEAD)) return null
+    const fields = jsonObject(parseJson(member.subarray(CAVEATS_HEAD.length, -CAVEATS_TAIL.length).toString()))
+    return {
+      salvaged: flagAt(fields, 'salvaged'),
+      partial: flagAt(fields, 'partial'),
+      lost: numberAt(fields, 'lost') ?? 0,
+    }
+  }
+
+  /** The header comes first. */
+  async *parts(onProgress: (fraction: number) => void): AsyncGenerator<BackupPart, void> {
+    let names: Set<string> | null = null
+    let isInBucket = false
+    for await (const item of readJson(new ByteWindow(gunzip(this.#content(onProgress))), { isLines: true })) {
+      if (item.type === 'bad' && item.reason === TOO_LARGE && isInBucket) {
+        yield { type: 'unusable', subject: `line ${item.line}`, reason: item.reason }
+        continue
+      }
+      if (item.type === 'bad') throw new BrokenInput(`line ${item.line}: ${item.reason}`)
+      const fields = hasKey(item, null) ? null : jsonObject(item.value)
+      if (names === null) {
+        const header = headerIn(item.value)
+        names = new Set(header.buckets.map(({ name }) => name))
+        yield { type: 'header', header }
+      } else if (fields !== null || !isInBucket) {
+        const name = fields && textAt(fields, 'bucket')
+        if (name === null || !names.delete(name))
+          throw new BrokenInput(`line ${item.line} starts no bucket of the header`)
+        isInBucket = true
+        yield { type: 'bucket', name }
+      } else {
+        try {
+          yield { type: 'record', record: toRecord(item, 0, null) }
+        } catch (error) {
+          if (!(error instanceof ItemError)) throw error
+          yield {
+            type: 'unusable',
+            subject: `key ${quote(textAt(jsonObject(item.value), 'key') ?? '')}`,
+            reason: error.message,
+          }
+        }
+      }
+    }
+    if (names === null || names.size > 0) throw new BrokenInput('it ends before its last bucket')
+  }
+
+  async *#content(onProgress: (fraction: number) => void): AsyncGenerator<Buffer> {
+    const end = this.#size - TRAILER_BYTES
+    for (let at = 0; at < end;) {
+      const chunk = await this.#read(at, Math.min(CHUNK_BYTES, end - at))
+      if (chunk.length === 0) throw new BrokenInput('it was truncated while it was being read')
+      onProgress(at / end)
+      at += chunk.length
+      yield chunk
+    }
+  }
+
+  async #read(position: number, length: number): Promise<Buffer> {
+    const { buffer, bytesRead } = await this.#handle.read(Buffer.allocUnsafe(length), 0, length, position)
+    return buffer.subarray(0, bytesRead)
+  }
+}
+
+/** Null if the file cannot be read, or does not start like a backup. */
+export async function headerOfFile(path: string): Promise<BackupHeader | null> {
+  try {
+    await using handle = await open(path)
+    for await (const part of new BackupFile(handle, (await handle.stat()).size).parts(() => {}))
+      if (part.type === 'header') return part.header
+    return null
+  } catch {
+    return null
+  }
+}
+
+function headerIn(value: unknown): BackupHeader {
+  const fields = jsonObject(value)
+  const version = numberAt(fields, 'quorateBackup')
+  if (version === null) throw new BrokenInput('it does not start with the header of a backup')
+  if (version !== VERSION)
+    throw new BrokenInput(
+      `it has format ${version}, and this version of quorate reads format ${VERSION}; use a newer one`,
+    )
+  const [startedAt, clusterId] = [textAt(fields, 'startedAt') ?? '', textAt(fields, 'clusterId') ?? '']
+  const revisionFloor = numberAt(fields, 'revisionFloor')
+  const salvaged = flagAt(fields, 'salvaged')
+  return {
+    startedAt,
+    clusterId,
+    salvaged,
+    buckets: entriesIn(fields),
+    ...(revisionFloor !== null && { revisionFloor }),
+  }
+}

@@ -1,0 +1,353 @@
+// Writes records into one bucket, in concurrent batches, so that writing them again changes nothing.
+//
+// A record is first offered with `If-None-Match: *`, which costs one operation for a new key. If the key exists, it is
+// read and `write-plan.ts` decides. While most keys exist, the read comes first.
+//
+// A put with an unknown outcome is repeated after another read, and its condition keeps a late attempt from replacing a
+// newer value. But a read cannot find a write that a dying node left on one replica. Where that would add a sibling or count
+// twice, each put carries an idempotency key instead, which the cluster stores for a day. That key is random: one made from
+// the content would keep a deleted value from being imported again.
+//
+// Invariant: the records of one key are written in the order in which they were added, one at a time.
+
+import { randomBytes } from 'node:crypto'
+import type { Failure } from '../../clients/client/operations.ts'
+import { quote } from '../command/text.ts'
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import type { Bucket } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import { areEqual, changesOf, exportedTypeOf, plainValueOf, whyNotOfType } from './data-types.ts'
+import { concernsKey, type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
+import { type KeyRecord, mayNotFitHeaders, sizeOf, type Value } from '../../support/key-record.ts'
+import { planWrite, type Policy } from './write-plan.ts'
+
+export interface WriterOptions {
+  readonly policy: Policy
+  /** The number of records in flight. */
+  readonly concurrency: number
+  readonly w?: Level | undefined
+  /** The `Quorate-TTL` of values that have no expiry date. */
+  readonly ttl?: string | undefined
+  /** The levels at which stored values are read. Each is tried after the one before it has failed. */
+  readonly readLevels: readonly Level[]
+  /** The records are known to come from a bucket of plain values, so none is taken for a counter, set or map. */
+  readonly isPlain?: boolean
+  /** Called once for each way in which values are converted to the bucket's mode, and once if lost values are replaced. */
+  readonly onConversion: (notice: string) => void
+  /** Further headers of every request. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** Called for a put that has failed and may still take effect. The caller removes any sibling that this leaves. */
+  readonly onDoubt?: (key: string) => void
+  readonly onOutcome: (outcome: Outcome, key: string, label: string) => void
+}
+
+export type Outcome =
+  | { readonly type: 'written'; readonly created: boolean; readonly siblings: number }
+  | { readonly type: 'unchanged'; readonly siblings: number }
+  | { readonly type: 'kept' | 'expired' }
+  | { readonly type: 'failed'; readonly reason: string; readonly concernsKey?: boolean }
+
+interface Job {
+  readonly key: string
+  readonly label: string
+  readonly values: readonly Value[]
+  readonly bytes: number
+  /** The start of its puts' idempotency keys. */
+  readonly id: string
+  /** Whether the original may be beyond the limits of a write, for example after concurrent writes. */
+  readonly mayExceedLimits: boolean
+  /** What remains to be written, in order. Null if the key must be read first. */
+  puts: Put[] | null
+  hasRead: boolean
+  /** A put without an idempotency key may have reached too few replicas, so finding its value is not enough. */
+  isInDoubt: boolean
+  /** Another client has changed the key since a read, and may do so faster than this writer can follow. */
+  isContended: boolean
+  created: boolean
+  /** The number of values that the key had after the job's latest put; null before the first. */
+  siblings: number | null
+  /** Why the last attempt failed, if another one may succeed. */
+  failure: Failure | null
+  isDone: boolean
+}
+
+const BATCHES_IN_FLIGHT = 4
+/** `add` waits while the records that are queued or in flight have this size. */
+const HELD_BYTES_MAX = 32 * 1024 * 1024
+/** How far an expiry that was sent as a TTL may be from the wanted one, and a node's clock from this one. */
+const TTL_TOLERANCE_MS = 5_000
+
+export class BucketWriter {
+  readonly #connection: Connection
+  readonly #hasIdempotencyKeys: boolean
+  readonly #bucket: Bucket
+  readonly #options: WriterOptions
+  readonly #policy: Policy
+  readonly #id = randomBytes(12).toString('base64url')
+  readonly #keysInFlight = new Set<string>()
+  readonly #notices = new Set<string>()
+  #queue: Job[] = []
+  #ids = 0
+  #heldBytes = 0
+  #batches = 0
+  #readsFirst = false
+  #isStopped = false
+  #isScheduled = false
+  #changed = Promise.withResolvers<void>()
+  #error: Error | null = null
+
+  constructor(connection: Connection, bucket: Bucket, options: WriterOptions) {
+    this.#connection = connection
+    this.#hasIdempotencyKeys = bucket.dataType !== null || (bucket.hasSiblings && options.onDoubt === undefined)
+    this.#bucket = bucket
+    this.#options = options
+    this.#policy = options.policy === 'add' && !bucket.hasSiblings ? 'replace' : options.policy
+  }
+
+  /** Resolves when there is room for the next record. `label` comes back with the outcome. */
+  async add(record: KeyRecord, label: string): Promise<void> {
+    const { key } = record
+    const values = this.#wanted(record.values).map((value) => this.#converted(value))
+    if (values.length === 0) return this.#options.onOutcome({ type: 'expired' }, key, label)
+    const { dataType } = this.#bucket
+    const reason = dataType && values[0] && whyNotOfType(dataType, values[0])
+    if (reason) return this.#options.onOutcome({ type: 'failed', reason }, key, label)
+    if (dataType && values[0]?.meta.length) this.#notify('so the metadata of values is dropped')
+    const bytes = sizeOf(record)
+    const id = `${this.#id}-${this.#ids++}`
+    const mayExceedLimits = values.length > 1 || values.some(dataType === null ? mayNotFitHeaders : exportedTypeOf)
+    const state = { puts: null, hasRead: false, created: false, siblings: null, failure: null, isDone: false }
+    this.#queue.push({ key, label, values, bytes, id, mayExceedLimits, isInDoubt: false, isContended: false, ...state })
+    this.#heldBytes += bytes
+    // The records that are at hand now should go into one batch.
+    if (!this.#isScheduled) setImmediate(() => this.#dispatch())
+    this.#isScheduled = true
+    await this.#until(() => this.#queue.length < this.#options.concurrency && this.#heldBytes < HELD_BYTES_MAX)
+  }
+
+  /** Drops the queued records, and retries nothing more. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** Resolves when every record has its outcome, or was dropped by `stop`. */
+  finish(): Promise<void> {
+    return this.#until(() => this.#queue.length === 0 && this.#batches === 0)
+  }
+
+  async #until(holds: () => boolean): Promise<void> {
+    while (this.#error === null && !holds()) await this.#changed.promise
+    if (this.#error !== null) throw this.#error
+  }
+
+  /** Leaves out what has expired, and all but the newest sibling if the bucket keeps one value. */
+  #wanted(values: readonly Value[]): readonly Value[] {
+    const now = Date.now()
+    const live = values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) > now)
+    return this.#bucket.hasSiblings ? live : live.slice(-1)
+  }
+
+  #converted(value: Value): Value {
+    const { dataType, isAtomic } = this.#bucket
+    const plain = dataType || this.#options.isPlain ? value : plainValueOf(value, isAtomic)
+    if (plain !== value) this.#notify('so counters, sets and maps are stored as plain numbers, arrays and objects')
+    return plain
+  }
+
+  #notify(effect: string): void {
+    const { name, settings } = this.#bucket
+    this.#notifyOnce(`${quote(name)} has conflict=${String(settings['conflict'])}, ${effect}`)
+  }
+
+  #notifyOnce(notice: string): void {
+    if (!this.#notices.has(notice)) this.#options.onConversion(notice)
+    this.#notices.add(notice)
+  }
+
+  #dispatch(): void {
+    this.#isScheduled = false
+    if (this.#isStopped) for (const job of this.#queue.splice(0)) this.#heldBytes -= job.bytes
+    const { concurrency } = this.#options
+    const batchesMax = Math.min(concurrency, BATCHES_IN_FLIGHT)
+    while (this.#batches < batchesMax) {
+      const jobs = this.#take(Math.floor(concurrency / batchesMax))
+      if (jobs.length === 0) break
+      this.#batches++
+      void this.#carryOut(jobs)
+        .catch((error: unknown) => {
+          this.#error ??= error instanceof Error ? error : new Error(String(error))
+          this.stop()
+        })
+        .then(() => {
+          for (const { key, bytes } of jobs) {
+            this.#keysInFlight.delete(key)
+            this.#heldBytes -= bytes
+          }
+          this.#batches--
+          return this.#dispatch()
+        })
+    }
+    this.#changed.resolve()
+    this.#changed = Promise.withResolvers()
+  }
+
+  #take(count: number): Job[] {
+    const taken: Job[] = []
+    let bytes = 0
+    this.#queue = this.#queue.filter((job) => {
+      const isFull = taken.length === count || bytes >= HELD_BYTES_MAX / (2 * BATCHES_IN_FLIGHT)
+      if (isFull || this.#keysInFlight.has(job.key)) return true
+      this.#keysInFlight.add(job.key)
+      taken.push(job)
+      bytes += job.bytes
+      return false
+    })
+    return taken
+  }
+
+  async #carryOut(jobs: readonly Job[]): Promise<void> {
+    if (!this.#readsFirst) for (const job of jobs) job.puts = this.#putsOf(job, job.values, { onlyIfAbsent: true })
+    const { readLevels, w } = this.#options
+    const { name, hasDefaultTtl } = this.#bucket
+    let level = 0
+    let open = jobs
+    const last = await this.#connection.retry(async (attempt) => {
+      const r = readLevels[level % readLevels.length]
+      const headers = { ...this.#options.headers, 'quorate-r': String(r), ...(w && { 'quorate-w': String(w) }) }
+      for (const job of open) job.failure = null
+      for (let ready = open; ready.length > 0; ready = ready.filter((job) => !job.isDone && job.failure === null)) {
+        await this.#read(new KeyStore(attempt, name, { headers }), ready)
+        for (const [relaxesLimits, group] of Map.groupBy(ready, (job) => job.mayExceedLimits))
+          await this.#write(new KeyStore(attempt, name, { headers, hasDefaultTtl, relaxesLimits }), group)
+      }
+      open = open.filter(({ isDone }) => !isDone)
+      const failures = open.flatMap(({ failure }) => failure ?? [])
+      if (failures.some(({ code }) => code === 'quorum-not-met')) level++
+      return failures
+    })
+    if (last !== null) for (const job of open) this.#end(job, { type: 'failed', reason: (job.failure ?? last).message })
+    this.#readsFirst = jobs.filter(({ created }) => created).length < jobs.length / 2
+  }
+
+  async #read(store: KeyStore, jobs: readonly Job[]): Promise<void> {
+    const unread = new Map(jobs.filter(({ puts }) => puts === null).map((job) => [job.key, job]))
+    for await (const group of readInGroups([...unread.keys()], store)) {
+      for (const [key, result] of group) {
+        const job = unread.get(key)
+        if (job === undefined) continue
+        if (result.ok) this.#plan(job, result)
+        else if (result.code === 'value-lost') this.#replaceLost(job)
+        else this.#fail(job, result)
+      }
+    }
+  }
+
+  /** No client can read such a key until it is overwritten, so under every policy the record replaces it. */
+  #replaceLost(job: Job): void {
+    job.puts = this.#putsOf(job, job.values, { context: 'latest' })
+    const notice = 'has keys with a lost value, which are replaced together with any siblings'
+    this.#notifyOnce(`${quote(this.#bucket.name)} ${notice}`)
+  }
+
+  #plan(job: Job, { values: stored, context, etag }: Found): void {
+    job.hasRead = true
+    const { dataType } = this.#bucket
+    // No increment changes the expiry of a counter that exists.
+    const hasSameExpiry = (wanted: Value, held: Value): boolean =>
+      dataType === 'counter' || this.#hasSameExpiry(wanted, held)
+    const hasSameContent = dataType ? areEqual.bind(null, dataType) : undefined
+    let plan = planWrite(job.values, stored, this.#policy, hasSameExpiry, hasSameContent)
+    if (job.isInDoubt && plan.type !== 'kept') plan = { type: 'write', values: job.values, replaces: stored.length > 0 }
+    if (plan.type !== 'write')
+      return this.#end(job, plan.type === 'kept' ? { type: 'kept' } : { type: 'unchanged', siblings: stored.length })
+    const isGuarded = !this.#hasIdempotencyKeys && (!job.isContended || this.#policy === 'keep')
+    const onlyIfAbsent = stored.length === 0 && (isGuarded || this.#policy === 'keep' || dataType !== null)
+    const replacing = plan.replaces && { context: context ?? 'latest', ifMatch: isGuarded ? etag : undefined }
+    job.puts = this.#putsOf(job, plan.values, { onlyIfAbsent, ...replacing }, stored[0])
+  }
+
+  /** Sends one put of each job, so that a sibling is written only after the value that replaces the old ones. */
+  async #write(store: KeyStore, jobs: readonly Job[]): Promise<void> {
+    const ready = jobs.filter(({ puts, isDone }) => puts !== null && !isDone)
+    const results = await store.write(ready.flatMap(({ puts }) => puts?.slice(0, 1) ?? []))
+    for (const [at, job] of ready.entries()) {
+      const result = results[at]
+      const [put, next, ...rest] = job.puts ?? []
+      if (result?.ok === false && result.outcome === 'unknown') {
+        this.#options.onDoubt?.(job.key)
+        job.isInDoubt = !this.#hasIdempotencyKeys
+        if (job.isInDoubt) job.puts = null
+      }
+      if (result?.ok) {
+        // An increment or update answers 200 also when it creates the key.
+        job.created ||= this.#bucket.dataType ? job.puts?.[0]?.onlyIfAbsent === true : result.status === 201
+        job.siblings = result.siblings || 1
+        this.#continue(job, job.puts?.slice(1) ?? [])
+      } else if (put !== undefined && result?.status === 400 && isDue(put.value)) {
+        // A node refuses an expiry that has passed. The next value inherits this put's context and condition.
+        const { context, onlyIfAbsent, ifMatch } = put
+        this.#continue(job, next ? [{ ...next, context, onlyIfAbsent, ifMatch }, ...rest] : [])
+      } else if (result?.code === 'precondition-failed') {
+        job.puts = null
+        job.isContended = job.hasRead
+        // A key that keeps changing between the read and the write must not hold up the batch for ever.
+        if (job.hasRead) this.#fail(job, { ...result, fault: 'cluster' })
+      } else if (result !== undefined) this.#fail(job, result)
+    }
+  }
+
+  #continue(job: Job, puts: Put[]): void {
+    const { created, siblings } = job
+    job.puts = puts
+    if (puts.length === 0)
+      this.#end(job, siblings === null ? { type: 'expired' } : { type: 'written', created, siblings })
+  }
+
+  /** `first` applies only to the first put. */
+  #putsOf(job: Job, values: readonly Value[], first: Partial<Put>, stored?: Value): Put[] {
+    const { dataType } = this.#bucket
+    const { ttl } = this.#options
+    const steps = values.flatMap((value) =>
+      dataType ? changesOf(dataType, value, stored).map((change) => ({ value, change })) : [{ value }],
+    )
+    return steps.map(({ value, ...change }, at) => ({
+      key: job.key,
+      // `--ttl` also applies to a value that is marked as having no expiry.
+      value: value.expiresAtMs === null && ttl !== undefined ? { ...value, expiresAtMs: undefined } : value,
+      ttl,
+      idempotencyKey: this.#hasIdempotencyKeys ? `${job.id}-${dataType ? at : job.values.indexOf(value)}` : undefined,
+      context: undefined,
+      onlyIfAbsent: false,
+      ifMatch: undefined,
+      ...(at === 0 && first),
+      ...change,
+    }))
+  }
+
+  #hasSameExpiry(wanted: Value, { expiresAtMs: held = null }: Value): boolean {
+    const { ttl } = this.#options
+    if (typeof wanted.expiresAtMs === 'number') {
+      // Only a batch stores an expiry to the millisecond. A single request sends a TTL.
+      const toleranceMs = this.#connection.hasBatches && isBatchable(wanted) ? 0 : TTL_TOLERANCE_MS
+      return held !== null && Math.abs(held - wanted.expiresAtMs) <= toleranceMs
+    }
+    // A TTL counts from now, so the value is written again to renew it.
+    if (ttl !== undefined) return ttl === 'none' && held === null
+    if (wanted.expiresAtMs === null) return held === null
+    return this.#policy !== 'replace' || (held === null && !this.#bucket.hasDefaultTtl)
+  }
+
+  #fail(job: Job, failed: Failure): void {
+    if (failed.fault !== 'request' && !this.#isStopped) job.failure = failed
+    else this.#end(job, { type: 'failed', reason: failed.message, concernsKey: concernsKey(failed) })
+  }
+
+  #end(job: Job, outcome: Outcome): void {
+    job.isDone = true
+    this.#options.onOutcome(outcome, job.key, job.label)
+  }
+}
+
+function isDue({ expiresAtMs }: Value): boolean {
+  return (expiresAtMs ?? Infinity) <= Date.now() + TTL_TOLERANCE_MS
+}

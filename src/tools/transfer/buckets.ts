@@ -1,0 +1,125 @@
+// Looks up buckets and their settings, and chooses the level at which they are read.
+
+import { bucketPath } from '../../clients/client/http.ts'
+import { expectJson, failure, jsonBody } from '../command/answers.ts'
+import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
+import {
+  flagAt,
+  jsonObject,
+  type JsonObject,
+  listAt,
+  numberAt,
+  objectsAt,
+  textAt,
+  textsAt,
+} from '../command/json-object.ts'
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
+import type { Connection } from './connection.ts'
+import { type DataType, dataTypeOf } from './data-types.ts'
+
+export type Settings = Readonly<Record<string, unknown>>
+
+/** A bucket as a backup records it. Settings that this version does not know are kept as they are. */
+export interface BucketEntry {
+  readonly name: string
+  readonly configured: boolean
+  readonly settings: Settings
+}
+
+export interface Bucket {
+  readonly name: string
+  readonly settings: Settings
+  /** The number of primary replicas that a key has now: `n`, or fewer in a small cluster. */
+  readonly replicas: number
+  readonly hasSiblings: boolean
+  readonly isAtomic: boolean
+  readonly dataType: DataType | null
+  readonly hasDefaultTtl: boolean
+  /** The best level first. Each is enough to see every strict write. */
+  readonly readLevels: readonly Level[]
+}
+
+/** `node` is the origin of the node to ask first. */
+export async function lookUpBucket(connection: Connection, name: string, node?: string): Promise<Bucket> {
+  if (name === '' || name === '.' || name === '..' || !name.isWellFormed())
+    throw new UsageError('a bucket name must be valid Unicode, and cannot be empty, "." or ".."')
+  const settings = await connection.get(bucketPath(name), 'n', node)
+  const primaries = listAt(
+    await connection.get(`/v1/ring/${encodeURIComponent(name)}/k`, 'preferenceList', node),
+    'preferenceList',
+  )
+  return bucketOf(name, settings, Math.min(numberAt(settings, 'n') ?? 1, primaries.length))
+}
+
+export function bucketOf(name: string, settings: JsonObject, replicas: number): Bucket {
+  return {
+    name,
+    settings: Object.fromEntries(settings),
+    replicas,
+    hasSiblings: textAt(settings, 'conflict') === 'siblings',
+    isAtomic: textAt(settings, 'conflict') === 'atomic',
+    dataType: dataTypeOf(textAt(settings, 'conflict')),
+    hasDefaultTtl: numberAt(settings, 'ttlSeconds') !== null,
+    readLevels: readLevelsOf(replicas, levelAt(settings, 'r'), levelAt(settings, 'w')),
+  }
+}
+
+/**
+ * A strict write is on at least max(N − r + 1, w) primary replicas (`core/quorum/guarantee.ts`), so a read of
+ * min(r, N − w + 1) includes it. A majority is preferred even where fewer would do: in a bucket with r=1 it also sees
+ * the writes that a majority has acknowledged.
+ */
+export function readLevelsOf(n: number, r: Level, w: Level): readonly Level[] {
+  const majority = Math.floor(n / 2) + 1
+  const needed = Math.min(effectiveQuorum(r, n), n - effectiveQuorum(w, n) + 1)
+  // A named level stays right if N grows during the transfer.
+  return needed > majority ? [needed === n ? 'all' : needed] : needed === majority ? ['quorum'] : ['quorum', needed]
+}
+
+/** Whether reads at this level include every strict write. Reads of an atomic key always ask a majority. */
+export function seesStrictWrites({ readLevels, replicas, isAtomic }: Bucket, level: Level): boolean {
+  return isAtomic || readLevels.some((enough) => effectiveQuorum(level, replicas) >= effectiveQuorum(enough, replicas))
+}
+
+function levelAt(settings: JsonObject, name: string): Level {
+  const level = settings.get(name)
+  return typeof level === 'number' || level === 'one' || level === 'all' ? level : 'quorum'
+}
+
+export async function configuredBuckets(connection: Connection): Promise<Set<string>> {
+  return new Set(entriesIn(await connection.get('/v1/buckets', 'buckets')).map(({ name }) => name))
+}
+
+/** The buckets that are configured or hold keys. Throws if the list could lack some, unless it says so in `isPartial`. */
+export async function allBuckets(
+  connection: Connection,
+  isSalvage: boolean,
+): Promise<{ buckets: BucketEntry[]; isPartial?: boolean }> {
+  const refuse = (why: string, advice: string): CommandError =>
+    new CommandError(`a backup could miss buckets, because ${why}; ${advice} with --bucket`)
+  const path = `/v1/buckets?all=true${isSalvage ? '&salvage=true' : ''}`
+  const answer = await connection.ask({ method: 'GET', path })
+  if (textAt(jsonObject(jsonBody(answer)), 'code') === 'members-unreachable') {
+    const advice = 'too few members answer to list all buckets; bring them back, or save what is left with --r 1'
+    throw new CommandError(`${failure(answer).message}\n${advice}`, EXIT.quorumNotMet)
+  }
+  const listing = answer.status === 409 ? null : expectJson(answer, 'buckets')
+  // An older node ignores the parameter, and its answer has no `more`.
+  if (listing?.has('more') !== true)
+    throw refuse('a node is too old to list those that were never configured', 'upgrade all nodes, or name each one')
+  if (flagAt(listing, 'more')) throw refuse('the cluster has more than it lists', 'name each one')
+  const caller = jsonObject(jsonBody(await connection.ask({ method: 'GET', path: '/v1/whoami' })))
+  const readsAll = textsAt(caller, 'scopes').some((scope) => /^(admin|(read|write):\*+)$/.test(scope))
+  if (flagAt(caller, 'authentication') && !readsAll)
+    throw refuse('the token cannot read all of them', 'use one with the scope read:*, or name each bucket')
+  return { buckets: entriesIn(listing), ...(flagAt(listing, 'partial') && { isPartial: true }) }
+}
+
+export function entriesIn(listing: JsonObject): BucketEntry[] {
+  return objectsAt(listing, 'buckets').map((bucket) => ({
+    name: textAt(bucket, 'name') ?? '',
+    configured: flagAt(bucket, 'configured'),
+    settings: Object.fromEntries(jsonObject(bucket.get('settings'))),
+  }))
+}

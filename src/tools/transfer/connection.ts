@@ -1,0 +1,260 @@
+// The cluster as a transfer reaches it. The client's `Topology` holds the addresses and circuit breakers, and its
+// `withRetries` chooses the node for each attempt and backs off. This file sets the time limit, which counts from the first
+// failure and may be infinite, and explains wrong addresses.
+//
+// Invariant: a connection serves one cluster. Each request names it, so that a node of another one refuses. Nodes before
+// release 0.4.0 ignore that; the client's probes and `confirm` find those.
+
+import { setMaxListeners } from 'node:events'
+import { Call, onAbort } from '../../clients/client/call.ts'
+import type { Endpoint } from '../../clients/client/endpoint.ts'
+import { QuorateError, UnavailableError } from '../../clients/client/errors.ts'
+import { failureOfResponse, type HttpRequest } from '../../clients/client/http.ts'
+import type { Failure } from '../../clients/client/operations.ts'
+import { OTHER_CLUSTER, PROBE_TIMEOUT_MS } from '../../clients/client/probes.ts'
+import { backOff, withRetries } from '../../clients/client/retry.ts'
+import { clock } from '../../clients/client/time.ts'
+import { Topology } from '../../clients/client/topology.ts'
+import { ClusterAgent } from '../command/agent.ts'
+import { type Answer, answerOf, expectJson, failure as errorOf } from '../command/answers.ts'
+import type { Credentials } from '../command/credentials.ts'
+import { CommandError, UsageError } from '../command/exit-status.ts'
+import { type JsonObject, textAt } from '../command/json-object.ts'
+import { escapeText } from '../command/text.ts'
+import { noAnswer } from '../command/wrong-endpoint.ts'
+import { Attempt, type Cluster, explain } from './attempt.ts'
+
+interface Request extends HttpRequest {
+  /** Sent as the body, with its content type. */
+  readonly json?: unknown
+}
+
+/** A request waits this long for a node that is up, and for its answer. */
+const TIMEOUT_MS_MIN = 10_000
+const TIMEOUT_MS_MAX = 30_000
+/** The pause after the client has given up on all addresses, which it does at once if no certificate is valid. */
+const UNAVAILABLE_PAUSE_MS = 500
+
+/** The addresses lead to another cluster than at the start. */
+export class ReplacedError extends CommandError {}
+
+export class Connection implements Cluster, AsyncDisposable {
+  clusterId = ''
+  hasBatches = true
+  /** The number of requests and records that were sent again. */
+  retries = 0
+  /** Gets the reason of a failure that is retried. */
+  onRetry: ((reason: string) => void) | null = null
+  readonly proxy: string | null
+  readonly timeoutMs: number
+  readonly #retryMs: number
+  readonly #agent: ClusterAgent
+  readonly #topology: Topology
+  /** Awaited only once, because each later probe of a silent member would take its whole timeout again. */
+  #firstProbes: Promise<unknown> | undefined
+  readonly #aborted = new AbortController()
+  readonly signal: AbortSignal = this.#aborted.signal
+
+  /**
+   * Fails at once if none of the addresses leads to a node, or if they lead to several clusters. Passes a message about
+   * each address without a node to `warn`.
+   */
+  static async open(
+    origins: readonly string[],
+    credentials: Credentials,
+    retryMs: number,
+    warn: (line: string) => void,
+  ): Promise<Connection> {
+    const connection = new Connection(origins, credentials, retryMs)
+    try {
+      connection.clusterId = await connection.#identify(warn)
+      return connection
+    } catch (error) {
+      await connection[Symbol.asyncDispose]()
+      throw error
+    }
+  }
+
+  private constructor(origins: readonly string[], credentials: Credentials, retryMs: number) {
+    this.#agent = new ClusterAgent(origins, credentials)
+    this.proxy = this.#agent.proxy
+    this.#topology = new Topology([...new Set(origins)], this.#agent.options, () => this.noteReplaced())
+    this.#retryMs = retryMs
+    this.timeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, retryMs))
+    // Every request in flight listens.
+    setMaxListeners(0, this.signal)
+  }
+
+  async #identify(warn: (line: string) => void): Promise<string> {
+    // Nothing reports these retries, so they must end.
+    const call = this.#call(this.#retryMs === Infinity ? TIMEOUT_MS_MAX : this.#retryMs)
+    for (let round = 0; ; round++) {
+      const probes = await Promise.all(this.#topology.seeds.map((seed) => probe(seed, this.proxy)))
+      const [first, ...others] = probes.filter((one) => 'id' in one)
+      const failed = probes.filter((one) => 'error' in one)
+      if (first !== undefined) {
+        const other = others.find(({ id }) => id !== first.id)
+        if (other) throw new UsageError(`${first.url} and ${other.url} are nodes of different clusters; remove one`)
+        for (const { error } of failed) warn(error.message)
+        return first.id
+      }
+      const error = new CommandError(failed.map((one) => one.error.message).join('\n'), failed[0]?.error.status)
+      if (!failed.some(({ mayPass }) => mayPass)) throw error
+      await backOff(call, round, 0).catch(() => Promise.reject(error))
+    }
+  }
+
+  /** The call is never `run`, so its deadline ends the waits between attempts but interrupts no attempt. */
+  #call(timeoutMs: number): Call {
+    return new Call({ describe: () => 'the request', isWrite: false, timeoutMs, signal: this.signal }, this.#topology)
+  }
+
+  /**
+   * Repeats `work` while it returns failures, one for each request or record that needs another attempt. Returns null
+   * once there are none, or the last failure when the time is up.
+   */
+  async retry(
+    work: (attempt: Attempt) => Promise<readonly Failure[]>,
+    retryMs: number = this.#retryMs,
+  ): Promise<Failure | null> {
+    let attempts = 0
+    let giveUpAt: number | undefined
+    const mayRetry = ({ message }: Failure, count: number): boolean => {
+      giveUpAt ??= performance.now() + retryMs
+      if (performance.now() >= giveUpAt) return false
+      this.retries += count
+      this.onRetry?.(message)
+      return true
+    }
+    const send = async (endpoint: Endpoint): Promise<{ ok: true; last: Failure | null } | Failure> => {
+      const failures = await work(new Attempt(this, endpoint, attempts++))
+      const last = failures.find(({ fault }) => fault === 'node') ?? failures[0] ?? null
+      // The next attempt may need fewer replicas, so only an overloaded node's Retry-After delays it.
+      if (last !== null && mayRetry(last, failures.length))
+        return last.fault === 'busy' ? last : { ...last, retryAfterMs: 0 }
+      if (last?.fault === 'node') endpoint.failed(last)
+      return { ok: true, last }
+    }
+    // A call has a deadline, so a long outage takes one call after another.
+    for (;;) {
+      this.signal.throwIfAborted()
+      const leftMs = Math.ceil((giveUpAt ?? Infinity) - performance.now())
+      const call = this.#call(Math.min(this.timeoutMs, Math.max(PROBE_TIMEOUT_MS, leftMs)))
+      const stopListening = onAbort(this.signal, () => call.abort())
+      try {
+        return (await withRetries(this.#topology, call, { route: null, isWrite: false, send })).last
+      } catch (error) {
+        const failure = this.#outageOf(error)
+        if (!mayRetry(failure, 1)) return failure
+        await call.pause(UNAVAILABLE_PAUSE_MS)
+      } finally {
+        stopListening()
+      }
+    }
+  }
+
+  /** Throws unless the error says that no node is available now. */
+  #outageOf(error: unknown): Failure {
+    if (!(error instanceof QuorateError)) throw error
+    if (this.#topology.seeds.some(({ lastFailure }) => lastFailure === OTHER_CLUSTER) && error.status === undefined)
+      this.noteReplaced()
+    this.signal.throwIfAborted()
+    const message = escapeText(error.message)
+    if (!(error instanceof UnavailableError)) throw new CommandError(message)
+    return { ok: false, code: error.code, message, outcome: 'not-applied', fault: 'node' }
+  }
+
+  /** Repeats a request while it fails for a reason that may pass, and returns the last answer. */
+  async ask(request: Request | ((attempt: Attempt) => Request), retryMs?: number): Promise<Answer> {
+    let answer: Answer | undefined
+    const last = await this.retry(async (attempt) => {
+      const { json, ...plain } = typeof request === 'function' ? request(attempt) : request
+      const headers = { 'content-type': 'application/json' }
+      const response = await attempt.send(
+        json === undefined ? plain : { ...plain, headers, body: JSON.stringify(json) },
+      )
+      answer = undefined
+      if (!response.ok) return [response]
+      answer = attempt.answerOf(response)
+      if (answer.status < 400) return []
+      const failure = explain(failureOfResponse(response), answer)
+      return failure.fault === 'request' ? [] : [{ ...failure, message: errorOf(answer).message }]
+    }, retryMs)
+    if (answer === undefined) throw new CommandError(last?.message ?? '')
+    return answer
+  }
+
+  /** `field` is a property that every successful answer has. The node at `origin` is asked first. */
+  async get(path: string, field: string, origin?: string): Promise<JsonObject> {
+    const request = { method: 'GET', path } as const
+    const endpoint = this.#topology.endpoints.find(({ url }) => url === origin)
+    if (endpoint !== undefined) {
+      const response = await new Attempt(this, endpoint, 0).send(request)
+      if (response.ok && response.status === 200) return expectJson(answerOf(endpoint.url, response, this.proxy), field)
+    }
+    return expectJson(await this.askWithQuorum(path), field)
+  }
+
+  /**
+   * Gets what each node answers from its own tables, such as a bucket's settings. A node that is cut off has missed the
+   * latest changes, so its answer is used only if no node has a quorum.
+   */
+  async askWithQuorum(path: string): Promise<Answer> {
+    const get = (endpoint: Endpoint, path: string) => new Attempt(this, endpoint, 0).send({ method: 'GET', path })
+    const hasQuorum = (endpoint: Endpoint): Promise<boolean> =>
+      get(endpoint, '/readyz?quorum=true').then((response) => response.ok && response.status !== 503)
+    const answer = await this.ask({ method: 'GET', path })
+    const { endpoints, probes } = this.#topology
+    const asked = endpoints.find(({ url }) => url === answer.origin)
+    if (asked === undefined || endpoints.length === 1 || (await hasQuorum(asked))) return answer
+    await (this.#firstProbes ??= Promise.all(probes))
+    for (const other of endpoints) {
+      if (other === asked || !other.isUsable(clock.now()) || !(await hasQuorum(other))) continue
+      const response = await get(other, path)
+      if (response.ok && response.status === 200) return answerOf(other.url, response, this.proxy)
+    }
+    return answer
+  }
+
+  /** Throws a ReplacedError unless the cluster is still the same. Returns its description. */
+  async confirm(): Promise<JsonObject> {
+    const cluster = await this.get('/v1/cluster', 'members')
+    if ((textAt(cluster, 'id') ?? this.clusterId) !== this.clusterId) this.noteReplaced()
+    this.signal.throwIfAborted()
+    return cluster
+  }
+
+  noteReplaced(): void {
+    const origins = this.#topology.seeds.map(({ url }) => url).join()
+    const message = `the cluster ${escapeText(this.clusterId)} at ${origins} was replaced by a different cluster while this command ran; if that is intended, run the command again from the start`
+    this.#aborted.abort(new ReplacedError(message))
+  }
+
+  /** Makes the requests in flight and all later ones throw a CommandError. */
+  abort(): void {
+    this.#aborted.abort(new CommandError('the request was aborted'))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.abort()
+    await this.#topology.close()
+    await this.#agent[Symbol.asyncDispose]()
+  }
+}
+
+type Probe = { readonly id: string; readonly url: string } | { readonly error: CommandError; readonly mayPass: boolean }
+
+async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
+  const { url } = endpoint
+  const response = await endpoint.send({ method: 'GET', path: '/v1/cluster' }, TIMEOUT_MS_MIN)
+  if (!response.ok) return { error: new CommandError(noAnswer(url, response.cause, proxy)), mayPass: false }
+  const answer = answerOf(url, response, proxy)
+  try {
+    const id = textAt(expectJson(answer, 'members'), 'id')
+    return id === null ? { error: new CommandError(`${url} is not part of a cluster yet`), mayPass: true } : { id, url }
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error
+    const { fault, code } = explain(failureOfResponse(response), answer)
+    return { error, mayPass: fault !== 'request' && code !== 'tls-required' }
+  }
+}

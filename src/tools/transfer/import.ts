@@ -1,0 +1,332 @@
+// Runs `quorate import`: feeds the records of a file, or of another `Input`, to a `BucketWriter`, only as fast as the
+// cluster takes them, and reports what could not be read or written.
+
+import { randomBytes } from 'node:crypto'
+import { accessSync, constants, createReadStream, statSync } from 'node:fs'
+import type { Readable } from 'node:stream'
+import { CommandError, UsageError } from '../command/exit-status.ts'
+import { unreadableFile } from '../command/file-errors.ts'
+import { counted, escapeText, quote } from '../command/text.ts'
+import { messageOf } from '../../errors.ts'
+import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
+import type { Bucket } from './buckets.ts'
+import { type Connection, ReplacedError } from './connection.ts'
+import type { Environment } from './environment.ts'
+import { toUtf8 } from './input/decoding.ts'
+import { BrokenInput, type Notify } from './input/item.ts'
+import { type InputOptions, readRecords } from './input/read-records.ts'
+import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
+import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
+import { lookUpTarget } from './new-bucket.ts'
+import type { KeyRecord } from '../../support/key-record.ts'
+import { Stopwatch, Tally } from './summary.ts'
+
+export interface WriteOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
+  readonly ttl?: string
+  readonly overwrite?: boolean
+  readonly failuresMax: number
+  readonly run?: string
+}
+
+export interface ImportOptions extends WriteOptions, Omit<InputOptions, 'name' | 'rule'> {
+  readonly bucket?: string
+  readonly keyField?: string
+  readonly keyTemplate?: string
+}
+
+/** `label` says where the item is. Duplicate keys are reported for the items that have a `line`. */
+export type InputItem = { readonly label: string } & (
+  | { readonly type: 'record'; readonly record: KeyRecord; readonly line?: number }
+  | { readonly type: 'bad'; readonly reason: string }
+)
+
+export interface Input {
+  /** Throws BrokenInput where it ends early. */
+  items(notify: Notify): AsyncIterable<InputItem>
+  /** The share that has been read, or null if the size is unknown. */
+  fraction?(): number | null
+  /** Interrupts `items` while it waits. */
+  stop?(): void
+  summary?(): InputSummary
+}
+
+/** What an input adds to the summary. */
+export interface InputSummary {
+  /** The number of items that it has left out. */
+  readonly skipped: number
+  /** Reasons why it may have missed items that it cannot name. */
+  readonly problems: readonly string[]
+  /** Warnings that are known only at the end, such as counts. */
+  readonly warnings: readonly string[]
+  readonly json: object
+  readonly lines: readonly string[]
+}
+
+export interface ImportEnvironment extends Environment {
+  /** Until the result is disposed of, a request to end the process calls `listener` instead. */
+  readonly onInterrupt: (listener: () => void) => Disposable
+}
+
+/** The most that are listed; the rest are only counted. */
+const DUPLICATES_NAMED_MAX = 20
+const NOTICES_MAX = 100
+/** How long an interrupted import waits for the writes in flight. */
+const INTERRUPT_GRACE_MS = 3000
+
+export async function runImport(file: string, options: ImportOptions, env: ImportEnvironment): Promise<void> {
+  const input = { ...options, name: file, rule: keyRule(options, env) }
+  const source = open(file, env)
+  try {
+    if (file !== '-') await refuseOtherFormats(file)
+    if (options.bucket === undefined) throw new UsageError("error: required option '--bucket <bucket>' not specified")
+    await using connection = await env.connect()
+    const bucket = await lookUpTarget(connection, options.bucket)
+    await new Import(connection, bucket, fileInput(source, input), options, env).run()
+  } finally {
+    source.chunks.destroy()
+  }
+}
+
+interface Source {
+  readonly chunks: Readable
+  /** 0 if the size is unknown. */
+  readonly bytes: number
+}
+
+function open(file: string, env: Environment): Source {
+  if (file === '-') return { chunks: env.input, bytes: 0 }
+  try {
+    const stat = statSync(file)
+    if (stat.isDirectory()) throw new Error('it is a directory')
+    accessSync(file, constants.R_OK)
+    // The iteration reports an error, also one that comes before it starts.
+    return { chunks: createReadStream(file).on('error', () => {}), bytes: stat.size }
+  } catch (error) {
+    // A mistyped URL may have a password.
+    throw unreadableFile(file.replace(/:.*@/s, ':…@'), error)
+  }
+}
+
+/** A file such as a Redis snapshot needs other advice than to name a bucket or start a node. */
+async function refuseOtherFormats(file: string): Promise<void> {
+  if (!statSync(file).isFile()) return
+  const head = createReadStream(file, { start: 0 })
+  try {
+    await toUtf8(head, undefined, () => {}).next()
+  } catch (error) {
+    // The import itself reports any other error.
+    if (error instanceof UsageError) throw error
+  } finally {
+    head.destroy()
+  }
+}
+
+function fileInput({ chunks, bytes }: Source, options: InputOptions): Input {
+  let bytesRead = 0
+  async function* read(): AsyncGenerator<Uint8Array> {
+    try {
+      for await (const chunk of chunks as AsyncIterable<Uint8Array>) {
+        bytesRead += chunk.byteLength
+        yield chunk
+      }
+    } catch (error) {
+      throw new BrokenInput(`reading it failed: ${messageOf(error)}`)
+    }
+  }
+  return {
+    async *items(notify) {
+      for await (const entry of readRecords(read(), options, notify))
+        yield { ...entry, label: `line ${entry.line}${entry.line <= entry.position ? `, item ${entry.position}` : ''}` }
+    },
+    fraction: () => (bytes === 0 ? null : bytesRead / bytes),
+    stop: () => chunks.destroy(),
+  }
+}
+
+function keyRule({ keyField, keyTemplate, entries }: ImportOptions, env: Environment): KeyRule {
+  if (keyField !== undefined && keyTemplate !== undefined)
+    throw new UsageError('give --key-field or --key-template, not both')
+  if (entries === true && (keyField ?? keyTemplate) !== undefined)
+    throw new UsageError("--entries takes the keys from the object's names; leave out the key option")
+  const rule =
+    keyTemplate !== undefined
+      ? ruleOfTemplate(keyTemplate)
+      : keyField !== undefined
+        ? ruleOfFields(keyField.split(','))
+        : null
+  if (rule?.length === 1) env.warn('--key-template has no {field}, so every item gets the same key')
+  return rule
+}
+
+export class Import {
+  readonly #connection: Connection
+  readonly #bucket: Bucket
+  readonly #input: Input
+  readonly #options: WriteOptions
+  readonly #env: ImportEnvironment
+  readonly #tally: Tally
+  readonly #stopwatch = new Stopwatch()
+  readonly #seen = new SeenKeys()
+  #items = 0
+  #duplicates = 0
+  #collapsed = 0
+  #notices = 0
+  #broken: string | null = null
+  #isInterrupted = false
+
+  constructor(connection: Connection, bucket: Bucket, input: Input, options: WriteOptions, env: ImportEnvironment) {
+    this.#connection = connection
+    this.#bucket = bucket
+    this.#input = input
+    this.#options = options
+    this.#env = env
+    this.#tally = new Tally(env, options.failuresMax)
+  }
+
+  /** Prints the summary. Throws if any item was not stored. */
+  async run(): Promise<void> {
+    const { overwrite, concurrency, w, ttl } = this.#options
+    const tally = this.#tally
+    const progress = await this.#env.startProgress()
+    const writer = new BucketWriter(this.#connection, this.#bucket, {
+      policy: overwrite === true ? 'replace' : 'add',
+      concurrency,
+      w,
+      ttl,
+      // With a sloppy quorum, a write succeeds with fewer primary replicas than a quorum read needs.
+      readLevels: overwrite === true ? this.#bucket.readLevels : [...this.#bucket.readLevels, 1],
+      onConversion: this.#env.warn,
+      onOutcome: (outcome, key, label) => {
+        tally.add(outcome, () => `${label}, key ${quote(key)}`)
+        const fraction = this.#input.fraction?.() ?? null
+        progress.update(fraction, `${tally.stored} imported, ${this.#stopwatch.rate(tally.stored)}/s`)
+        if (!tally.mustStop) return
+        writer.stop()
+        this.#input.stop?.()
+      },
+    })
+    const interruption = Promise.withResolvers<void>()
+    using _ = this.#env.onInterrupt(() => {
+      this.#interrupt(writer)
+      interruption.resolve()
+    })
+    try {
+      // A read of a named pipe cannot be cancelled.
+      await Promise.race([this.#feed(writer), interruption.promise])
+      await writer.finish()
+      if (tally.failed === 0 && !this.#isInterrupted) await this.#connection.confirm()
+    } catch (error) {
+      const isAborted = this.#isInterrupted && error instanceof CommandError && !(error instanceof ReplacedError)
+      if (!isAborted) throw error
+    } finally {
+      writer.stop()
+      progress.stop()
+    }
+    await this.#conclude()
+  }
+
+  #interrupt(writer: BucketWriter): void {
+    this.#isInterrupted = true
+    writer.stop()
+    this.#input.stop?.()
+    setTimeout(() => this.#connection.abort(), INTERRUPT_GRACE_MS).unref()
+  }
+
+  get #mustStop(): boolean {
+    return this.#isInterrupted || this.#tally.mustStop
+  }
+
+  /** Items that were read before a break in the input are still stored. */
+  async #feed(writer: BucketWriter): Promise<void> {
+    const notify = (notice: string): void => void (this.#notices++ < NOTICES_MAX && this.#env.warn(notice))
+    try {
+      for await (const entry of this.#input.items(notify)) {
+        if (this.#mustStop) return
+        this.#items++
+        const { label } = entry
+        if (entry.type === 'bad') this.#tally.add({ type: 'failed', reason: entry.reason }, () => label)
+        else {
+          if (entry.line !== undefined) this.#inspect(entry.record, entry.line)
+          await writer.add(entry.record, label)
+        }
+        if (this.#mustStop) return
+      }
+    } catch (error) {
+      if (!(error instanceof BrokenInput)) throw error
+      if (!this.#mustStop) this.#broken = error.message
+    }
+  }
+
+  #inspect({ key, values }: KeyRecord, line: number): void {
+    if (values.length > 1 && !this.#bucket.hasSiblings) this.#collapsed++
+    const wasFull = this.#seen.isFull
+    const earlier = this.#seen.add(key, line)
+    if (this.#seen.isFull && !wasFull)
+      this.#env.warn(`from line ${line} on, only duplicates of the first ${SEEN_KEYS_MAX} keys are reported`)
+    if (earlier === null || ++this.#duplicates > DUPLICATES_NAMED_MAX) return
+    const lastWins = this.#options.overwrite === true || !this.#bucket.hasSiblings
+    const effect = lastWins
+      ? 'the last value wins'
+      : 'different values become siblings; with --overwrite the last one wins'
+    this.#env.warn(`line ${line}: duplicate key ${quote(key)}, first on line ${earlier}; ${effect}`)
+  }
+
+  async #conclude(): Promise<void> {
+    const { run = randomBytes(6).toString('hex') } = this.#options
+    const bucket = this.#bucket.name
+    const { skipped = 0, problems = [], warnings = [], json: more, lines = [] } = this.#input.summary?.() ?? {}
+    const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
+    const { retries } = this.#connection
+    const items = this.#items + skipped
+    const duplicates = this.#duplicates
+    // These were queued or in flight when the import stopped.
+    const unfinished = this.#items - stored - expired - failed
+    const earlyEnd = this.#earlyEnd()
+    const failure = this.#failureOf(skipped, problems)
+    if (items === 0 && failure === null) this.#env.warn('the input holds no items')
+    for (const warning of [...warnings, ...this.#lastWarnings()]) this.#env.warn(warning)
+    const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, unfinished, retries }
+    const failures = Object.fromEntries(reasons)
+    const complete = failure === null
+    const json = { bucket, run, complete, ...counts, ...this.#stopwatch.json(stored), failures, ...more }
+    const details = [
+      `${created} new`,
+      `${stored - created} existing${unchanged > 0 ? ` (${unchanged} unchanged)` : ''}`,
+      `${withSiblings} with siblings`,
+      ...(duplicates > 0 ? [counted(duplicates, 'duplicate key')] : []),
+      ...(expired > 0 ? [`${expired} expired`] : []),
+      ...(unfinished > 0 ? [`${unfinished} unfinished`] : []),
+      `${retries} ${retries === 1 ? 'retry' : 'retries'}`,
+      `${failed} failed`,
+    ]
+    const done = `${stored} of ${counted(items, 'item')} imported into ${escapeText(bucket)} ${this.#stopwatch.describe(stored)}`
+    const ending = earlyEnd === null ? [] : [`${earlyEnd}, so the input may have more items`]
+    await this.#env.summarize(json, [`${done}: ${details.join(', ')}`, ...lines, ...ending].join('\n  '))
+    if (failure === null) return
+    this.#tally.printReasons()
+    if (this.#broken !== null) this.#env.note(`  the input is broken: ${this.#broken}`)
+    throw new CommandError(failure)
+  }
+
+  /** Why the input was not read to its end, or null if it was. */
+  #earlyEnd(): string | null {
+    if (this.#isInterrupted) return 'the import was interrupted'
+    if (this.#tally.mustStop) return 'the import stopped after too many failures'
+    return this.#broken === null ? null : 'reading failed'
+  }
+
+  /** The last line of an import that is not complete, or null if it is. */
+  #failureOf(skipped: number, problems: readonly string[]): string | null {
+    const again = 'run it again: stored items are not written twice'
+    if (this.#isInterrupted) return `import interrupted; ${again}`
+    if (this.#tally.failed > 0 || this.#broken !== null) return `import incomplete; fix the cause and ${again}`
+    if (problems.length > 0) return `import may be incomplete or out of date; fix the source's problems and ${again}`
+    return skipped > 0 ? `import incomplete: all but ${counted(skipped, 'skipped key')} were copied` : null
+  }
+
+  *#lastWarnings(): Generator<string> {
+    if (this.#notices > NOTICES_MAX) yield `${counted(this.#notices - NOTICES_MAX, 'more warning')} not shown`
+    if (this.#collapsed > 0)
+      yield `${quote(this.#bucket.name)} keeps no siblings, so ${counted(this.#collapsed, 'key')} got only the newest one`
+  }
+}

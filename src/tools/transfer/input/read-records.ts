@@ -1,0 +1,181 @@
+// Reads the input of an import: decodes it, finds its format, and yields a record or a reason for each item.
+
+import { jsonObject, parseJson } from '../../command/json-object.ts'
+import { quote } from '../../command/text.ts'
+import type { KeyRecord } from '../../../support/key-record.ts'
+import { ByteWindow } from './byte-window.ts'
+import { toUtf8 } from './decoding.ts'
+import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
+import { readJson } from './json-reader.ts'
+import { looksLikeTable } from './table-layout.ts'
+import { readTable, sampleOf } from './table-reader.ts'
+import type { Quoting } from './table-rows.ts'
+import { fieldsOfRule, hasKey, ItemError, type KeyRule, toRecord } from './to-record.ts'
+
+export type Format = 'json' | 'jsonl' | 'csv' | 'tsv'
+
+export interface InputOptions {
+  /** The file's name, whose extension is a hint at the format. */
+  readonly name: string
+  readonly rule: KeyRule
+  /** Whether some of the columns that form a key may be empty. */
+  readonly partialKeys?: boolean | undefined
+  readonly format?: Format
+  readonly encoding?: string
+  readonly entries?: boolean
+  readonly itemsField?: string
+  readonly delimiter?: string
+  readonly quote?: Quoting
+  readonly headerLine?: number
+  readonly columns?: readonly string[]
+  readonly shortRows?: boolean
+}
+
+export type Entry = { readonly position: number } & (
+  | { readonly type: 'record'; readonly line: number; readonly record: KeyRecord }
+  | BadItem
+)
+
+const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
+  ['json', 'json'],
+  ['jsonl', 'jsonl'],
+  ['ndjson', 'jsonl'],
+  ['csv', 'csv'],
+  ['tsv', 'tsv'],
+  ['tab', 'tsv'],
+])
+
+/** Fields that probably identify an item, best first. */
+const ID_FIELDS = [/^\s*key\s*$/i, /^_?id$/i, /^(uu|gu)id$/i, /[a-z](_id|Id|ID)$/, /^(code|slug|sku|email|name)$/i]
+
+/** Throws a CommandError before the first entry if the input needs an option, and BrokenInput where it ends early. */
+export async function* readRecords(
+  chunks: AsyncIterable<Uint8Array>,
+  options: InputOptions,
+  notify: Notify,
+): AsyncGenerator<Entry, void> {
+  const { rule } = options
+  let position = 0
+  let hasNoticed = false
+  for await (const item of await itemsOf(new ByteWindow(toUtf8(chunks, options.encoding, notify)), options, notify)) {
+    if (item.type === 'item' && rule === null && !hasNoticed && !hasKey(item, rule)) {
+      hasNoticed = true
+      notify(
+        `line ${item.line} has no "key", so its position (${position}) is its key, as for all such items${keyAdvice(item)}`,
+      )
+    }
+    yield entryOf(item, position++, options)
+  }
+}
+
+function entryOf(item: Item | BadItem, position: number, { rule, partialKeys }: InputOptions): Entry {
+  if (item.type === 'bad') return { ...item, position }
+  try {
+    return { type: 'record', position, line: item.line, record: toRecord(item, position, rule, partialKeys) }
+  } catch (error) {
+    if (error instanceof ItemError) return { type: 'bad', position, line: item.line, reason: error.message }
+    throw error
+  }
+}
+
+function keyAdvice({ value }: Item): string {
+  const names = [...jsonObject(value).keys()]
+  const likely = ID_FIELDS.map((pattern) => names.find((name) => pattern.test(name))).find((name) => name !== undefined)
+  if (likely !== undefined) return `; to use the field ${quote(likely)}, add --key-field ${shellWord(likely)}`
+  return names.length === 0 ? '' : `; --key-field takes one of ${names.slice(0, 20).map(quote).join(', ')}`
+}
+
+function shellWord(text: string): string {
+  return /^[\w.-]+$/.test(text) ? text : quote(text)
+}
+
+async function itemsOf(
+  window: ByteWindow,
+  options: InputOptions,
+  notify: Notify,
+): Promise<AsyncIterable<Item | BadItem>> {
+  const named = EXTENSIONS.get(/\.(\w+)(?:\.gz)?$/i.exec(options.name)?.[1]?.toLowerCase() ?? '')
+  const { format, entries, itemsField, delimiter, quote: quoting, headerLine, columns, shortRows, rule } = options
+  const wantsJson = format === 'json' || format === 'jsonl' || entries === true || itemsField !== undefined
+  const wantsTable =
+    format === 'csv' || format === 'tsv' || (delimiter ?? quoting ?? headerLine ?? columns ?? shortRows) !== undefined
+  if (wantsJson && wantsTable) throw needsOption('options for JSON and options for CSV cannot be combined')
+  if (wantsTable || (!wantsJson && (await isTable(window, named)))) {
+    const table = {
+      delimiter: delimiter ?? (format === 'tsv' ? '\t' : undefined),
+      likelyDelimiter: named === 'tsv' ? '\t' : undefined,
+      keyColumns: fieldsOfRule(rule),
+    }
+    return readTable(window, { ...table, quoting, headerLine, columns, shortRows }, notify)
+  }
+  await window.fillTo(1)
+  const isObject = /^\s*(?:[#/`].*[\r\n]\s*)*\{/.test(window.bytes.toString('latin1', 0, 4096))
+  const items = readJson(window, { isLines: format === 'jsonl', entries, itemsField })
+  const mayWrap = isObject && format !== 'jsonl' && entries !== true && itemsField === undefined
+  return mayWrap ? unlessWrapper(items, rule, named === 'jsonl') : items
+}
+
+/** The content outweighs the file's name, which is often wrong. */
+async function isTable(window: ByteWindow, named: Format | undefined): Promise<boolean> {
+  const isNamedTable = named === 'csv' || named === 'tsv'
+  // Input from a pipe may come slowly, so JSON is recognized by its first byte.
+  await window.fillTo(1)
+  if (!isNamedTable && /^\s*[[{]/.test(window.bytes.toString('latin1', 0, 4096))) return false
+  const sample = await sampleOf(window)
+  const text = sample.toString('utf8', 0, 16_384)
+  if (/^\s*(?:\[\s*)?\{\s*"/.test(text)) return false
+  if (isNamedTable || /^"?sep=/i.test(text)) return true
+  if (/^\s*</.test(text))
+    throw needsOption('the input looks like XML or HTML; import reads JSON, JSON Lines, CSV and TSV')
+  const lines = text.split(/[\r\n]+/, 20).filter((line) => line.trim() !== '')
+  if (lines.some((line) => /^\s*(?:\{\s*"|[[{]\s*$|\[\s*\{)/.test(line))) return false
+  return lines.some((line) => parseJson(line) === undefined) && (await looksLikeTable(sample))
+}
+
+/** A file that is one object without a key is more likely to hold the items than to be one. */
+async function* unlessWrapper(
+  items: AsyncGenerator<Item | BadItem, void>,
+  rule: KeyRule,
+  isNamedLines: boolean,
+): AsyncGenerator<Item | BadItem, void> {
+  const advice = '; if the whole file is one object that holds the items, add --entries or --items-field'
+  let first: Item | undefined
+  while (first === undefined) {
+    const { value: item } = await items.next()
+    if (item === undefined) return
+    if (item.type === 'item') first = item
+    else yield item.reason === TOO_LARGE ? { ...item, reason: TOO_LARGE + advice } : item
+  }
+  if (jsonObject(first.value).has('quorateBackup')) {
+    throw needsOption('the input is a backup, which holds several buckets; load it with "quorate restore"')
+  } else if (isNamedLines || hasKey(first, rule)) yield first
+  else {
+    const { value: second } = await items.next()
+    if (second === undefined) throw needsOption(wrapperAdvice(first, rule))
+    yield* [first, second]
+  }
+  yield* items
+}
+
+function wrapperAdvice({ value }: Item, rule: KeyRule): string {
+  const field = arrayFieldOf(value, 3)
+  const readings = [
+    ...(field === undefined ? [] : [`to import the array in ${quote(field)}, add --items-field ${shellWord(field)}`]),
+    `to import each of its members as a key and a value, ${rule === null ? 'add' : 'replace the key option by'} --entries`,
+    ...(rule === null ? ['to store it as one item, add --format jsonl'] : []),
+  ]
+  const wanted = (fieldsOfRule(rule) ?? ['key']).map(quote).join(' and ')
+  return `the input is a single JSON object without the field ${wanted}: ${readings.join('; ')}`
+}
+
+/** The path of the first array of objects, down to `depth` levels, or else of any array in the object itself. */
+function arrayFieldOf(value: unknown, depth: number): string | undefined {
+  const members = [...jsonObject(value)]
+  const own = members.find(([, member]) => Array.isArray(member) && jsonObject(member[0]).size > 0)
+  if (own !== undefined || depth === 1) return own?.[0]
+  for (const [name, member] of members) {
+    const nested = arrayFieldOf(member, depth - 1)
+    if (nested !== undefined) return `${name}.${nested}`
+  }
+  return depth === 3 ? members.find(([, member]) => Array.isArray(member))?.[0] : undefined
+}

@@ -1,0 +1,184 @@
+// Turns one item of an import or a backup into a key and its values.
+
+import { encodeHeader } from '../../../clients/client/http.ts'
+import { isRecord } from '../../../clients/client/operations.ts'
+import { isHeaderText } from '../../command/header-text.ts'
+import { jsonObject, type JsonObject } from '../../command/json-object.ts'
+import { quote } from '../../command/text.ts'
+import { KEY_BYTES_MAX } from '../../../server/service/limits.ts'
+import type { KeyRecord, Value } from '../../../support/key-record.ts'
+import { type Item, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
+import { memberOf } from './json-scanner.ts'
+import { columnOf } from './table-layout.ts'
+
+/** Text and field names, alternating; the first and last parts are text. Null: the item's own key, or its position. */
+export type KeyRule = readonly string[] | null
+
+/** Says what is wrong with one item. */
+export class ItemError extends Error {}
+
+const JSON_TYPE = 'application/json'
+const VALUE_FIELDS = ['text', 'base64', 'value'] as const
+const DEFAULT_TYPES = { text: 'text/plain; charset=utf-8', base64: 'application/octet-stream', value: JSON_TYPE }
+const ATTRIBUTES = new Set(['contentType', 'contentEncoding', 'meta', 'expiresAt'])
+
+export function ruleOfFields(names: readonly string[]): KeyRule {
+  return [...names.flatMap((name, at) => [at === 0 ? '' : '/', name]), '']
+}
+
+export function ruleOfTemplate(template: string): KeyRule {
+  return template.split(/\{([^{}]+)\}/)
+}
+
+export function fieldsOfRule(rule: KeyRule): readonly string[] | null {
+  return rule?.filter((_, at) => at % 2 === 1) ?? null
+}
+
+/** Whether the item has what the rule needs. If a null rule finds nothing, the key is the item's position. */
+export function hasKey(item: Item, rule: KeyRule): boolean {
+  if (rule === null) return item.key !== undefined || (!item.isRow && fieldOf(item, 'key') !== undefined)
+  return fieldsOfRule(rule)?.every((name) => fieldOf(item, name) !== undefined) === true
+}
+
+/** Throws an ItemError. */
+export function toRecord(item: Item, position: number, rule: KeyRule, allowsEmptyCells: boolean = false): KeyRecord {
+  const key = keyOf(item, position, rule)
+  const fields = fieldsOfRule(rule) ?? []
+  const empty = fields.filter((name) => fieldOf(item, name)?.value === '')
+  if (empty.length > 0 && empty.length === fields.length) throw new ItemError('its key is empty')
+  // In a table, an empty cell is how a field is missing.
+  if (empty[0] !== undefined && item.isRow && !allowsEmptyCells)
+    throw new ItemError(`its key is empty in the column ${quote(empty[0])}; --partial-keys accepts that`)
+  if (Buffer.byteLength(key) > KEY_BYTES_MAX) throw new ItemError(`its key has more than ${KEY_BYTES_MAX} bytes`)
+  if (!key.isWellFormed()) throw new ItemError('its key has an unpaired surrogate, so it is not valid Unicode')
+  if (key === '' || key === '.' || key === '..')
+    throw new ItemError(key ? `its key cannot be "${key}"` : 'its key is empty')
+  const mayDescribe = rule === null && item.key === undefined && hasKey(item, null)
+  const values = mayDescribe ? describedValues(item) : [whole(item, JSON_TYPE)]
+  if (values.some(({ bytes }) => bytes.length > VALUE_BYTES_MAX)) throw new ItemError(TOO_LARGE)
+  return { key, values }
+}
+
+function keyOf(item: Item, position: number, rule: KeyRule): string {
+  if (rule !== null) return rule.map((part, at) => (at % 2 === 0 ? part : keyText(item, part))).join('')
+  return item.key ?? (hasKey(item, null) ? keyText(item, 'key') : String(position))
+}
+
+function keyText(item: Item, name: string): string {
+  const field = fieldOf(item, name)
+  if (field === undefined) throw new ItemError(`it has no field ${quote(name)}`)
+  const { value, path } = field
+  if (typeof value === 'string' || typeof value === 'boolean') return String(value)
+  if (typeof value !== 'number') throw new ItemError(`its field ${quote(name)} is neither text nor a number`)
+  // Parsing may have rounded the number, and two keys would then collide.
+  return path.reduce((bytes, part) => memberOf(bytes, part) ?? bytes, item.bytes).toString()
+}
+
+interface Field {
+  readonly value: unknown
+  readonly path: readonly string[]
+}
+
+/** Finds a field by its name, or else a nested one by the dots in it. */
+function fieldOf({ value: root, isRow }: Item, name: string): Field | undefined {
+  const follow = (path: readonly string[]): Field | undefined => {
+    let value = root
+    for (const part of path) {
+      if (!isRecord(value) || !Object.hasOwn(value, part)) return undefined
+      value = value[part]
+    }
+    return { value, path }
+  }
+  const exact = follow([name])
+  if (exact !== undefined || !isRecord(root)) return exact
+  if (!isRow) return follow(name.trim().split('.'))
+  const names = Object.keys(root)
+  return follow([names[columnOf(names, name)] ?? name])
+}
+
+function whole({ bytes }: Item, contentType: string): Value {
+  return { bytes, contentType, contentEncoding: null, meta: [], expiresAtMs: undefined }
+}
+
+/** Handles the lines of an export, and `{key, value}`. Any other item is itself the value. */
+function describedValues(item: Item): readonly Value[] {
+  const fields = jsonObject(item.value)
+  const siblings = fields.get('siblings')
+  if (fields.size === 2 && Array.isArray(siblings) && siblings.length > 0) {
+    const all = siblings.map(jsonObject)
+    // A person's record may have siblings too.
+    if (all.every((one) => valueFieldOf(one) === 'text' || valueFieldOf(one) === 'base64'))
+      return all.map((one) => valueOf(one, item))
+  }
+  if (valueFieldOf(fields) !== undefined) return [valueOf(fields, item)]
+  const contentType = fields.get('contentType')
+  return [whole(item, typeof contentType === 'string' ? headerOf('content type', contentType) : JSON_TYPE)]
+}
+
+function valueFieldOf(fields: JsonObject): (typeof VALUE_FIELDS)[number] | undefined {
+  return VALUE_FIELDS.find((name) => (name === 'value' ? fields.has(name) : typeof fields.get(name) === 'string'))
+}
+
+function valueOf(fields: JsonObject, item: Item): Value {
+  const field = valueFieldOf(fields) ?? 'value'
+  for (const name of fields.keys()) {
+    if (name !== 'key' && name !== field && !ATTRIBUTES.has(name))
+      throw new ItemError(
+        `its field ${quote(name)} would be lost beside "${field}": --key-field key stores whole items`,
+      )
+  }
+  const given = field === 'value' ? '' : String(fields.get(field))
+  if (!given.isWellFormed()) throw new ItemError(`its "${field}" has an unpaired surrogate, so it is not valid Unicode`)
+  const encoding = fields.get('contentEncoding') ?? null
+  return {
+    bytes:
+      field === 'text'
+        ? Buffer.from(given)
+        : field === 'base64'
+          ? fromBase64(given)
+          : (memberOf(item.bytes, field) ?? item.bytes),
+    contentType: headerOf('content type', fields.get('contentType') ?? DEFAULT_TYPES[field]) || DEFAULT_TYPES.base64,
+    contentEncoding: encoding === null || encoding === 'identity' ? null : headerOf('content encoding', encoding),
+    meta: metaOf(fields.get('meta') ?? {}),
+    expiresAtMs: expiryOf(fields.get('expiresAt')),
+  }
+}
+
+/** Node's decoder skips what it does not understand. This takes both alphabets, line breaks and missing padding. */
+function fromBase64(text: string): Buffer {
+  const digits = text.replace(/[\r\n]/g, '').replace(/==?$/, '')
+  if (digits.length % 4 === 1 || /[^\w+/-]/.test(digits)) throw new ItemError('its "base64" is not valid base64')
+  return Buffer.from(digits, 'base64')
+}
+
+/** `given` is text, or `{"base64"}` for bytes that are not UTF-8. */
+function headerOf(what: string, given: unknown): string {
+  const base64 = typeof given === 'string' ? null : jsonObject(given).get('base64')
+  const isText = typeof given === 'string' && given.isWellFormed()
+  if (!isText && typeof base64 !== 'string') throw new ItemError(`its ${what} is not text`)
+  const value = isText ? encodeHeader(given) : fromBase64(String(base64)).toString('latin1')
+  if (isHeaderText(value)) return value
+  throw new ItemError(`its ${what} has a line break or control character`)
+}
+
+function metaOf(given: unknown): Value['meta'] {
+  if (!isRecord(given)) throw new ItemError('its "meta" is not an object of strings')
+  const meta = new Map<string, string>()
+  for (const [name, value] of Object.entries(given)) {
+    if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(name) || meta.has(name.toLowerCase()))
+      throw new ItemError(`its metadata name ${quote(name)} is not a header name, or is given twice`)
+    meta.set(name.toLowerCase(), headerOf(`metadata ${quote(name)}`, value))
+  }
+  return [...meta]
+}
+
+/** A number is refused, because it could be seconds or milliseconds, and so is a time without its zone. */
+function expiryOf(given: unknown): number | null | undefined {
+  if (given === undefined || given === null) return given
+  const text = typeof given === 'string' ? given : ''
+  const day = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/i.exec(text)?.[1]
+  // `Date` reads February 30 as a day in March.
+  const ms = day !== undefined && new Date(day).toJSON()?.startsWith(day) ? Date.parse(text) : Number.NaN
+  if (Number.isFinite(ms)) return ms
+  throw new ItemError('its "expiresAt" is neither null nor a time with its zone, such as 2030-01-02T03:04:05Z')
+}

@@ -1,0 +1,248 @@
+// Reads and writes many keys of one bucket, within one attempt. The client's `sendBatch` carries the operations, and
+// its `sendSingle` those that a batch cannot carry or whose node has no batches.
+
+import { sendBatch } from '../../clients/client/batch-request.ts'
+import type { Channel } from '../../clients/client/endpoint.ts'
+import { encodeHeader } from '../../clients/client/http.ts'
+import type { Failure, Operation, Result, StoredSibling, Success } from '../../clients/client/operations.ts'
+import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/sender.ts'
+import { sendSingle, siblingsIn } from '../../clients/client/single-request.ts'
+import type { Answer } from '../command/answers.ts'
+import { textOfHeader } from '../command/header-text.ts'
+import { jsonObject, type JsonObject, objectsAt, textAt } from '../command/json-object.ts'
+import { type Attempt, explain } from './attempt.ts'
+import type { Change } from './data-types.ts'
+import type { Value } from '../../support/key-record.ts'
+
+/** Whether the cause lies in the key or its values, so that other keys may still succeed. */
+export function concernsKey({ status = 0, code, fault }: Failure): boolean {
+  if (fault !== 'request') return false
+  if (code === 'unexpected-response' || code === 'wrong-bucket-mode' || code === 'bad-quorum') return false
+  return code === 'value-lost' || [400, 409, 413, 414, 415, 422, 431].includes(status)
+}
+
+export interface Found {
+  readonly ok: true
+  /** From oldest to newest; none if the key has no live value. */
+  readonly values: readonly Value[]
+  readonly context: string | null
+  readonly etag?: string | undefined
+}
+
+export interface Put {
+  readonly key: string
+  readonly value: Value
+  /** The `Quorate-TTL` of a value whose expiry is undefined. */
+  readonly ttl: string | undefined
+  readonly idempotencyKey: string | undefined
+  readonly context: string | undefined
+  readonly onlyIfAbsent: boolean
+  readonly ifMatch: string | undefined
+  /** In a counter, set or map bucket: what is sent instead of the value, with the value's expiry. */
+  readonly change?: Change
+}
+
+/** Deletes what a read has found. */
+export interface Deletion extends Pick<Found, 'etag'> {
+  readonly key: string
+}
+
+type Reads = Map<string, Found | Failure>
+
+interface StoreOptions {
+  /** Headers of every request, such as `quorate-r`. */
+  readonly headers: Readonly<Record<string, string>>
+  readonly hasDefaultTtl?: boolean
+  readonly relaxesLimits?: boolean
+}
+
+/** A value that fits in a batch of its own. */
+const BATCHED_VALUE_BYTES_MAX = 5.5 * 1024 * 1024
+/** A batch may have 100,000 elements. Counting each as this many bytes keeps it below that. */
+const ELEMENT_BYTES = 48
+const SINGLE_REQUESTS_MAX = 16
+
+/**
+ * Yields the results for at most 1000 keys in order, in groups that are bounded in bytes. The keys that a batch leaves out
+ * may be large, so only a few of them are read for each group.
+ */
+export async function* readInGroups(
+  keys: readonly string[],
+  reader: Pick<KeyStore, 'read'>,
+): AsyncGenerator<Reads, void> {
+  const batched = await reader.read(keys, true)
+  let group: string[] = []
+  const missing: string[] = []
+  for (const [at, key] of keys.entries()) {
+    group.push(key)
+    if (!batched.has(key)) missing.push(key)
+    if (missing.length < SINGLE_REQUESTS_MAX && at < keys.length - 1) continue
+    const singles = await reader.read(missing.splice(0), false)
+    yield readsOf(
+      group,
+      group.map((one) => batched.get(one) ?? singles.get(one)),
+    )
+    group = []
+  }
+}
+
+function readsOf(keys: readonly string[], results: readonly (Found | Failure | undefined)[]): Reads {
+  return new Map(keys.flatMap((key, at) => (results[at] ? [[key, results[at]]] : [])))
+}
+
+export class KeyStore {
+  readonly #attempt: Attempt
+  readonly #bucket: string
+  readonly #options: StoreOptions
+
+  constructor(attempt: Attempt, bucket: string, options: StoreOptions) {
+    this.#attempt = attempt
+    this.#bucket = bucket
+    this.#options = options
+  }
+
+  /** A batch leaves out the keys that need a request of their own. */
+  async read(keys: readonly string[], isBatched: boolean): Promise<Reads> {
+    const gets = keys.map((key): Operation => ({ op: 'get', bucket: this.#bucket, key, isCopy: true }))
+    const results = await (isBatched ? this.#batch(gets) : Promise.all(gets.map((get) => this.#single(get))))
+    return readsOf(
+      keys,
+      results.map((result) => (result?.ok ? foundOf(result) : result)),
+    )
+  }
+
+  /** Takes at most 1000 puts, of different keys. */
+  async write(puts: readonly Put[]): Promise<Result[]> {
+    const results = new Map<Put, Result | undefined>()
+    let batch = new Map<Put, Operation>()
+    let bytes = 0
+    const flush = async (): Promise<void> => {
+      const answers = await this.#batch([...batch.values()])
+      for (const [at, put] of [...batch.keys()].entries()) results.set(put, answers[at])
+      batch = new Map()
+      bytes = 0
+    }
+    for (const put of puts) {
+      if (put.change === undefined && !isBatchable(put.value)) continue
+      const operation = this.#operationOf(put, true)
+      const size = estimatedBytes(operation) + ELEMENT_BYTES * (12 + put.value.meta.length)
+      if (bytes + size > BATCH_BYTES_MAX) await flush()
+      batch.set(put, operation)
+      bytes += size
+    }
+    await flush()
+    const rest = puts.filter((put) => results.get(put) === undefined).values()
+    const work = async (): Promise<void> => {
+      for (const put of rest) results.set(put, await this.#single(this.#operationOf(put, false)))
+    }
+    await Promise.all(Array.from({ length: SINGLE_REQUESTS_MAX }, work))
+    return puts.flatMap((put) => results.get(put) ?? [])
+  }
+
+  /** Takes at most 1000 deletions. Under its ETag, one that arrives late cannot remove a newer value. */
+  async delete(deletions: readonly Deletion[]): Promise<Result[]> {
+    const ops = deletions.map(({ key, etag }): Operation => ({
+      op: 'delete',
+      bucket: this.#bucket,
+      key,
+      ifMatch: etag,
+    }))
+    const answers = await this.#batch(ops)
+    const results: Result[] = []
+    for (const [at, op] of ops.entries()) results.push(answers[at] ?? (await this.#single(op)))
+    return results
+  }
+
+  #operationOf(
+    { key, value, ttl, idempotencyKey, context, onlyIfAbsent, ifMatch, change }: Put,
+    isBatched: boolean,
+  ): Operation {
+    const { bytes, contentType, contentEncoding, expiresAtMs } = value
+    const meta = value.meta.length === 0 ? undefined : Object.fromEntries(value.meta)
+    // A node without batches does not know the TTL `none`, so a single request has it only where it makes a difference.
+    const none = expiresAtMs === null && (isBatched || this.#options.hasDefaultTtl) ? 'none' : undefined
+    const sentTtl = expiresAtMs === undefined ? ttl : none
+    return {
+      bucket: this.#bucket,
+      key,
+      ...(change ?? {
+        op: 'put',
+        content: { bytes, contentType, contentEncoding: contentEncoding ?? undefined, meta },
+      }),
+      isCopy: true,
+      expiresAtMs: expiresAtMs ?? undefined,
+      ttlMs: sentTtl === undefined ? undefined : sentTtl === 'none' ? null : Math.round(Number(sentTtl) * 1000),
+      idempotencyKey,
+      context,
+      ifMatch,
+      ifNoneMatch: onlyIfAbsent ? '*' : undefined,
+    }
+  }
+
+  /** An operation without a result must be sent as a single request. */
+  async #batch(operations: readonly Operation[]): Promise<(Result | undefined)[]> {
+    const { cluster } = this.#attempt
+    if (operations.length === 0 || !cluster.hasBatches) return []
+    const channel = this.#channel()
+    const results = await sendBatch(channel, operations, Infinity, Infinity)
+    if (results !== 'unsupported') return results.map((one) => (one === 'alone' ? undefined : channel.explain(one)))
+    cluster.hasBatches = false
+    return []
+  }
+
+  async #single(operation: Operation): Promise<Result> {
+    const channel = this.#channel()
+    return channel.explain(await sendSingle(channel, operation, Infinity))
+  }
+
+  /** Passes the client's requests to the attempt, and keeps the last answer to explain a failure with. */
+  #channel(): Channel & { readonly explain: (result: Result) => Result } {
+    const { clock } = this.#attempt.endpoint
+    let answer: Answer | null = null
+    const send: Channel['send'] = async (request) => {
+      const headers = { ...request.headers, ...this.#options.headers }
+      // The node's own timeout applies, so that a read that misses its level fails soon enough to try the next level.
+      delete headers['quorate-timeout']
+      delete headers['quorate-deadline']
+      const path = request.path + (this.#options.relaxesLimits ? '?relaxLimits=true' : '')
+      const response = await this.#attempt.send({ ...request, path, headers })
+      answer = response.ok ? this.#attempt.answerOf(response) : null
+      return response
+    }
+    return { clock, send, explain: (result) => (result.ok ? result : explain(result, answer)) }
+  }
+}
+
+/** A batch carries metadata as text, so its bytes must be UTF-8. */
+export function isBatchable({ bytes, meta }: Value): boolean {
+  return bytes.length <= BATCHED_VALUE_BYTES_MAX && meta.every(([, value]) => textOfHeader(value) !== null)
+}
+
+function foundOf({ values, context, etag }: Success): Found {
+  return { ok: true, values: oldestFirst(values), context, etag: etag ?? undefined }
+}
+
+/** The values of an item of a feed or a listing, from release 0.3.0 on. Returns null if the key must be read alone. */
+export function valuesIn(item: JsonObject): Value[] | null {
+  const listed = objectsAt(item, 'siblings')
+  const siblings = siblingsIn(Object.fromEntries(item))?.map((sibling, at) => {
+    const binary = jsonObject(listed[at]?.get('metaBase64'))
+    const meta = Object.entries(sibling.meta).map(
+      ([name, text]) => [name, atob(textAt(binary, name) ?? '') || encodeHeader(text)] as const,
+    )
+    return { ...sibling, meta: Object.fromEntries(meta) }
+  })
+  return siblings ? oldestFirst(siblings) : null
+}
+
+function oldestFirst(siblings: readonly StoredSibling[]): Value[] {
+  return siblings
+    .toSorted((a, b) => a.timestamp.getTime() - b.timestamp.getTime())
+    .map(({ value, contentType, contentEncoding, meta, expiresAt }) => ({
+      bytes: Buffer.from(value.buffer, value.byteOffset, value.byteLength),
+      contentType,
+      contentEncoding,
+      meta: Object.entries(meta),
+      expiresAtMs: expiresAt?.getTime() ?? null,
+    }))
+}

@@ -1,0 +1,298 @@
+// Applies the source's change feed to the target, page by page. It copies values, never dots or contexts, which mean nothing
+// in another cluster. Applying a page twice changes nothing, so the cursor is stored only after the page's writes.
+//
+// That alone loses nothing, but could add siblings. A write whose outcome is unknown may rest on one replica that is down, or
+// in a hint, and appear after the key was written again or deleted. So the keys of a page are stored with the cursor before
+// they are written. After a restart they are in doubt, as is any key whose write has failed. Once all members of the target are
+// reachable, such keys are compared again, on all replicas, until no write can be on its way any more.
+//
+// A key that cannot be read or written is stored with the cursor too, and is retried at the start and every minute.
+//
+// Invariant: every step reads the source after the previous step has ended, so no key goes backwards.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { expectJson, jsonBody } from '../command/answers.ts'
+import { CommandError } from '../command/exit-status.ts'
+import { flagAt, jsonObject, numberAt, objectsAt, textAt, textsAt } from '../command/json-object.ts'
+import { quote } from '../command/text.ts'
+import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
+import { listPage, readKeys } from './bucket-reader.ts'
+import type { Bucket } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import type { Warn } from './environment.ts'
+import { valuesIn } from './key-store.ts'
+import type { MirrorState, StateStore } from './mirror-state.ts'
+import { generationOf, type MirrorTarget } from './mirror-target.ts'
+import type { KeyRecord } from '../../support/key-record.ts'
+
+export interface Side {
+  readonly connection: Connection
+  /** Makes an error of `work` say which cluster it concerns. */
+  readonly ask: <T>(work: Promise<T>) => Promise<T>
+}
+
+export interface MirrorOptions {
+  readonly bucket: string
+  readonly cursorBucket: string
+  readonly shard?: string
+  readonly newSource?: string
+  readonly once?: boolean
+  readonly prune?: boolean
+  readonly fromStart?: boolean
+}
+
+export interface MirrorParts {
+  readonly from: Side
+  readonly to: Side
+  readonly source: Bucket
+  readonly target: MirrorTarget
+  readonly store: StateStore
+  readonly options: MirrorOptions
+  readonly warn: Warn
+  /** Checks both buckets as at the start, and configures the target's if necessary. */
+  readonly prepare: () => Promise<readonly [source: Bucket, target: Bucket]>
+}
+
+const PAGE_KEYS = 1000
+/** Keys that are read one by one are taken in smaller groups, because the size of their values is not known. */
+const GROUP_KEYS = 100
+const WAIT_MS = 5000
+const RECHECK_MS = 1000
+const RETRY_SKIPPED_MS = 60_000
+/** Twice the timeout of a write, which also leaves time for hinted handoff. */
+const SETTLE_MS = 10_000
+/** With more keys in doubt, the mirror copies nothing new until they have been compared again. */
+const DOUBTS_MAX = 20_000
+
+export class MirrorLoop {
+  fullCopies = 0
+  isCaughtUp = false
+  readonly parts: MirrorParts
+  #cursor: string | null
+  #syncedAtMs: number
+  /** The source would have answered a long poll by this time if it had a change. */
+  #idleUntilMs = 0
+  /** When the first page after the last `more: false` arrived. */
+  #passBeganAtMs: number | null = null
+  #passes = 0
+  /** The position of `--prune` in the target's listing; undefined while it has nothing to do. */
+  #pruneCursor: string | null | undefined
+  /** Since when all members of the target have been reachable, by `performance.now()`. */
+  #wholeSince: number | null = null
+  #recheckAt = 0
+  #retrySkippedAt = 0
+  #generation: number | null
+  #generationCheckAt = 0
+
+  constructor(parts: MirrorParts, { cursor, doubts, skipped, syncedAtMs, generation }: MirrorState) {
+    this.parts = parts
+    this.#cursor = cursor
+    this.#generation = generation
+    this.#syncedAtMs = syncedAtMs ?? Date.now()
+    for (const key of doubts) parts.target.doubts.add(key)
+    for (const key of skipped) parts.target.skipped.set(key, '')
+    if (cursor === null) this.fullCopies++
+    if (parts.options.prune) this.#pruneCursor = null
+  }
+
+  /** The age of the newest state of the source that the target is known to have. */
+  get lagSeconds(): number {
+    return Math.max(0, Date.now() - Math.max(this.#syncedAtMs, this.#idleUntilMs)) / 1000
+  }
+
+  /** Returns false when `--once` is done. */
+  async step(): Promise<boolean> {
+    try {
+      return await this.#step()
+    } catch (error) {
+      // A deleted bucket refuses the writes that expect its mode.
+      if (
+        error instanceof CommandError &&
+        error.message.includes('wrong-bucket-mode') &&
+        (await this.#checkGeneration())
+      )
+        return true
+      throw error
+    }
+  }
+
+  async #step(): Promise<boolean> {
+    const { from, to, target, options } = this.parts
+    if (performance.now() >= this.#generationCheckAt) await this.#checkGeneration()
+    if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
+    if (performance.now() >= this.#retrySkippedAt) await this.#retrySkipped()
+    if (target.doubts.size > DOUBTS_MAX && (!options.once || this.#wholeSince !== null)) await delay(RECHECK_MS)
+    else await this.#copyPage()
+    if (this.#pruneCursor !== undefined && this.#passes > 0) await this.#prunePage(this.#pruneCursor)
+    // Two passes are needed: the first may have begun before a restart of the mirror, or before a long copy.
+    const isDone = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
+    if (!(options.once && isDone && (target.doubts.size === 0 || (this.#wholeSince === null && this.#recheckAt > 0))))
+      return true
+    for (const { connection, ask } of [from, to]) await ask(connection.confirm())
+    return await this.#checkGeneration()
+  }
+
+  /** `writing` are the keys that are about to be written. */
+  save(writing: readonly string[] = []): Promise<void> {
+    const { to, store, target } = this.parts
+    const doubts = [...new Set([...target.doubts, ...writing])]
+    return to.ask(
+      store.save({
+        cursor: this.#cursor,
+        doubts,
+        syncedAtMs: this.#syncedAtMs,
+        generation: this.#generation,
+        skipped: [...target.skipped.keys()],
+        targetId: to.connection.clusterId,
+      }),
+    )
+  }
+
+  /** Starts over and returns true if the target has lost its keys. */
+  async #checkGeneration(): Promise<boolean> {
+    const { to, source } = this.parts
+    const known = this.#generation
+    const current = (await to.ask(generationOf(to.connection, source.name))) ?? known
+    const isDropped = known !== null && current !== known
+    if (isDropped) await this.#startOver('the target was cleared or deleted, so all keys are copied again')
+    this.#generation = current
+    this.#generationCheckAt = performance.now() + RECHECK_MS
+    return isDropped
+  }
+
+  async #startOver(warning: string): Promise<void> {
+    const { from, source, options, warn, prepare } = this.parts
+    await from.ask(from.connection.confirm())
+    if (this.#cursor !== null) {
+      warn(warning)
+      this.fullCopies++
+    }
+    this.#cursor = this.#passBeganAtMs = null
+    this.#passes = 0
+    this.isCaughtUp = false
+    if (options.prune) this.#pruneCursor = null
+    const [{ settings }] = await prepare()
+    if (settings['conflict'] !== source.settings['conflict'])
+      throw new CommandError(`${quote(source.name)} now has another mode in both clusters; start the mirror again`)
+  }
+
+  #waitMs(): number {
+    const { source, target, options } = this.parts
+    if (!this.isCaughtUp || this.#pruneCursor !== undefined) return 0
+    if (options.once) return this.#passes > 1 ? RECHECK_MS : 0
+    // The stored cursor must stay much younger than the age at which the source expires it.
+    const waitMs = Math.min(WAIT_MS, Math.ceil(Number(source.settings['changesSeconds']) * 250))
+    return target.doubts.size > 0 ? Math.min(waitMs, RECHECK_MS) : waitMs
+  }
+
+  async #copyPage(): Promise<void> {
+    const { from, to, source, target, options } = this.parts
+    const waitMs = this.#waitMs()
+    const body = { cursor: this.#cursor ?? undefined, shard: options.shard, limit: PAGE_KEYS, wait: waitMs / 1000 }
+    const path = `/v1/changes/${encodeURIComponent(source.name)}?skipLost=true`
+    if (waitMs > 0) this.#idleUntilMs = Date.now() + waitMs
+    const answer = await from.ask(from.connection.ask({ method: 'POST', path, json: body }))
+    this.#syncedAtMs = Math.max(this.#syncedAtMs, Math.min(this.#idleUntilMs, Date.now()))
+    this.#idleUntilMs = 0
+    const code = answer.status === 200 ? null : textAt(jsonObject(jsonBody(answer)), 'code')
+    if (this.#cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) {
+      const rest = options.prune ? '' : '; keys that were deleted meanwhile stay in the target until a run with --prune'
+      return await this.#startOver(
+        `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`,
+      )
+    }
+    const page = await from.ask(Promise.try(() => expectJson(answer, 'cursor')))
+    this.#passBeganAtMs ??= Date.now()
+    this.isCaughtUp &&= !flagAt(page, 'more')
+    const values = new Map(
+      objectsAt(page, 'changes').map((item) => [
+        textAt(item, 'key') ?? '',
+        flagAt(item, 'deleted') ? [] : valuesIn(item),
+      ]),
+    )
+    for (const key of textsAt(page, 'lost')) values.set(key, null)
+    if (values.size > 0) {
+      // A write to a deleted bucket would create it with default settings, some of which cannot change later.
+      if (await this.#checkGeneration()) return
+      await this.save([...values.keys()])
+      const records = [...values].flatMap(([key, known]) => (known === null ? [] : [{ key, values: known }]))
+      await to.ask(target.apply(records, 'quorum'))
+      await this.#copyKeys(
+        [...values.keys()].filter((key) => values.get(key) === null),
+        'quorum',
+      )
+    }
+    this.#cursor = textAt(page, 'cursor')
+    if (!flagAt(page, 'more')) {
+      this.#syncedAtMs = this.#passBeganAtMs
+      this.#passBeganAtMs = null
+      this.#passes++
+      this.isCaughtUp = true
+    }
+    // The next page with changes stores the cursor anyway.
+    if (values.size === 0) await this.save()
+  }
+
+  /** Reads the keys from the source, and makes the target equal. */
+  async #copyKeys(keys: readonly string[], level: 'quorum' | 'all'): Promise<void> {
+    const { from, to, source, target } = this.parts
+    const options = { bucket: source.name, levels: source.readLevels }
+    for (let at = 0; at < keys.length; at += GROUP_KEYS) {
+      const absent = new Set(keys.slice(at, at + GROUP_KEYS))
+      const groups = readKeys(from.connection, [...absent], options)
+      for (let next = await from.ask(groups.next()); !next.done; next = await from.ask(groups.next())) {
+        const { records, lost } = next.value
+        for (const [key, reason] of lost) {
+          absent.delete(key)
+          target.skip(key, `source: ${reason}`)
+        }
+        for (const { key } of records) absent.delete(key)
+        await to.ask(target.apply(records, level))
+      }
+      if (absent.size > 0) await from.ask(from.connection.confirm())
+      await to.ask(
+        target.apply(
+          [...absent].map((key): KeyRecord => ({ key, values: [] })),
+          level,
+        ),
+      )
+    }
+  }
+
+  async #retrySkipped(): Promise<void> {
+    const keys = [...this.parts.target.skipped.keys()]
+    if (keys.length > 0) await this.save(keys)
+    await this.#copyKeys(keys, 'quorum')
+    this.#retrySkippedAt = performance.now() + RETRY_SKIPPED_MS
+  }
+
+  async #recheck(): Promise<void> {
+    const { to, target } = this.parts
+    const beganAt = performance.now()
+    const { retries } = to.connection
+    const isWhole = await to.ask(target.isWhole())
+    if (isWhole) await this.#copyKeys([...target.doubts], 'all')
+    this.#wholeSince = isWhole ? (this.#wholeSince ?? beganAt) : null
+    const quietMs = beganAt - Math.max(this.#wholeSince ?? beganAt, target.doubtedAt)
+    if (quietMs >= SETTLE_MS && to.connection.retries === retries) {
+      target.doubts.clear()
+      this.#wholeSince = null
+    }
+    // Rechecks take at most half of the time.
+    const now = performance.now()
+    this.#recheckAt = target.doubts.size === 0 ? 0 : now + Math.max(RECHECK_MS, now - beganAt)
+  }
+
+  /** Each key has one writer, so a shard prunes only its own keys. */
+  async #prunePage(cursor: string | null): Promise<void> {
+    const { from, to, source, options } = this.parts
+    const listing = { bucket: source.name, prefix: '', levels: ['quorum'], cursor } as const
+    const page = await to.ask(listPage(to.connection, listing, PAGE_KEYS))
+    const [index, count = 1] = (options.shard ?? '0/1').split('/').map(Number)
+    const partitions = numberAt(await from.ask(from.connection.confirm()), 'partitions') ?? 1
+    const keys = page.keys.filter((key) => partitionOfHash(keyHash(source.name, key), partitions) % count === index)
+    await this.save(keys)
+    await this.#copyKeys(keys, 'quorum')
+    this.#pruneCursor = page.cursor ?? undefined
+  }
+}

@@ -1,0 +1,166 @@
+// Stores a mirror's position in a bucket of the target, so that the mirror needs no disk and may restart on any machine.
+//
+// The position may exceed the value limit. It is then written in parts to one of two slots, and a head record names
+// the current slot. The head is written last, so a mirror that dies in between leaves the earlier position intact.
+
+import { createHash } from 'node:crypto'
+import { bucketPath, kvPath } from '../../clients/client/http.ts'
+import { type Answer, expectSuccess } from '../command/answers.ts'
+import { jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
+import { listPage, readKeys } from './bucket-reader.ts'
+import type { Connection } from './connection.ts'
+
+export interface MirrorState {
+  /** The target has acknowledged every change before it. Null: nothing has been copied. */
+  readonly cursor: string | null
+  /** The keys that may have a write in flight, or on too few replicas for a read to find it. */
+  readonly doubts: readonly string[]
+  /** The target has everything that the source had at this time. */
+  readonly syncedAtMs: number | null
+  /** The generation of the target bucket that got those changes. Null if the target does not report it. */
+  readonly generation: number | null
+  /** The keys that the cursor has passed although they could not be copied. */
+  readonly skipped: readonly string[]
+  /** The cluster that got the changes, since a restore can take this record to another. Null from release 0.3.0. */
+  readonly targetId: string | null
+}
+
+export const NO_STATE: MirrorState = {
+  cursor: null,
+  doubts: [],
+  syncedAtMs: null,
+  generation: null,
+  skipped: [],
+  targetId: null,
+}
+
+/** The head record of one shard's state. */
+export interface Head {
+  readonly key: string
+  readonly sourceId: string
+}
+
+/** The part size is halved while the target refuses it as too large. The head record is below the minimum. */
+const PART_BYTES = { min: 128, max: 1024 * 1024 }
+const HEADERS = {
+  'content-type': 'application/json',
+  'quorate-context': 'latest',
+  'quorate-ttl': 'none',
+  'quorate-w': 'quorum',
+  'quorate-sloppy': '?0',
+}
+
+export class StateStore {
+  readonly #connection: Connection
+  readonly #bucket: string
+  readonly #prefix: string
+  readonly #key: string
+  #slot = 0
+  #partBytes = PART_BYTES.max
+
+  /** `name` is the mirrored bucket. */
+  constructor(connection: Connection, bucket: string, name: string, sourceId: string, shard: string) {
+    this.#connection = connection
+    this.#bucket = bucket
+    this.#prefix = `${name}/`
+    this.#key = `${name}/${sourceId}/${shard.replace('/', '-of-')}`
+  }
+
+  /** Returns `damaged` if the key holds something else, or its parts do not match it. */
+  async load(): Promise<MirrorState | 'damaged' | null> {
+    const stored = await this.#get(this.#key)
+    if (stored === null) return null
+    let state = objectOf(stored)
+    if (state.has('parts')) {
+      this.#slot = numberAt(state, 'slot') ?? 0
+      const parts: Buffer[] = []
+      while (parts.length < (numberAt(state, 'parts') ?? 0)) {
+        const part = await this.#get(`${this.#key}/${this.#slot}/${parts.length}`)
+        if (part === null) return 'damaged'
+        parts.push(part)
+      }
+      if (digestOf(Buffer.concat(parts)) !== textAt(state, 'sha256')) return 'damaged'
+      state = objectOf(Buffer.concat(parts))
+    }
+    if (!state.has('cursor')) return 'damaged'
+    return {
+      cursor: textAt(state, 'cursor'),
+      doubts: textsAt(state, 'doubts'),
+      syncedAtMs: numberAt(state, 'syncedAtMs'),
+      generation: numberAt(state, 'generation'),
+      skipped: textsAt(state, 'skipped'),
+      targetId: textAt(state, 'targetId'),
+    }
+  }
+
+  async save(state: MirrorState): Promise<void> {
+    const bytes = Buffer.from(JSON.stringify(state))
+    while (!(await (bytes.length <= this.#partBytes ? this.#put(this.#key, bytes) : this.#putParts(bytes))))
+      this.#partBytes = Math.max(PART_BYTES.min, Math.min(this.#partBytes, bytes.length) >> 1)
+  }
+
+  /** The states of all mirrors of the bucket, from any source. */
+  async heads(): Promise<Head[]> {
+    const heads: Head[] = []
+    const listing = { bucket: this.#bucket, prefix: this.#prefix, levels: ['quorum'] } as const
+    let cursor: string | null = null
+    do {
+      const page = await listPage(this.#connection, { ...listing, cursor }, 1000)
+      for (const key of page.keys) {
+        const sourceId = /^([^/]+)\/\d+-of-\d+$/.exec(key.slice(this.#prefix.length))?.[1]
+        if (sourceId !== undefined) heads.push({ key, sourceId })
+      }
+      cursor = page.cursor
+    } while (cursor !== null)
+    return heads
+  }
+
+  /** Deletes these states, except this shard's own. */
+  async forget(heads: readonly Head[]): Promise<void> {
+    for (const { key } of heads.filter((head) => head.key !== this.#key))
+      expectSuccess(await this.#connection.ask({ method: 'DELETE', path: kvPath(this.#bucket, key) }))
+  }
+
+  async #putParts(bytes: Buffer): Promise<boolean> {
+    const slot = 1 - this.#slot
+    const size = this.#partBytes
+    const parts = Math.ceil(bytes.length / size)
+    for (let at = 0; at < parts; at++)
+      if (!(await this.#put(`${this.#key}/${slot}/${at}`, bytes.subarray(at * size, (at + 1) * size)))) return false
+    if (!(await this.#put(this.#key, Buffer.from(JSON.stringify({ slot, parts, sha256: digestOf(bytes) })))))
+      return false
+    this.#slot = slot
+    return true
+  }
+
+  /** Returns false if a smaller value may fit. */
+  async #put(key: string, body: Buffer): Promise<boolean> {
+    const path = kvPath(this.#bucket, key)
+    const put = (): Promise<Answer> => this.#connection.ask({ method: 'PUT', path, headers: HEADERS, body })
+    let answer = await put()
+    // `--new-buckets refuse` exempts only the default name. If the token may not create another, the refusal says what to do.
+    if (answer.status === 404) {
+      await this.#connection.ask({ method: 'PUT', path: bucketPath(this.#bucket), json: {} })
+      answer = await put()
+    }
+    if (answer.status === 413 && body.length > PART_BYTES.min) return false
+    expectSuccess(answer)
+    return true
+  }
+
+  /** A retried write may leave siblings, and the newest counts. */
+  async #get(key: string): Promise<Buffer | null> {
+    const groups = await Array.fromAsync(
+      readKeys(this.#connection, [key], { bucket: this.#bucket, levels: ['quorum'] }),
+    )
+    return groups.flatMap(({ records }) => records)[0]?.values.at(-1)?.bytes ?? null
+  }
+}
+
+function objectOf(bytes: Buffer): JsonObject {
+  return jsonObject(parseJson(bytes.toString()))
+}
+
+function digestOf(bytes: Buffer): string {
+  return createHash('sha256').update(bytes).digest('base64url')
+}

@@ -1,0 +1,183 @@
+// The bucket that a mirror writes: creates it, and makes its keys equal to the source's.
+//
+// Reads and writes use a majority of the primary replicas, whatever the bucket's settings, so each read sees all that the
+// mirror has written. A write with an unknown outcome adds its key to `doubts`. Writes have no idempotency keys, which the
+// target would store for a day, long after the source has dropped the values.
+
+import { bucketPath } from '../../clients/client/http.ts'
+import type { Failure } from '../../clients/client/operations.ts'
+import { expectJson } from '../command/answers.ts'
+import { CommandError } from '../command/exit-status.ts'
+import { objectsAt, textAt } from '../command/json-object.ts'
+import { escapeText, quote } from '../command/text.ts'
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import { BucketWriter, type Outcome } from './bucket-writer.ts'
+import { type Bucket, configuredBuckets } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import type { Warn } from './environment.ts'
+import { concernsKey, type Deletion, KeyStore, readInGroups } from './key-store.ts'
+import { lookUpTarget } from './new-bucket.ts'
+import type { KeyRecord } from '../../support/key-record.ts'
+
+/** Gives a bucket that is not configured the source's settings, and refuses one of another mode. */
+export async function prepareTarget(connection: Connection, { name, settings }: Bucket, warn: Warn): Promise<Bucket> {
+  let node: string | undefined
+  let refusal = ''
+  if (!(await configuredBuckets(connection)).has(name)) {
+    const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), json: settings })
+    try {
+      expectJson(answer, 'n')
+      node = answer.origin
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error
+      refusal = `cannot give ${quote(name)} the settings of the source: ${error.message}`
+    }
+  }
+  const bucket = await lookUpTarget(connection, name, node)
+  const [held, wanted] = [bucket.settings, settings].map(({ conflict }) => escapeText(String(conflict)))
+  if (held !== wanted) {
+    const advice = `the source has conflict=${wanted}; delete the bucket, or create it in that mode`
+    throw new CommandError(`${refusal && `${refusal}\n`}the bucket ${quote(name)} has conflict=${held}, but ${advice}`)
+  }
+  if (refusal !== '') warn(`the target keeps its default settings; ${refusal.replace(/\n */g, ': ')}`)
+  return bucket
+}
+
+/** A generation rises with every clear or deletion of the bucket. Null from nodes before release 0.3.0. */
+export async function generationOf(connection: Connection, bucket: string): Promise<number | null> {
+  const answer = await connection.askWithQuorum(bucketPath(bucket))
+  expectJson(answer, 'n')
+  const generation = answer.headers.get('quorate-generation')
+  return generation === undefined ? null : Number(generation)
+}
+
+/** The skipped keys are stored with every cursor. So many suggest a cause that concerns the whole bucket. */
+const SKIPPED_MAX = 10_000
+
+export class MirrorTarget {
+  /** The keys that could not be copied, each with the reason that this run has reported. */
+  readonly skipped: Map<string, string> = new Map()
+  /** The keys with a write that failed and may still take effect. */
+  readonly doubts: Set<string> = new Set()
+  /** When the latest of them was added, by `performance.now()`. */
+  doubtedAt: number = performance.now()
+  readonly counts = { written: 0, deleted: 0, unchanged: 0 }
+  readonly #connection: Connection
+  readonly #bucket: Bucket
+  readonly #warn: Warn
+  readonly #headers: Readonly<Record<string, string>>
+  readonly #writers: Readonly<Record<'quorum' | 'all', BucketWriter>>
+  #absent: string[] = []
+  #failure: CommandError | null = null
+
+  constructor(connection: Connection, bucket: Bucket, warn: Warn) {
+    this.#connection = connection
+    this.#bucket = bucket
+    this.#warn = warn
+    const mode = String(bucket.settings['conflict'])
+    this.#headers = { 'quorate-w': 'quorum', 'quorate-sloppy': '?0', 'quorate-expect-conflict': mode }
+    const writer = (readLevels: readonly Level[]): BucketWriter =>
+      new BucketWriter(connection, bucket, {
+        policy: 'replace',
+        concurrency: 1000,
+        w: 'quorum',
+        readLevels,
+        isPlain: true,
+        headers: this.#headers,
+        onConversion: warn,
+        onDoubt: (key) => this.#doubt(key),
+        onOutcome: (outcome, key) => this.#note(outcome, key),
+      })
+    this.#writers = { quorum: writer(['quorum']), all: writer(['all', 'quorum']) }
+  }
+
+  /**
+   * Writes at most 1000 records; one without values deletes its key. Resolves once all writes are acknowledged. With
+   * `all`, a read that cannot reach every replica falls back to a quorum, and `connection.retries` grows.
+   */
+  async apply(records: readonly KeyRecord[], level: 'quorum' | 'all'): Promise<void> {
+    const writer = this.#writers[level]
+    for (const record of records) await writer.add(record, '')
+    await writer.finish()
+    await this.#delete(this.#absent.splice(0), level)
+    const failure = this.#failure
+    this.#failure = null
+    if (failure !== null) throw failure
+  }
+
+  /** Sets a key aside until the loop retries it, so that the others can go on. */
+  skip(key: string, reason: string): void {
+    const name = quote(this.#bucket.name)
+    if (this.skipped.get(key) !== reason) this.#warn(`${quote(key)} in ${name} is skipped: ${escapeText(reason)}`)
+    this.skipped.set(key, reason)
+    if (this.skipped.size > SKIPPED_MAX)
+      throw new CommandError(
+        `more than ${SKIPPED_MAX} keys of ${name} cannot be copied; fix the cause and run the mirror again`,
+      )
+  }
+
+  /** Whether every member can be reached, so that none holds a write that the others cannot see. */
+  async isWhole(): Promise<boolean> {
+    const members = objectsAt(await this.#connection.confirm(), 'members')
+    return members.every((member) => textAt(member, 'reachableFrom') === 'here')
+  }
+
+  #doubt(key: string): void {
+    this.doubts.add(key)
+    this.doubtedAt = performance.now()
+  }
+
+  #note(outcome: Outcome, key: string): void {
+    if (outcome.type === 'failed') this.#fail(key, outcome.reason, outcome.concernsKey)
+    // The values that an expired one replaced must go too.
+    else if (outcome.type === 'expired') this.#absent.push(key)
+    else this.#count(key, outcome.type === 'written' ? 'written' : 'unchanged')
+  }
+
+  #count(key: string, outcome: keyof MirrorTarget['counts']): void {
+    this.counts[outcome]++
+    this.skipped.delete(key)
+  }
+
+  #fail(key: string, reason: string, isOfKey = false): void {
+    if (isOfKey) return this.skip(key, `target: ${reason}`)
+    this.#failure ??= new CommandError(
+      `cannot write ${quote(key)} in ${quote(this.#bucket.name)}: ${escapeText(reason)}`,
+    )
+  }
+
+  async #delete(keys: readonly string[], level: Level): Promise<void> {
+    if (keys.length === 0) return
+    let open = keys
+    const last = await this.#connection.retry(async (attempt) => {
+      const headers = { ...this.#headers, 'quorate-r': String(attempt.index === 0 ? level : 'quorum') }
+      const store = new KeyStore(attempt, this.#bucket.name, { headers })
+      const failed = new Map<string, Failure>()
+      const fail = (key: string, failure: Failure): void => {
+        // A key that has changed since it was read is read again.
+        if (failure.status === 412) failed.set(key, { ...failure, fault: 'cluster' })
+        else if (failure.fault === 'request') this.#fail(key, failure.message, concernsKey(failure))
+        else failed.set(key, failure)
+      }
+      const deletions: Deletion[] = []
+      for await (const group of readInGroups(open, store)) {
+        for (const [key, found] of group) {
+          if (!found.ok && found.code === 'value-lost') deletions.push({ key })
+          else if (!found.ok) fail(key, found)
+          else if (found.values.length > 0) deletions.push({ key, etag: found.etag })
+          else this.#count(key, 'unchanged')
+        }
+      }
+      const results = await store.delete(deletions)
+      for (const [at, { key }] of deletions.entries()) {
+        const result = results[at]
+        if (result?.ok !== false) this.#count(key, 'deleted')
+        else fail(key, result)
+        if (result?.ok === false && result.outcome === 'unknown') this.#doubt(key)
+      }
+      open = [...failed.keys()]
+      return [...failed.values()]
+    })
+    if (last !== null) this.#fail(open[0] ?? '', last.message)
+  }
+}

@@ -1,0 +1,32 @@
+// Keeps the revisions of atomic keys from falling when a backup is restored into another cluster. New revisions there start
+// from the clock, and those of the source cluster may be ahead of the clock.
+
+import { expectJson, jsonBody } from '../command/answers.ts'
+import { CommandError } from '../command/exit-status.ts'
+import { jsonObject, numberAt } from '../command/json-object.ts'
+import { CLOCK_BALLOT_MAX } from '../../core/atomic/paxos.ts'
+import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
+import type { BackupHeader } from './backup-format.ts'
+import type { Connection } from './connection.ts'
+import type { Warn } from './environment.ts'
+
+const PATH = '/v1/revision-floor'
+
+/** Null if the node is too old to say. */
+export async function revisionFloorOf(connection: Connection): Promise<number | null> {
+  return numberAt(jsonObject(jsonBody(await connection.ask({ method: 'GET', path: PATH }))), 'floor')
+}
+
+export async function raiseRevisions(connection: Connection, header: BackupHeader, warn: Warn): Promise<void> {
+  const { revisionFloor, clusterId, startedAt } = header
+  if (revisionFloor === undefined || clusterId === connection.clusterId) return
+  // The source cluster may have kept running since the backup, and its revisions rise as fast as its clock.
+  const elapsedMs = Math.max(0, Date.now() - Date.parse(startedAt)) || 0
+  const json = { floor: Math.min(revisionFloor + hybridFromMs(elapsedMs), CLOCK_BALLOT_MAX) }
+  try {
+    expectJson(await connection.ask({ method: 'PUT', path: PATH, json }, 0), 'floor')
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error
+    warn(`atomic keys may get lower revisions than they had, because PUT ${PATH} failed: ${error.message}`)
+  }
+}

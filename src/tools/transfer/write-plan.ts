@@ -1,0 +1,47 @@
+// Decides what must be written to bring a record into a key, given what the key holds. A value that is stored already
+// is never written again, which is what makes an import or a restore safe to repeat.
+
+import type { Value } from '../../support/key-record.ts'
+
+/** What happens to a key that holds a value which the record lacks: it gets siblings, is replaced or is left alone. */
+export type Policy = 'add' | 'replace' | 'keep'
+
+export type WritePlan =
+  | { readonly type: 'unchanged' | 'kept' }
+  /** With `replaces`, the first value supersedes what was read. The others become its siblings. */
+  | { readonly type: 'write'; readonly values: readonly Value[]; readonly replaces: boolean }
+
+export function planWrite(
+  wanted: readonly Value[],
+  stored: readonly Value[],
+  policy: Policy,
+  hasSameExpiry: (wanted: Value, stored: Value) => boolean,
+  hasSameContent: (wanted: Value, stored: Value) => boolean = hasSameBytes,
+): WritePlan {
+  // Siblings may be equal, so each stored value matches only once.
+  const others = [...stored]
+  const takeMatch = (matches: (other: Value) => boolean): boolean => {
+    const at = others.findIndex(matches)
+    return at >= 0 && others.splice(at, 1).length > 0
+  }
+  const inexact = wanted.filter((one) => !takeMatch((other) => hasSameContent(one, other) && hasSameExpiry(one, other)))
+  const missing = inexact.filter((one) => !takeMatch((other) => hasSameContent(one, other)))
+  const hasOthers = others.length > 0
+  const hasOtherExpiry = missing.length < inexact.length
+  if (hasOthers || hasOtherExpiry) {
+    if (policy === 'keep') return { type: 'kept' }
+    if (policy === 'replace' || !hasOthers) return { type: 'write', values: wanted, replaces: true }
+  }
+  return missing.length === 0 ? { type: 'unchanged' } : { type: 'write', values: missing, replaces: false }
+}
+
+function hasSameBytes(a: Value, b: Value): boolean {
+  const meta = new Map(b.meta)
+  return (
+    a.bytes.equals(b.bytes) &&
+    a.contentType === b.contentType &&
+    a.contentEncoding === b.contentEncoding &&
+    a.meta.length === b.meta.length &&
+    a.meta.every(([name, value]) => meta.get(name) === value)
+  )
+}
